@@ -22,7 +22,6 @@ from .settings import CloudConfig
 
 #: Places that have room for an ISO, and are read by root alone.
 DRIVES = ("nocloud", "iso", "config-drive")
-PKI = "/etc/flotilla/pki"
 
 Item = t.Mapping[str, t.Any]
 
@@ -184,16 +183,19 @@ def combined(needed: Values, description: Values) -> tuple[dict[str, t.Any], lis
     return whole, [f"the description of the machine: {sentences(problems)}"] if problems else []
 
 
-def secret_files(certificates: t.Sequence[Item], folder: str, controller: Controller) -> list[dict[str, str]]:
-    """Keys and certificates that were made in a folder of the controller. What is not there yet is left out."""
+def secret_files(request: Values, folder: str, controller: Controller) -> list[dict[str, str]]:
+    """Keys and certificates that were made in a folder of the controller. What is not there yet is left out.
+
+    :arg request: options of M(flotilla.cluster.pki_request) for the machine
+    """
     wanted: dict[str, tuple[str, str]] = {}
-    for one in certificates:
+    for one in request["certificates"]:
         wanted[f"{one['authority']}.crt"] = ("0644", "root:root")
         wanted[f"{one['name']}.crt"] = ("0644", "root:root")
         wanted[f"{one['name']}.key"] = (str(one.get("mode") or "0400"), _owner(one))
     texts = {name: controller.text(f"{folder}/{name}") for name in wanted}
     return [
-        {"path": f"{PKI}/{name}", "content": texts[name], "permissions": mode, "owner": owner}
+        {"path": f"{request['directory']}/{name}", "content": texts[name], "permissions": mode, "owner": owner}
         for name, (mode, owner) in sorted(wanted.items())
         if texts[name]
     ]
@@ -219,7 +221,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, member: Values | 
         config, wrong = combined(of_services(member["services"]), config)
         problems += wrong
         folder = f"{settings.directory}/.pki/{host.name}"
-        files = secret_files(member["pki"]["options"]["certificates"], folder, controller)
+        files = secret_files(member["pki"]["options"], folder, controller)
     return Plan(
         problems=problems,
         config=config,

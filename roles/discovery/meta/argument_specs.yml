@@ -35,9 +35,8 @@ argument_specs:
         type: path
         default: /var/lib/flotilla/discovery
       discovery_pki_directory:
-        description: Folder of keys and certificates on the host, as role pki fills it. Needed for v3.
+        description: Folder of keys and certificates on the host. The default is C(pki_host_directory). Needed for v3.
         type: path
-        default: /etc/flotilla/pki
       discovery_packages:
         description: Packages of the distribution. They are installed when missing.
         type: list

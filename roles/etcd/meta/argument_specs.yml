@@ -133,9 +133,8 @@ argument_specs:
         type: path
         default: /var/lib/etcd
       etcd_pki_directory:
-        description: Folder of keys and certificates on the host, as role pki fills it.
+        description: Folder of keys and certificates on the host. The default is C(pki_host_directory).
         type: path
-        default: /etc/flotilla/pki
       etcd_heartbeat_interval:
         description: Milliseconds between two heartbeats of the leader.
         type: int

@@ -16,17 +16,14 @@ argument_specs:
         type: str
         default: /_coreos.com/fleet/
       fleet_etcd_cafile:
-        description: Authority that signed the members' certificates.
+        description: Authority that signed the members' certificates. The default is C(etcd-client-ca.crt) in C(pki_host_directory).
         type: path
-        default: /etc/flotilla/pki/etcd-client-ca.crt
       fleet_etcd_certfile:
-        description: Certificate that this machine shows to etcd.
+        description: Certificate that this machine shows to etcd. The default is C(etcd-client.crt) in C(pki_host_directory).
         type: path
-        default: /etc/flotilla/pki/etcd-client.crt
       fleet_etcd_keyfile:
-        description: Key of that certificate.
+        description: Key of that certificate. The default is C(etcd-client.key) in C(pki_host_directory).
         type: path
-        default: /etc/flotilla/pki/etcd-client.key
       fleet_etcd_auth:
         description: Whether etcd knows the parts of fleet as users of its own, each of which may write only its own
           keys. Switches etcd's authentication on; other users of the same etcd need an account then, too. With false it
@@ -72,17 +69,14 @@ argument_specs:
         type: str
         default: ''
       fleet_listen_cafile:
-        description: Authority whose clients may use the API over TCP.
+        description: Authority whose clients may use the API over TCP. The default is C(fleet-api-ca.crt) in C(pki_host_directory).
         type: path
-        default: /etc/flotilla/pki/fleet-api-ca.crt
       fleet_listen_certfile:
-        description: Certificate of the API.
+        description: Certificate of the API. The default is C(fleet-api.crt) in C(pki_host_directory).
         type: path
-        default: /etc/flotilla/pki/fleet-api.crt
       fleet_listen_keyfile:
-        description: Key of the API's certificate.
+        description: Key of the API's certificate. The default is C(fleet-api.key) in C(pki_host_directory).
         type: path
-        default: /etc/flotilla/pki/fleet-api.key
       fleet_notify_command:
         description: >-
           What a shell runs on one machine when something new needs attention, and when that is over. The text is its

@@ -194,7 +194,7 @@ argument_specs:
             description: Login shell.
             type: str
       pki_host_directory:
-        description: Folder on the hosts.
+        description: Folder on the hosts. All roles and playbooks look there; modules in tasks of your own have to be told.
         type: path
         default: /etc/flotilla/pki
       pki_packages:

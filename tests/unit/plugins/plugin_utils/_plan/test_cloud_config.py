@@ -129,7 +129,11 @@ def planned(known=None, files=None, **variables):
 
 def test_keys_come_with_their_certificates_and_authorities():
     certificates = [{"name": "a", "authority": "ca", "owner": "etcd", "group": "etcd"}]
-    member = {"services": SERVICES, "packages": ["docker.io"], "pki": {"options": {"certificates": certificates}}}
+    member = {
+        "services": SERVICES,
+        "packages": ["docker.io"],
+        "pki": {"options": {"directory": "/etc/flotilla/pki", "certificates": certificates}},
+    }
     files = {f"/seeds/.pki/core-01/{name}": name for name in ("ca.crt", "a.crt", "a.key")}
     plan = planned(member, files, directory="/seeds", member=True, allow_secrets=True)
     assert plan.problems == []

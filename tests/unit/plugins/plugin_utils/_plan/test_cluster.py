@@ -46,6 +46,12 @@ def test_a_new_cluster():
         assert plan.services[2]["wait"]
 
 
+def test_one_variable_says_where_certificates_are():
+    plan = decided(three(pki_host_directory="/srv/keys", fleet_listen="0.0.0.0:49153"))["core-01"]
+    folders = re.findall(r"(/[\w/]+)/[\w-]+\.crt", json.dumps(dataclasses.asdict(plan)))
+    assert set(folders) == {"/srv/keys"}
+
+
 def test_where_hosts_take_turns_fleet_makes_its_users_afterwards():
     hosts = decided(dataclasses.replace(three(), forks=2))
     assert not any("etcd_auth" in plan.services[0] or plan.services[2]["wait"] for plan in hosts.values())
