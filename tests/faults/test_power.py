@@ -8,11 +8,12 @@ from __future__ import annotations
 import time
 
 from faults import oracle
-from faults.lab import Host, Lab, clock, names, wait, witness
+from faults.lab import SLACK, Host, Lab, clock, names, on, wait, witness
 from faults.oracle import Wanted, require
 from localhosts.system import write_file
 
 from flotilla_fleet.engine.engine import BOOT_SECONDS
+from flotilla_fleet.notices import OVER, SOON
 
 LATE = 10
 """Seconds after the start of etcd at which a host gets its address, or its disk."""
@@ -89,3 +90,26 @@ def test_power_comes_back_late_and_to_two_of_three(lab: Lab) -> None:
     for name in JOBS:
         lab.destroy(name)
     require(lab.check_converged({name: Wanted("launched") for name in units}))
+
+
+def test_a_machine_that_boots_without_a_quorum_says_so(lab: Lab) -> None:
+    """Its etcd never gets through its start, and whoever logs in needs fleetd most."""
+    lab.each(lab.kill)
+    lab.start(lab[0])
+    answer = lab[0].api("GET", "/fleet/v1/machines", timeout=30 + SLACK)
+    assert (answer.status, "etcd" in answer.message) == (503, True)
+    login = lab[0].root / "run/fleet/motd"
+    wait("the login message", SOON + 30 + SLACK, lambda: "is cut off from the cluster" in login.read_text())
+    lab.start(*lab.others(lab[0]))
+    wait("it is gone", OVER + 30 + SLACK, lambda: not login.exists())
+
+
+def test_at_a_shutdown_etcd_and_docker_stop_after_the_units(lab: Lab) -> None:
+    """Also for a unit that is ordered after neither of them."""
+    host = lab[1]
+    last = "ExecStop=/bin/sh -c 'sleep 3; systemctl is-active etcd docker >/var/lib/witness/at-stop'\n"
+    lab.submit({"t-last.service": witness(on(host), last)})
+    lab.until_active(["t-last.service"])
+    host.run("rm -f /var/lib/witness/at-stop; systemctl poweroff", check=False)
+    wait("it is off", 30 + SLACK, lambda: not host.is_on)
+    assert (host.disk / "var/lib/witness/at-stop").read_text().split() == ["active", "active"]

@@ -278,6 +278,7 @@ def _files(
     beside = {
         f"{system}/fleet-certificates.path": "fleet-certificates.path.j2",
         f"{system}/fleet-certificates.service": "fleet-certificates.service.j2",
+        f"{system}/fleet-shutdown.service": "fleet-shutdown.service.j2",
         f"{system}/apt-daily-upgrade.service.d/flotilla-turn.conf": "apt-daily-upgrade.conf.j2",
         "/etc/needrestart/conf.d/flotilla-fleet.conf": "needrestart.conf.j2",
     }
