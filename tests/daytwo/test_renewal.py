@@ -137,3 +137,21 @@ def test_a_machine_that_has_left_the_inventory_is_not_renewed(lab: Lab) -> None:
     lab.on(HOSTS[3], 'sed -i \'s/"days": .*/"days": 9999,/\' /etc/flotilla/renewal.json')
     said = lab.on(HOSTS[3], "systemctl start flotilla-certificates.service; journalctl -n 5 -u flotilla-certificates")
     assert "its machine has left the cluster" in words(said)
+
+
+def test_a_machine_that_is_revoked_while_it_runs_is_shut_out(lab: Lab) -> None:
+    """Until then it has a certificate, open connections, and the password with which units are written."""
+    stolen, runs = HOSTS[3], "systemctl show --property InvocationID docker.service wait.service"
+    submit = "printf '[Service]\\nExecStart=/bin/true\\n' >{0}.service; fleetctl submit {0}.service 2>&1 || true"
+    lab.on(stolen, submit.format("before"))
+    before, begun = [lab.on(host, runs) for host in HOSTS[:3]], time.monotonic()
+    lab.play("revoke.yml", inventory=lab.inventory.with_name("left.yml"))
+    print(f"revoke.yml took {time.monotonic() - begun:.0f} s")
+    # etcd has to refuse the machine, and not the machine an etcd that it does not know
+    authority = "/etc/flotilla/pki/etcd-client-ca.crt"
+    lab.on(stolen, f"echo '{lab.on(HOSTS[0], f'cat {authority}')}' >>{authority}; systemctl restart fleet")
+    lab.on(stolen, submit.format("after"))
+    units = lab.on(HOSTS[0], "fleetctl list-unit-files --no-legend --fields=unit").split()
+    assert units == ["before.service", "wait.service"]
+    assert lab.addresses[3] not in lab.on(HOSTS[0], "fleetctl list-machines")
+    assert [lab.on(host, runs) for host in HOSTS[:3]] == before

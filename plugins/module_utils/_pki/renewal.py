@@ -114,8 +114,9 @@ def issue(settings: Settings, pem: bytes, now: datetime.datetime) -> bytes:
         # a person's, perhaps: what gives power over units is to end when nobody says otherwise
         raise pki.PkiError("it gives a role to its holder, who is no host of the inventory: make a new one")
     for name, above in settings.issuers.items():
-        if any(pki.chained(old, authority) for authority in settings.trusted(above)):
-            signer = pki.load_bundle(settings.read(f"{name}.crt"), name)[0]
+        signer = pki.load_bundle(settings.read(f"{name}.crt"), name)[0]
+        # While an authority is replaced, two are trusted: only the controller lets a machine pass to the new one.
+        if any(pki.chained(old, one) and pki.signed_by(signer, one) for one in settings.trusted(above)):
             end = min(now + datetime.timedelta(days=settings.days), pki.valid_until(signer))
             kept = [
                 (extension.value, extension.critical)

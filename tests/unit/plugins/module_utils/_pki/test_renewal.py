@@ -131,6 +131,15 @@ def test_a_machine_that_has_left_gets_nothing(member, authority):
         renewal.issue(left, pem, NOW)
 
 
+def test_nobody_is_taken_from_an_authority_to_the_one_that_replaces_it(member, authority):
+    replaced = Authority("replaced")
+    with open(f"{member.directory}/ca.crt", "ab") as file:
+        file.write(replaced.pem)
+    assert renewal.issue(member, authority.sign(WANTED, pki.new_key()[0], NOW + DAY), NOW)
+    with pytest.raises(pki.PkiError, match="run site"):
+        renewal.issue(member, replaced.sign(WANTED, pki.new_key()[0], NOW + DAY), NOW)
+
+
 def test_who_has_a_role_has_to_be_a_host(member, authority):
     key = pki.new_key()[0]
     pem = authority.sign(WANTED._replace(organizations=frozenset({"fleet:admin"})), key, NOW + DAY)
