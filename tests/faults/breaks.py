@@ -53,6 +53,7 @@ def _take_clock(host: Host) -> None:
 @contextlib.contextmanager
 def own_clocks(lab: Lab, hosts: Sequence[Host]) -> Iterator[None]:
     """Each fleetd has a clock that :func:`set_clock` moves; the kernel's is that of all hosts, and stays as it is."""
+    unpack_package("libfaketime")  # before several threads would
     try:
         lab.each(give_clock, hosts)
         lab.whole()

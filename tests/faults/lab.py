@@ -49,10 +49,10 @@ CLUSTER = os.environ.get("FAULTS_CLUSTER", "faults")
 """Two runs at one time need two names."""
 PREFIX = Keys().prefix
 
-TTL = int(os.environ.get("FAULTS_TTL", "6"))
-"""Seconds that a machine's lease lasts; on a busy machine fleetd may take longer than 6 s to restart."""
+TTL = int(os.environ.get("FAULTS_TTL", "5"))
+"""Seconds that a machine's lease lasts, as by default."""
 INTERVAL = 1
-GRACE = TTL - 1
+GRACE = TTL
 """Seconds that a lost machine is given to stop its OnPartition=stop units."""
 SLACK = float(os.environ.get("FAULTS_SLACK", "3"))
 """Seconds that a machine with two processors and three hosts on it may be late."""
@@ -726,6 +726,7 @@ def _repair(host: Host) -> None:
 
 
 VARIABLES = {
+    "fleet_agent_ttl": f"{TTL}s",
     "fleet_engine_reconcile_interval": float(INTERVAL),
     "fleet_extra_settings": {"partition_grace": f"{GRACE}s"},
 }

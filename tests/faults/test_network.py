@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Links and disks that are bad rather than gone: F11, F24. And what ssh does when a machine is another one."""
+"""Links and disks that are bad rather than gone: F11, F15, F24. And what ssh does when a machine is another one."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from pathlib import Path
 
 from faults import oracle
 from faults.breaks import bad_link, slow_disk
-from faults.lab import CLUSTER, ROOT, SLACK, TTL, Lab, clock, names, witness
+from faults.lab import CLUSTER, PREFIX, ROOT, SLACK, TTL, Lab, clock, names, witness
 from faults.oracle import Violation, Wanted, require
 from localhosts.guest import DISKS
 
@@ -51,6 +51,29 @@ def test_f11_a_slow_disk_under_etcds_leader_ends_no_lease(lab: Lab) -> None:
         lab.note(f"etcd is led by {lab.etcd_leader()}")
     lab.whole()
     _undisturbed(lab, units, before)
+
+
+def test_f15_a_link_that_goes_on_and_off_moves_a_unit_once_at_most(lab: Lab) -> None:
+    """Off for two seconds, which a lease outlives, then for longer than one, with two seconds between."""
+    victim = lab.others(lab.engine_leader(), lab.etcd_leader())[-1]
+    units = {name: witness() for name in names(6)}
+    lab.submit(units)
+    placed = lab.until_active(units)
+    before = oracle.engine_writes(lab.history(), PREFIX)
+    for seconds in [2] * 15 + [TTL + 2] * 5:
+        lab.cut(victim)
+        time.sleep(seconds)
+        lab.heal()
+        time.sleep(2)
+    lab.whole()
+    moved = [name for name in units if placed[name] == [victim]]
+    require(
+        lab.check_converged({name: Wanted("launched") for name in units}, 60),
+        oracle.check_lives(lab.runs(), {name: 2 if name in moved else 1 for name in units}),
+        lab.check_history(),
+    )
+    # a move takes one assignment away, and writes another and the target; a reason may come before it
+    assert oracle.engine_writes(lab.history(), PREFIX) - before <= 4 * len(moved)
 
 
 @contextlib.contextmanager

@@ -1,14 +1,16 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Plays on a cluster that works, whose units notice nothing: F27."""
+"""Plays on a cluster that works, whose units notice nothing: F27, F31."""
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from daytwo.lab import Lab as Plays
+from daytwo.lab import unchanged
 from faults import oracle
 from faults.lab import CLUSTER, PREFIX, Lab, inventory, names, witness
 from faults.oracle import Wanted, require
@@ -59,3 +61,29 @@ def test_f27_a_member_without_its_data_is_replaced(lab: Lab, plays: Plays) -> No
         lab.note(f"{victim} has lost the data of etcd")
         plays.play("etcd_replace.yml", etcd_replace_host=victim.name)
     running.check()
+
+
+def _etcd_down(lab: Lab) -> list[tuple[int, int]]:
+    """From when to when each member was down last, in order."""
+    show = "for moment in Exit Enter; do systemctl show -P Active${moment}TimestampMonotonic etcd; done"
+    return sorted((int(one), int(other)) for one, other in lab.each(lambda host: host.run(show).split()).values())
+
+
+def test_f31_two_plays_at_once_restart_one_member_at_a_time(lab: Lab, plays: Plays) -> None:
+    running, before = Running(lab), _etcd_down(lab)
+    with running.writer, ThreadPoolExecutor() as pool:
+        list(pool.map(lambda _number: plays.play("site.yml", etcd_auto_compaction_retention="2h"), range(2)))
+    moments = [moment for span in _etcd_down(lab) for moment in span]
+    assert min(moments) > max(end for _begin, end in before), "a member was not restarted"
+    assert moments == sorted(moments), "two members were down at one time"
+    assert unchanged(plays.play("site.yml", etcd_auto_compaction_retention="2h"))
+    running.check()
+
+
+def test_f31_a_play_changes_no_member_while_another_is_off(lab: Lab, plays: Plays) -> None:
+    show = "systemctl show -P InvocationID etcd; systemctl cat etcd"
+    others = lab.others(lab[2])
+    before = lab.each(lambda host: host.run(show), others)
+    lab.kill(lab[2])
+    assert lab[2].name in plays.play("site.yml", fails=True, etcd_auto_compaction_retention="3h")
+    assert lab.each(lambda host: host.run(show), others) == before

@@ -11,7 +11,7 @@ from pathlib import Path
 
 FOLDER = Path(__file__).resolve().parents[1] / "faults"
 README = (FOLDER / "README.md").read_text(encoding="utf-8")
-WANTED = set(range(1, 33)) - {15, 28, 30, 31}
+WANTED = set(range(1, 33)) - {28, 30}
 """The faults that this suite is about."""
 
 
@@ -39,7 +39,7 @@ def test_every_fault_has_a_test_with_its_number() -> None:
 def test_every_fault_has_a_result_in_the_documentation() -> None:
     table = (FOLDER.parents[1] / "docs/faults.md").read_text(encoding="utf-8")
     told = re.findall(r"^\| (F\d+(?:, F\d+)*) \|", table, re.MULTILINE)
-    assert [int(number) for row in told for number in re.findall(r"\d+", row)] == sorted({*WANTED, 28, 30, 31})
+    assert [int(number) for row in told for number in re.findall(r"\d+", row)] == sorted({*WANTED, 28, 30})
 
 
 def test_the_table_is_complete() -> None:
