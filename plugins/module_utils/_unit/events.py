@@ -18,13 +18,14 @@ import time
 from collections.abc import Callable, Collection, Iterable
 from typing import TypeVar
 
-from .api import FleetApi
+from .api import FEW, FleetApi
 from .progress import WAITING, Progress, not_up
 
 POLL = 0.25  # seconds between two looks at a server that has no event stream
 FIRST_LOOK = 0.5  # seconds after which to look again, in case a change came before the stream began
 SETTLE = 0.05  # seconds in which events of many units are taken together
 LOOK = 5.0  # seconds after which to look again even if no event came
+LINGER, LINGER_MOST = 0.1, 3.0  # seconds by which each unit without news puts off the look at the others, and all
 DEAF = 1.0  # seconds after which a Ctrl-C is heard at the latest
 
 T = TypeVar("T")
@@ -66,12 +67,25 @@ class Events:
         self._events.put(None)
 
     def pause(self, wanted: set[str], seconds: float, settle: float = SETTLE) -> None:
-        """Until something happens to these units, or of these kinds, or there may be reason to look."""
+        """Until something happens to these units, or of these kinds, or there may be reason to look.
+
+        A look at many units costs as much as the start of a container. As long as some have no news, it could only
+        show that others have failed, which can wait a little.
+        """
         if not self.open:
             time.sleep(min(seconds, POLL))
             return
         pause, self._pause = min(seconds, self._pause), LOOK
-        self.expect(lambda *event: not wanted.isdisjoint(event), pause, settle)
+        end = time.monotonic() + pause
+        silent = {name for name in wanted if "." in name}  # no kind has a dot
+
+        def matters(kind: str, name: str) -> bool:
+            silent.discard(name)
+            return kind in wanted or name in wanted
+
+        if self.expect(matters, pause, settle) and self.open and len(silent) > FEW:
+            linger = min(LINGER * len(silent), LINGER_MOST, end - time.monotonic())
+            self.expect(lambda *event: matters(*event) and not silent, linger, settle)
 
     def expect(self, wanted: Callable[[str, str], bool], seconds: float, settle: float) -> bool:
         """Until ``settle`` seconds after an event whose kind and name are wanted; False: there was none in time."""
