@@ -172,7 +172,8 @@ class Machine:
             raise CtlError("connection refused")
         if words[0] == "backup":
             tags = [word.removeprefix("--tag=") for word in words if word.startswith("--tag=")]
-            self.add(f"saved-{len(self.snapshots)}", datetime.now(UTC), tags)
+            dates = [datetime.fromisoformat(word[7:]).astimezone() for word in words if word.startswith("--time=")]
+            self.add(f"saved-{len(self.snapshots)}", dates[0] if dates else datetime.now(UTC), tags)
         if words[0] == "restore":
             (self.data / "rows").write_text(words[1])
         return json.dumps(self.snapshots)
@@ -235,6 +236,15 @@ def test_a_restore_that_broke_off_is_finished_before_the_replica_starts(machine:
     assert machine.call("prepare") == "newest"
     # what was half removed by then is no backup
     assert [one["tags"] for one in machine.snapshots[1:]] == [["machine:here", "replaced", "old"]]
+
+
+def test_a_backup_by_a_clock_that_was_ahead_does_not_stay_the_newest(machine: Machine) -> None:
+    machine.add("future", datetime.now(UTC) + 1000 * HOUR, ["machine:here"])
+    machine.data.mkdir()
+    (machine.data / "rows").write_text("own")
+    machine.call("save")
+    (machine.data / "rows").unlink()
+    assert machine.call("prepare") == "saved-1"
 
 
 def test_two_machines_never_write_to_one_repository(machine: Machine) -> None:

@@ -19,7 +19,7 @@ import socket
 import subprocess
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -112,6 +112,14 @@ def needed(backups: Sequence[Backup], record: Record, machine: str, empty: bool)
         return latest
     seen = datetime.fromisoformat(record.seen) if record.seen else _NEVER
     return latest if latest.machine != machine and latest.time > seen else None
+
+
+def later_date(backups: Sequence[Backup], now: datetime) -> datetime | None:
+    """The date that a new backup needs to count as the newest, None when its own will do.
+
+    restic knows no order but that of dates. After a clock that was ahead it would keep old backups and forget new ones.
+    """
+    return backups[-1].time + timedelta(seconds=1) if backups and backups[-1].time >= now else None
 
 
 def chosen(backups: Iterable[Backup], moment: datetime) -> Backup | None:
@@ -214,6 +222,7 @@ class Replica:
                 f"{unit} is no service with a backup on this machine: see where it is with fleetctl status {unit}"
             )
         self.settings: dict[str, Any] = json.loads(Path(named[1]).read_text())
+        self._known: list[Backup] = []
         self.copied: dict[str, str] = {}
         """What to save while the container runs."""
         if container:
@@ -257,18 +266,22 @@ class Replica:
     def backups(self) -> list[Backup]:
         """Those in the repository, which is made when there is none. One that does not answer is no empty one."""
         try:
-            return read_backups(self.restic("snapshots", "--json", "--no-lock"))
+            self._known = read_backups(self.restic("snapshots", "--json", "--no-lock"))
         except CtlError as exc:
             try:
                 self.restic("init")
             except CtlError:
                 raise exc from None
-            return []
+        return self._known
 
     def save(self, folders: Mapping[str, str], *tags: str) -> None:
+        date = later_date(self._known, datetime.now(UTC))
         # removes locks of those that are dead, or have not renewed them for half an hour
         self.restic("unlock")
         marks = [f"--tag={tag}" for tag in (f"{_MACHINE}{local_machine_id()}", *tags)]
+        if date:
+            marks.append(f"--time={date.astimezone():%Y-%m-%d %H:%M:%S}")
+            tell(f"the last backup is from the future, so this one is dated {date:%Y-%m-%d %H:%M:%S %Z}: check clocks")
         self.restic("backup", "--quiet", *marks, ".", folders=folders)
 
     def restore(self, backup: Backup, is_old: bool) -> None:
