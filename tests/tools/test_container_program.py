@@ -238,13 +238,18 @@ def test_the_sentence_that_tells_why_there_is_no_container(program: ModuleType, 
     assert program.sentence_of("docker run failed\n") == "docker run failed"
 
 
-def test_an_image_that_was_pulled_for_a_unit_is_noted(docker: Docker) -> None:
+@pytest.mark.parametrize(
+    ("algorithm", "said"),
+    [("sha256:", "Status: Downloaded newer image for web:1"), ("", "Writing manifest to image destination")],
+    ids=["docker", "podman"],
+)
+def test_an_image_that_was_pulled_for_a_unit_is_noted(docker: Docker, algorithm: str, said: str) -> None:
     """And once a day old ones are looked for."""
-    images, shown = docker.root / "flotilla/images", {"Image": f"sha256:{'ab' * 32}"}
+    images, shown = docker.root / "flotilla/images", {"Image": algorithm + "ab" * 32}
     docker.looks({**state("running"), **shown}, {**state("exited"), **shown})
     assert docker.run("web-1", "started", "web:1")[0] == 0
     assert not images.exists(), "it was there before"
-    docker._play("docker", "#!/bin/sh\necho 'Status: Downloaded newer image for web:1' >&2\n")
+    docker._play("docker", f"#!/bin/sh\necho '{said}' >&2\n")
     docker.looks(*[{**state("running"), **shown}] * 2, {**state("exited"), **shown})
     assert docker.run("web-1", "started", "web:1")[0] == 0
     assert [note.name for note in images.iterdir()] == ["ab" * 32]

@@ -201,7 +201,7 @@ class Container:
             said += part
         os.close(reader)
         _child, status = os.waitpid(child, 0)
-        if b"Downloaded newer image" in said:
+        if b"Downloaded newer image" in said or b"Writing manifest to image destination" in said:  # docker, podman
             self._note_image()
         return (said.decode(errors="replace") or "docker run failed\n") if status else ""
 
@@ -210,7 +210,7 @@ class Container:
         try:
             known = self.engine.inspect(self.name)
             # podman says it without the algorithm
-            _before, _field, rest = known.partition(b'"Image":"sha256:')
+            _before, _field, rest = known.replace(b'": ', b'":').replace(b"sha256:", b"").partition(b'"Image":"')
             if rest:
                 os.makedirs(IMAGES, exist_ok=True)
                 os.close(os.open(f"{IMAGES}/{rest[:64].decode()}", os.O_CREAT | os.O_TRUNC | os.O_WRONLY, 0o644))

@@ -13,7 +13,7 @@ for image in *; do
     elif [ ! -s "$image" ]; then
         echo "unused since this was written" >"$image"
     elif [ -n "$(find "$image" -mmin +10080)" ]; then
-        if said=$(docker image rm "sha256:$image" 2>&1) || [ -z "${said##*No such image*}" ]; then
+        if said=$(docker image rm "sha256:$image" 2>&1) || [ -z "${said##*No such image*}" ] || [ -z "${said##*image not known*}" ]; then
             rm "$image"
         else
             : >"$image"
