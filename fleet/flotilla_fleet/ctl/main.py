@@ -9,6 +9,7 @@ what they run. 130: ended by Ctrl-C.
 
 from __future__ import annotations
 
+import gc
 import io
 import os
 import sys
@@ -102,8 +103,10 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def entry() -> None:
-    """The console script."""
-    sys.exit(main())
+    """The program."""
+    status = main()
+    gc.freeze()  # Python would look through all its objects at the end, for a tenth of what a short command takes
+    sys.exit(status)
 
 
 if __name__ == "__main__":
