@@ -8,20 +8,34 @@
   gather_facts: false
   become: true
   tasks:
+    - name: Refuse what is no folder
+      ansible.builtin.fail:
+        msg: "quadlets is '{{ quadlets | default('') }}', which is no folder in {{ '.' | realpath }}: give one with -e quadlets=FOLDER"
+      run_once: true
+      when: quadlets | default('') == '' or source is not ansible.builtin.directory
+
     - name: Find machines that answer
       ansible.builtin.ping:
 
     - name: Deploy or remove by the first of them
       run_once: true
       block:
-        # fleetctl reads them there, with their drop-ins and the files that they name.
+        # fleetctl reads them there, with their drop-ins and the files that they name. copy takes a second for each.
         - name: Bring the folder to a machine
-          ansible.builtin.copy:
-            # paths begin where the command is called
-            src: "{{ [here, quadlets] | path_join }}/"
-            dest: "{{ folder }}"
-            mode: u=rwX,go=
+          ansible.builtin.command:
+            argv: [sh, -c, 'umask 077 && mkdir -p "$0" && base64 --decode | tar -xzo -C "$0" && chmod 700 "$0"', "{{ folder }}"]
+            stdin: "{{ lookup('ansible.builtin.pipe', 'bash -o pipefail -c ' ~ pack | quote ~ ' ' ~ source | quote) }}"
           changed_when: false
+          no_log: true # passwords may be among them
+
+        - name: Decrypt what Ansible Vault has encrypted
+          ansible.builtin.copy:
+            src: "{{ source }}/{{ item }}"
+            dest: "{{ folder }}{{ item }}"
+            mode: "0600"
+          loop: "{{ query('ansible.builtin.lines', 'cd ' ~ source | quote ~ ' && grep -Rl ^.ANSIBLE_VAULT . || :') }}"
+          changed_when: false
+          diff: false
 
         - name: Have fleet run them, or forget them
           ansible.builtin.command:
@@ -35,7 +49,10 @@
             state: absent
           changed_when: false
   vars:
-    here: "{{ '.' | realpath }}"
+    # paths begin where the command is called
+    source: "{{ quadlets | expanduser | realpath }}"
+    # without the variable, the tar of macOS adds files of its own
+    pack: COPYFILE_DISABLE=1 tar -czhf - --exclude=.git -C "$0" . | base64
     # of this run alone: what a killed one has left is not deployed again
     folder: "/run/fleet/deploy/{{ lookup('flotilla.cluster.this_run') }}/"
     prune: "{{ ['--prune=' ~ service_group] if service_group | default('') else [] }}"

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from flotilla_fleet.ctl.change import read_file
 from flotilla_fleet.unit.file import parse_unit
 from flotilla_fleet.unit.quadlet import Options, quadlet_options, refusals, services, sources, with_parts
 
@@ -47,6 +48,7 @@ class Podman:
     def reads(self, files: Mapping[str, str]) -> Made:
         """The files as they are, without fleet."""
         for name, text in files.items():
+            (self.folder / name).parent.mkdir(exist_ok=True)
             (self.folder / name).write_text(text)
         done = subprocess.run(
             [self.program, "-dryrun"],
@@ -146,3 +148,17 @@ def test_a_credential_of_systemd_as_a_file(podman: Podman) -> None:
     made = podman.gets("web.container", {"web.container": text})
     assert "-v %d/pw:/run/pw:ro" in made.value("web.service", "ExecStart")
     assert made.value("web.service", "LoadCredential").startswith("pw:/run/fleet/files/")
+
+
+def test_fleetctl_reads_the_drop_ins_that_podman_does(podman: Podman) -> None:
+    owners = ("container", "shop-.container", "shop-web-.container", "shop-web-a.container", "blog-.container")
+    files = {
+        f"{owner}.d/{name}.conf": f"[Container]\nPodmanArgs=--label={owner}/{name}\n"
+        for number, owner in enumerate(owners)
+        for name in (9 - number, 8 - number)
+    }
+    made = podman.reads({"shop-web-a.container": WEB, **files})
+    theirs = [word for word in made.value("shop-web-a.service", "ExecStart").split() if word.startswith("--label=")]
+    options = read_file(str(podman.folder / "shop-web-a.container")) or []
+    assert [option.value for option in options if option.name == "PodmanArgs"] == theirs
+    assert len(theirs) == 5

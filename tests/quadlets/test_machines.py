@@ -10,6 +10,8 @@ from __future__ import annotations
 
 import os
 import shutil
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -98,6 +100,15 @@ def test_what_a_named_folder_has_no_more_goes_and_the_rest_runs_on(machines: Mac
     assert len(running() & before) == CONTAINERS - 1
     assert "photos-backup.container" not in machines.where(machines.hosts[0])
     machines.play("quadlets.yml", quadlets=str(PHOTOS), service_group="photos")
+
+
+def test_a_file_that_vault_has_encrypted_is_the_same_file(machines: Machines, tmp_path: Path) -> None:
+    folder = Path(shutil.copytree(PHOTOS, tmp_path / "my photos"))
+    (tmp_path / "password").write_text("word")
+    vault = [f"--vault-password-file={tmp_path}/password"]
+    program = Path(sys.executable).with_name("ansible-vault")
+    subprocess.run([program, "encrypt", *vault, folder / "photos.env"], check=True, capture_output=True, input=b"")
+    assert unchanged(machines.play("quadlets.yml", more=vault, quadlets=str(folder), service_group="photos"))
 
 
 def test_all_of_it_runs_again_when_its_machine_dies(machines: Machines) -> None:

@@ -100,13 +100,23 @@ def read_file(path: str) -> list[UnitOption] | None:
     """The options of a unit file, and of a Quadlet's drop-ins; None when there is no such file."""
     options = _read_file(path)
     if options is not None and is_quadlet(path):
-        folder, name = os.path.split(path)
-        names = [os.path.join(folder, each) for each in dict.fromkeys((template_of(name), name)) if each]
-        drop_ins = [file for each in names for file in sorted(glob.glob(f"{glob.escape(each)}.d/*.conf"))]
-        options += [option for file in drop_ins for option in _read_file(file) or ()]
+        options += [option for file in _drop_ins(path) for option in _read_file(file) or ()]
     if options is not None and not options:
         raise CtlError(f"Error creating units: {path} has no options")
     return options
+
+
+def _drop_ins(path: str) -> list[str]:
+    """Those of a Quadlet as podman takes them: by their own names, and of two with one name the more special."""
+    folder, name = os.path.split(path)
+    kind, words = name.rpartition(".")[2], prefix_of(name).split("-")
+    beginnings = [f"{'-'.join(words[:count])}-.{kind}" for count in range(1, len(words))]
+    files = {
+        os.path.basename(file): file
+        for owner in filter(None, (kind, *beginnings, template_of(name), name))
+        for file in glob.glob(f"{glob.escape(os.path.join(folder, owner))}.d/*.conf")
+    }
+    return [files[key] for key in sorted(files)]
 
 
 def _read_file(path: str) -> list[UnitOption] | None:
