@@ -172,7 +172,7 @@ test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on 
 	$(BIN)/pytest tests/daytwo
 
 ##@ Measurements
-.PHONY: bench-up bench-failover bench-fleet bench-deploy bench-services bench-etcd bench-scale bench-page
+.PHONY: bench-up bench-failover bench-fleet bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets
 bench-up: venv ## the play beside a script that does the minimum, on fresh hosts
 	@$(BIN)/python tests/bench/bench_up.py
 
@@ -184,6 +184,12 @@ bench-fleet: venv ## our fleet beside upstream's, on the same hosts in one run
 
 bench-deploy: venv ## containers deployed by role service beside Swarm's, on the same hosts in one run
 	@$(BIN)/python tests/bench/bench_deploy.py
+
+bench-quadlets: venv ## 100 Quadlets until they are active, beside 100 services with docker: about six minutes
+	@$(BIN)/python tests/bench/bench_quadlets.py
+
+bench-power: venv ## from power-on to all units active, beside one machine with plain systemd (UNITS=30)
+	@$(BIN)/python tests/bench/bench_power.py
 
 bench-services: venv ## what users notice of an update, a changed password and the proxy: about five minutes
 	@$(BIN)/python tests/bench/bench_services.py

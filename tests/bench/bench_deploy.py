@@ -33,7 +33,7 @@ _SPARE_COPIES = 9
 #: What is measured: text, and the most that ours may take, as a ratio to what is beside it or, with "s", in seconds.
 #: What processors spend is told and not judged: Swarm waits more than it works.
 GOALS: dict[str, tuple[str, float, str]] = {
-    "deploy": ("copies running, from the start of the play or the command, s", 1.0, ""),
+    "deploy": ("copies running, from the start of the play or the command, s", 0.7, ""),
     "cpu": ("the same in seconds of processors", math.inf, ""),
     "failover": ("all copies running again after a machine was lost, s", 0.5, ""),
     "unit": ("one container: systemctl start beside docker run, s", 1.3, ""),

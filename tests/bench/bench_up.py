@@ -23,7 +23,7 @@ HERE = Path(__file__).resolve().parent
 CLUSTER = "bench"
 
 #: The most that the play may take, in times of the script.
-GOALS = {"cached": 1.5, "installed": 3.0}
+GOALS = {"cached": 1.5, "installed": 1.6}
 SECOND_RUN_GOAL = 5.0  # seconds
 
 _TIMEOUT = 600.0
