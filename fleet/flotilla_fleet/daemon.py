@@ -269,6 +269,7 @@ class Daemon:
         self.presence = Presence(
             self.etcd, keys, self.machine, config.machine_ttl, state_files, self.agent.on_lease, self.agent.mend
         )
+        self.engine.presence = self.presence
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
         self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
         login = Path(config.state_directory).parent / "motd"

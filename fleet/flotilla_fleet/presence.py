@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import os
 import secrets
 import time
@@ -147,6 +148,11 @@ class Presence:
         self._changed = asyncio.Event()
         self._warnings: dict[str, tuple[str, ...]] = {}
         self._nonce = ""
+        self._deadline, self._lapsed_at = math.inf, -math.inf
+
+    def lapsed_at(self) -> float:
+        """The last moment at which this process, though alive, was not sure of a lease that it had had."""
+        return now() if self._deadline <= now() else self._lapsed_at
 
     async def run(self) -> None:
         """Register and keep the lease, for ever."""
@@ -210,12 +216,14 @@ class Presence:
         try:
             await lease.hold(self._look_after(lease), on_renewed=self._remember_deadline)
         except LeaseLost as exc:
+            self._deadline = now()
             self._report(f"machine {self.machine.id} was taken for dead: {exc}; registering again")
             await self.on_lease(None)
         finally:
             self.lease = None
 
     def _remember_deadline(self, lease: Lease) -> None:
+        self._lapsed_at, self._deadline = self.lapsed_at(), lease.deadline
         self.state_files.keep("deadline", {"boottime": lease.deadline})
 
     async def _look_after(self, lease: Lease) -> None:

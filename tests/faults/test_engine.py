@@ -11,8 +11,10 @@ import time
 
 import pytest
 from faults import oracle
-from faults.lab import INTERVAL, SLACK, TTL, Host, Lab, names, wait, witness
+from faults.lab import INTERVAL, PREFIX, SLACK, TTL, Host, Lab, names, wait, witness
 from faults.oracle import Wanted, require
+
+from flotilla_fleet.etcd import Etcd
 
 ENGINE_TTL = 5
 """Seconds that leadership lasts: five reconcile intervals of one second."""
@@ -90,5 +92,26 @@ def test_f22_a_unit_that_fits_nowhere_says_why_and_runs_when_it_fits(lab: Lab) -
     require(
         lab.check_converged({name: Wanted("launched")}),
         oracle.check_lives(lab.runs(), {name: 1}),
+        lab.check_history(),
+    )
+
+
+@pytest.mark.quick
+def test_leases_that_etcd_ends_all_at_once_move_nothing(lab: Lab) -> None:
+    """It does so when it has stood still. The engine's own machine comes first here, and all others at its heels."""
+    units = {name: witness() for name in names(6)}
+    lab.submit(units)
+    lab.until_active(units)
+    before, own = lab.invocations(), lab.engine_leader().machine
+
+    async def revoke(client: Etcd) -> None:
+        for kv in sorted((await client.prefix(f"{PREFIX}presence/")).kvs, key=lambda kv: own not in kv.key):
+            await client.lease_revoke(kv.lease)
+
+    lab.etcd(revoke)
+    lab.whole()
+    require(
+        lab.check_converged({name: Wanted("launched") for name in units}),
+        oracle.check_same(before, lab.invocations()),
         lab.check_history(),
     )

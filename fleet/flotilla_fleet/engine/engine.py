@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import math
 import secrets
 import time
 from collections.abc import Collection, Sequence
@@ -22,7 +23,7 @@ from dataclasses import replace
 from .. import etcd as e
 from ..keys import Keys
 from ..model import Target
-from ..presence import Lease, LeaseLost
+from ..presence import Lease, LeaseLost, Presence
 from ..presence import now as presence_now
 from ..state_files import StateFiles
 from ..unit.file import requirements
@@ -45,6 +46,7 @@ TAKEOVER_LEAST = 10  # units that any machine may hold even then
 BOOT_SECONDS = 60.0
 """So long machines that have just booted, all of them, wait for those that are not there yet: power has come back."""
 BOOT_GATHER = 1.0  # seconds in which leases from before the power cut end, one after the other
+RETURN_SECONDS = 8.0  # so long a machine that is alive may need to register again, when etcd has ended its lease
 REFUSED_SECONDS = 60.0  # so long a unit of which etcd refuses the records is left alone, unless its owner changes it
 SHARE = 4  # planning takes at most one part in this many of the time, however large the cluster is
 
@@ -70,6 +72,15 @@ def boot_wait(booted: Collection[float], moment: float, missing: float) -> float
     if young and len(young) == len(booted):
         return min(young) + BOOT_SECONDS - moment
     return BOOT_GATHER - missing if young else 0.0
+
+
+def return_wait(steady: float, missing: float) -> float:
+    """Seconds for which a machine that has been ``missing`` for so long may be alive all the same; 0 or less: none.
+
+    An etcd that has stood still ends the leases of all. The engine knows that by its own machine, which is alive, and
+    has been sure of its lease for ``steady`` seconds only.
+    """
+    return RETURN_SECONDS - missing if steady < missing + RETURN_SECONDS else 0.0
 
 
 def next_pause(pause: float, left: float) -> float:
@@ -116,6 +127,8 @@ class Engine:
         self._led_since = 0.0
         self._resigned = False
         self._held_until = 0.0
+        self.presence: Presence | None = None
+        """That of the engine's own machine."""
 
     def hold(self) -> None:
         """Lead nobody for a moment: another registry was accepted, in which machines that are there are not yet.
@@ -299,8 +312,14 @@ class Engine:
     def _wake_in(self, seconds: float) -> None:
         asyncio.get_running_loop().call_later(seconds, self._changed.set)
 
+    def _steady(self, moment: float) -> float:
+        """Seconds since the engine's own machine could have been taken for dead."""
+        if self.presence is None:
+            return math.inf
+        return 0.0 if self.image.is_gone(self.machine_id) else moment - self.presence.lapsed_at()
+
     def _waiting(self, moment: float) -> dict[str, str]:
-        """Units of lost machines that may still be booting, or about to stop an ``OnPartition=stop`` unit."""
+        """Units of lost machines that may still be booting or alive, or about to stop an ``OnPartition=stop`` unit."""
         waiting, soonest = {}, 0.0
         booted = [machine.booted for machine in self.image.presence.values()]
         for name, target in self.image.targets.items():
@@ -310,6 +329,8 @@ class Engine:
             missing = moment - self._lost[machine]
             if (left := boot_wait(booted, time.time(), missing)) > 0:
                 waiting[name] = f"waits for machine {machine}, which may still be booting, as all others have just done"
+            elif (left := return_wait(self._steady(moment), missing)) > 0:
+                waiting[name] = f"waits for machine {machine}, which may be alive, as etcd has failed others, too"
             elif (left := self.grace - missing) > 0 and self._must_stop(name, target, machine):
                 waiting[name] = f"waits until machine {machine}, which was lost, has surely stopped it"
             else:

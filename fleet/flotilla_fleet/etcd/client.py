@@ -373,7 +373,7 @@ class Etcd:
             return answer
         if late:
             self._drop(first)
-        raise e.Unreachable(str(last))
+        raise e.Unreachable(f"etcd has no quorum, or cannot be reached from here: {last}")
 
     async def get(self, key: str) -> e.KV | None:
         result = await self.range(key)

@@ -17,7 +17,16 @@ from world import A, B, C
 
 from flotilla_fleet.cluster_guard import ClusterGuard, accept
 from flotilla_fleet.engine import engine as engines
-from flotilla_fleet.engine.engine import PAUSE, PAUSE_MOST, TAKEOVER_LEAST, boot_wait, next_pause, takeover_limit
+from flotilla_fleet.engine.engine import (
+    PAUSE,
+    PAUSE_MOST,
+    RETURN_SECONDS,
+    TAKEOVER_LEAST,
+    boot_wait,
+    next_pause,
+    return_wait,
+    takeover_limit,
+)
 from flotilla_fleet.etcd import (
     op_put,
     prefix_end,
@@ -189,3 +198,10 @@ async def test_who_follows_another_registry_leads_when_others_had_time_to_come(
     assert time.monotonic() - begun > 0.4
     await engine.resign()
     reading.cancel()
+
+
+def test_lost_machines_are_waited_for_when_the_engines_own_was_lost_with_them() -> None:
+    assert return_wait(steady=3600, missing=0) == 0, "a machine has died"
+    assert return_wait(steady=0, missing=0) == RETURN_SECONDS
+    assert return_wait(steady=4, missing=3) == RETURN_SECONDS - 3, "its own was back first"
+    assert return_wait(steady=0, missing=RETURN_SECONDS) == 0, "its own never registers"
