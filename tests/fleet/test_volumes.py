@@ -10,7 +10,7 @@ import json
 import os
 import re
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -161,7 +161,7 @@ class Machine:
         patch.setattr(volumes, "local_machine_id", lambda: "here")
         patch.setattr(volumes, "_output", self.run)
 
-    def run(self, words: Sequence[str], _environment: Mapping[str, str] | None = None) -> str:
+    def run(self, words: Sequence[str], *more: Any) -> str:
         if words[0] == "systemctl":
             return f"{self.restarts}\n"
         if words[0] == "flock":
@@ -170,6 +170,9 @@ class Machine:
         self.done.append(words[0])
         if self.broken in ("all", words[0]):
             raise CtlError("connection refused")
+        if self.broken == f"moves during {words[0]}":
+            self.holder = "there"
+            OUTPUT(["env", "--default-signal=INT", "sleep", "60"], *more)
         if words[0] == "backup":
             tags = [word.removeprefix("--tag=") for word in words if word.startswith("--tag=")]
             dates = [datetime.fromisoformat(word[7:]).astimezone() for word in words if word.startswith("--time=")]
@@ -256,6 +259,16 @@ def test_two_machines_never_write_to_one_repository(machine: Machine) -> None:
     with pytest.raises(CtlError, match="is on another machine by now"):
         machine.call("save")
     assert len(machine.snapshots) == 1
+
+
+def test_a_backup_ends_when_the_replica_moves_meanwhile(machine: Machine) -> None:
+    """Else it would be the newest when it is done, and replace what the other machine has written since."""
+    machine.data.mkdir()
+    (machine.data / "rows").write_text("own")
+    machine.broken, begun = "moves during backup", datetime.now(UTC)
+    with pytest.raises(CtlError, match="is on another machine by now"):
+        machine.call("save")
+    assert datetime.now(UTC) - begun < timedelta(seconds=50)
 
 
 def test_systemd_hears_while_a_restore_waits_for_a_backup(

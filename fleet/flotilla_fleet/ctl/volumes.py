@@ -15,6 +15,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import socket
 import subprocess
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -41,7 +42,8 @@ _MACHINE = "machine:"
 _SETTINGS = re.compile(rf"^Backup=({FILES}/\S+)$", re.MULTILINE)
 _ANONYMOUS = re.compile("[0-9a-f]{64} ?$")
 _NEVER = datetime.fromtimestamp(0, UTC)
-ALIVE = 30.0  # seconds between two signs for systemd that a restore goes on
+ALIVE = 2.0  # seconds between two signs for systemd that a program goes on, and two looks whether it may
+GOES_ON = "EXTEND_TIMEOUT_USEC=90000000"
 
 # restic keeps paths as it finds them. So it gets to see the volumes where the container has them, whatever engine and
 # disk they are on. Nobody else sees these mounts.
@@ -186,19 +188,31 @@ def unsaved(containers: Iterable[str], volumes: Iterable[str], saved: Collection
 # -- one replica ---------------------------------------------------------------
 
 
-def _output(words: Sequence[str], environment: Mapping[str, str] | None = None) -> str:
-    """What a program prints; :class:`CtlError` with its last words when it fails. systemd hears that it goes on."""
+def _output(
+    words: Sequence[str], environment: Mapping[str, str] | None = None, guard: Callable[[], None] = lambda: None
+) -> str:
+    """What a program prints; :class:`CtlError` with its last words when it fails. systemd hears that it goes on.
+
+    :arg guard: is called while it runs, and interrupts it by raising
+    """
     said = problem = ""
     try:
-        with subprocess.Popen(
+        process = subprocess.Popen(
             words, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, errors="replace"
-        ) as process:
-            while process.returncode is None:
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    said, problem = process.communicate(timeout=ALIVE)
-                notify(f"EXTEND_TIMEOUT_USEC={ALIVE * 3e6:.0f}")
+        )
     except FileNotFoundError:
         raise CtlError(f"{words[0]} is not installed on this machine: deploy the service again") from None
+    try:
+        while process.returncode is None:
+            try:
+                said, problem = process.communicate(timeout=ALIVE)
+            except subprocess.TimeoutExpired:
+                guard()
+            notify(GOES_ON)
+    except CtlError:
+        process.send_signal(signal.SIGINT)  # restic takes its lock out of the repository
+        process.communicate()
+        raise
     if process.returncode:
         raise CtlError(" ".join(problem.split())[-600:] or f"{words[0]} ended with {process.returncode}")
     return said
@@ -222,6 +236,8 @@ class Replica:
                 f"{unit} is no service with a backup on this machine: see where it is with fleetctl status {unit}"
             )
         self.settings: dict[str, Any] = json.loads(Path(named[1]).read_text())
+        self.guard: Callable[[], None] = lambda: None
+        """Raises :class:`CtlError` when restic must not go on."""
         self._known: list[Backup] = []
         self.copied: dict[str, str] = {}
         """What to save while the container runs."""
@@ -261,7 +277,7 @@ class Replica:
         own = f"{self.container}-{socket.gethostname()}" if self.settings["global"] else self.container
         repository = f"{self.settings['target'].rstrip('/')}/{own}"
         environment = {"RESTIC_CACHE_DIR": CACHE, "RESTIC_REPOSITORY": repository, **self.settings["environment"]}
-        return _output(command, {**os.environ, **environment})
+        return _output(command, {**os.environ, **environment}, self.guard)
 
     def backups(self) -> list[Backup]:
         """Those in the repository, which is made when there is none. One that does not answer is no empty one."""
@@ -291,7 +307,7 @@ class Replica:
         """
         said = described(backup, datetime.now(UTC))
         tell(f"restores {said}")
-        notify(f"STATUS=restores {said}\nEXTEND_TIMEOUT_USEC={ALIVE * 3e6:.0f}")
+        notify(f"STATUS=restores {said}\n{GOES_ON}")
         folders = self.record.folders
         self.keep(restore=backup.id)
         if self.record.removed != backup.id and not self.is_empty():
@@ -381,11 +397,15 @@ def _prepare(_session: Session, replica: Replica) -> None:
         tell("there is no backup yet: starts with empty volumes")
 
 
-def _has_to_save(session: Session, replica: Replica) -> bool:
-    """Whether there are data that are the replica's. Two machines never write to one repository."""
+def _check_place(session: Session, replica: Replica) -> None:
+    """Two machines never write to one repository. One that is cut off gets no answer, and stops as well."""
     unit = session.client.unit(replica.unit)
     if unit is None or unit.machine_id not in ("", local_machine_id()):
         raise CtlError(f"{replica.unit} is on another machine by now: what is here is not saved")
+
+
+def _has_to_save(replica: Replica) -> bool:
+    """Whether there are data that are the replica's."""
     if replica.record.restore:
         raise CtlError(f"{replica.unit} is being restored: what is here is not saved")
     if replica.is_empty():
@@ -397,10 +417,14 @@ def _has_to_save(session: Session, replica: Replica) -> bool:
 def _save(session: Session, replica: Replica, at_rest: bool = False) -> None:
     settings = replica.settings
     with replica.alone():
-        if not _has_to_save(session, replica):
+        _check_place(session, replica)
+        if not _has_to_save(replica):
             return
         if settings["before"] and not at_rest:
             _output(["docker", "exec", replica.container, "sh", "-c", settings["before"]])
+        if not at_rest:  # the next machine waits for a last backup, and for no other
+            replica.guard = lambda: _check_place(session, replica)
+            replica.guard()
         replica.backups()
         replica.save(replica.record.folders if at_rest else replica.copied)
         replica.keep(saved=datetime.now(UTC).isoformat())
