@@ -1,0 +1,80 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Where systemd does otherwise than people guess, and what becomes of it with fleet: the table of docs/units.md."""
+
+from __future__ import annotations
+
+import base64
+import time
+
+import pytest
+from faults.lab import LIGHT, SLACK, Host, Lab, on, wait
+
+from flotilla_fleet.agent.agent import HALT_FIRST
+from flotilla_fleet.unit.records import FILES
+
+
+def _submit(lab: Lab, units: dict[str, str], desired: str = "launched") -> Host:
+    lab.submit({name: f"{text}[X-Fleet]\n{on(lab[0])}" for name, text in units.items()}, desired)
+    wait("their files", 30, lambda: set(units) <= set(lab[0].files()))
+    return lab[0]
+
+
+def test_what_is_bound_to_a_unit_that_crashes_comes_back(lab: Lab) -> None:
+    again = f"{LIGHT}Restart=always\nRestartSec=1\n"
+    units = {"t-db.service": again, "t-bound.service": f"[Unit]\nBindsTo=t-db.service\nAfter=t-db.service\n{again}"}
+    host = _submit(lab, units)
+    lab.until_active(units)
+    before = set(lab.invocations().values())
+    host.run("systemctl kill --signal=KILL t-db.service")
+    wait("both run anew", HALT_FIRST + 5 + SLACK, lambda: len(set(lab.invocations().values()) - before) == 2)
+
+
+def test_on_failure_fires_at_each_try_and_fleet_adds_none(lab: Lab) -> None:
+    host = _submit(lab, {"t-tell.service": "[Service]\nExecStart=/bin/sh -c 'echo told >>/run/t-log'\n"}, "loaded")
+    host.run("rm -f /run/t-log")
+    limits = "[Unit]\nOnFailure=t-tell.service\nStartLimitBurst=3\nStartLimitIntervalSec=60\n"
+    fails = "[Service]\nExecStart=/bin/sh -c 'echo try >>/run/t-log; exit 1'\nRestart=always\nRestartSec=1\n"
+    _submit(lab, {"t-fails.service": limits + fails})
+    wait("systemd gives up", 30, lambda: lab.shown()[host.name].get("t-fails.service") == "failed")
+    time.sleep(HALT_FIRST + 2)
+    log = host.run("cat /run/t-log").split()
+    assert (log.count("try"), log.count("told")) == (3, 4 if _version(host) >= 254 else 1)
+
+
+def test_fleetctl_restart_ends_a_delay_that_has_grown(lab: Lab) -> None:
+    if _version(lab[0]) < 254:
+        pytest.skip("RestartSteps= came with systemd 254: HOSTS_SUITE=trixie")
+    host = _submit(lab, {"t-slow.service": f"{LIGHT}Restart=always\nRestartSteps=1\nRestartMaxDelaySec=1h\n"})
+    delay = "systemctl show -P RestartUSecNext t-slow.service"
+    lab.until_active(["t-slow.service"])
+    host.run("systemctl kill --signal=KILL t-slow.service")
+    wait("a long delay", 10, lambda: host.run(delay).strip() == "1h")
+    host.run("fleetctl restart t-slow.service")
+    assert host.run(delay).strip() == "100ms"
+
+
+def test_a_pattern_is_no_name_of_a_unit(lab: Lab) -> None:
+    lab.submit({"t-web@.service": LIGHT}, "inactive")
+    assert lab[0].run("fleetctl start 't-web@*.service' >&2; echo $?").strip() == "1"
+    assert list(lab.keys("unit")) == ["unit/t-web@.service"]
+
+
+def test_an_unknown_key_is_told_in_the_journal_alone(lab: Lab) -> None:
+    host = _submit(lab, {"t-typo.service": f"{LIGHT}Restrat=always\n"})
+    lab.until_active(["t-typo.service"])
+    assert "Restrat" in host.run("fleetctl journal t-typo.service")
+
+
+def test_a_file_of_the_cluster_is_a_credential(lab: Lab) -> None:
+    file = {"name": "t/word", "content": base64.b64encode(b"open sesame").decode(), "mode": "0400", "versioned": True}
+    path = f"{FILES}/{lab[1].api('PUT', '/fleet/v1/files', file).body['name']}"
+    reads = f"LoadCredential=word:{path}\nExecStartPre=/bin/cp %d/word /run/t-word\n"
+    host = _submit(lab, {"t-reads.service": LIGHT + reads})
+    lab.until_active(["t-reads.service"])
+    assert host.run("cat /run/t-word") == "open sesame"
+
+
+def _version(host: Host) -> int:
+    return int(host.run("systemctl --version").split()[1])
