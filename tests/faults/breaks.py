@@ -6,60 +6,34 @@
 from __future__ import annotations
 
 import contextlib
-import shutil
 import subprocess
 import sys
 import time
 from collections.abc import Iterator, Sequence
 
-from localhosts.system import write_file
-from support.etcd import unpack_package
+import pytest
 
-from .lab import HERE, Host, Lab, wait
-
-_LIBRARY = "usr/lib/*/faketime/libfaketimeMT.so.1"
-_CLOCK = "run/faults/clock"
-_DROPIN = "run/systemd/system/fleet.service.d/clock.conf"
-# Only the time of day: the kernel's other clocks do not jump either.
-_FAKED = f"""[Service]
-Environment=LD_PRELOAD=/run/faults/libfaketime.so FAKETIME_TIMESTAMP_FILE=/{_CLOCK}
-Environment=FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_CACHE_DURATION=1
-"""
+from . import clocks
+from .lab import HERE, Host, wait
 
 
 def set_clock(host: Host, seconds: float) -> None:
-    """Let the host's fleetd see the time of day so many seconds from now, within a second; see :func:`own_clocks`."""
-    write_file(host.root / _CLOCK, f"{seconds:+.0f}s\n")
-
-
-def give_clock(host: Host) -> None:
-    """Let the host's fleetd have a clock of its own, until the next boot at the latest."""
-    package = unpack_package("libfaketime")
-    assert package is not None, "the distribution's packages have no libfaketime"
-    (library,) = package.glob(_LIBRARY)
-    (host.root / "run/faults").mkdir(exist_ok=True)
-    shutil.copy(library, host.root / "run/faults/libfaketime.so")
-    set_clock(host, 0)
-    write_file(host.root / _DROPIN, _FAKED)
-    host.run("systemctl daemon-reload && systemctl restart fleet", timeout=60)
-
-
-def _take_clock(host: Host) -> None:
-    if host.is_on and (host.root / _DROPIN).exists():
-        (host.root / _DROPIN).unlink()
-        host.run("systemctl daemon-reload && systemctl restart fleet", timeout=60)
+    """Let the host's etcd and fleetd see the time of day so many seconds from now, until they are restarted."""
+    for process in filter(None, map(host.main_pid, ("etcd", "fleet"))):
+        clocks.set_time(process, seconds)
 
 
 @contextlib.contextmanager
-def own_clocks(lab: Lab, hosts: Sequence[Host]) -> Iterator[None]:
-    """Each fleetd has a clock that :func:`set_clock` moves; the kernel's is that of all hosts, and stays as it is."""
-    unpack_package("libfaketime")  # before several threads would
+def own_clocks(hosts: Sequence[Host]) -> Iterator[None]:
+    """What :func:`set_clock` does to these is undone at the end; the kernel's clock stays as it is."""
+    if not clocks.SUPPORTED:
+        pytest.skip("clocks of processes are moved on x86-64 only")
     try:
-        lab.each(give_clock, hosts)
-        lab.whole()
         yield
     finally:
-        lab.each(_take_clock, hosts)
+        for host in hosts:
+            if host.is_on:
+                set_clock(host, 0)
 
 
 @contextlib.contextmanager

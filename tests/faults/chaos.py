@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
-from .breaks import bad_link, frozen, full_units_folder, give_clock, set_clock
+from .breaks import bad_link, frozen, full_units_folder, set_clock
 from .lab import TTL, Host, Lab
 
 HOUR = 3600.0
@@ -64,7 +64,6 @@ def _power(lab: Lab, host: Host, _size: float) -> Iterator[None]:
     lab.kill(host)
     yield
     lab.start(host)
-    give_clock(host)
 
 
 @contextlib.contextmanager

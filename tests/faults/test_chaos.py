@@ -37,7 +37,7 @@ def test_f32_random_faults_break_no_invariant(lab: Lab, number: int) -> None:
 
 def random_faults(lab: Lab, seed: int, seconds: float) -> None:
     """The body of F32."""
-    with own_clocks(lab, lab.hosts):
+    with own_clocks(lab.hosts):
         with Writer(lab, 2) as writer:
             wanted, stop, healed = _rounds(lab, seed, seconds)
         good = sum(200 <= call.status < 300 for call in writer.calls)

@@ -53,7 +53,7 @@ def test_f23_clocks_that_jump_change_nothing(lab: Lab) -> None:
         ("all go back by five hours", lab.hosts, months - 5 * HOUR),
         ("one is right, the others are months ahead", [lab[1]], 0),
     ]
-    with own_clocks(lab, lab.hosts):
+    with own_clocks(lab.hosts):
         units = _units(lab)
         before, epoch = lab.invocations(), lab.keys()["leader"]
         for number, (what, hosts, seconds) in enumerate(jumps):
@@ -121,7 +121,7 @@ def test_f29_a_machine_that_wakes_up_stops_what_runs_elsewhere(lab: Lab) -> None
 def test_f23_a_machine_that_wakes_in_another_year_comes_back_when_its_clock_is_right(lab: Lab) -> None:
     """Until then no certificate is good there: it says so, starts nothing, and the others go on."""
     victim = lab.others(lab.engine_leader())[-1]
-    with own_clocks(lab, [victim]):
+    with own_clocks([victim]):
         units = _units(lab)
         mine = sorted(lab.active()[victim.name])
         before = {key: value for key, value in lab.invocations().items() if not key.startswith(f"{victim}/")}
