@@ -44,10 +44,12 @@ class Application:
     project: str = ""
     also: tuple[tuple[int, str, str], ...] = ()
     keeps_data: bool = False
+    home: Path = HERE / "apps"
 
 
 APPLICATIONS = {
     "blog": Application(8080, "wordpress:6.8-apache", "wordpress:6.9-apache"),
+    "counter": Application(8089, '"1"', '"2"', file="app/app.py", home=HERE.parents[1] / "examples"),
     "documents": Application(8085, "s4.9", "s4.10", keeps_data=True),
     "feeds": Application(8081, "2.2.9", "2.2.10"),
     "git": Application(3000, "gitea:1.24", "gitea:1.25", keeps_data=True),
@@ -75,8 +77,8 @@ class Machines(Lab):
     def __init__(self, folder: Path) -> None:
         super().__init__(folder, CLUSTER, "c-")
         self.visits: dict[str, int] = {}
-        for name in APPLICATIONS:
-            shutil.copytree(HERE / "apps" / name, folder / name)
+        for name, application in APPLICATIONS.items():
+            shutil.copytree(application.home / name, folder / name)
 
     def deploy(self, name: str, **variables: str) -> int:
         """The number of changed tasks."""
@@ -128,6 +130,7 @@ def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
     cluster = Machines(tmp_path_factory.mktemp("compose"))
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PATH", str(docker_compose.folder()), prepend=os.pathsep)
+        patch.setenv("COUNTER_PASSWORD", "of-the-example")
         cluster.up()
         cluster.play("site.yml")
         cluster.play(str(HERE / "images.yml"), archive=str(archive))
