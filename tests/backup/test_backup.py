@@ -12,9 +12,11 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import socket
 import subprocess
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -60,6 +62,14 @@ class Machines(Lab):
             if "accepting" in self.on(host, "docker exec ledger-1 pg_isready --host=127.0.0.1 2>&1 || true"):
                 return host
         return ""
+
+    def listening(self, *asked: str) -> list[str]:
+        """Those of the hosts that have its port: to ask so takes no processor from a restore."""
+        hosts = []
+        for host in asked:
+            with suppress(OSError), socket.create_connection((self.addresses[self.hosts.index(host)], 5432), 1):
+                hosts.append(host)
+        return hosts
 
     def sql(self, host: str, text: str) -> str:
         return self.on(host, f'docker exec ledger-1 psql -qAt -U postgres -c "{text}"').strip()
@@ -115,9 +125,11 @@ def test_it_answers_elsewhere_with_every_row_of_the_last_backup(machines: Machin
     others = [host for host in machines.hosts if host != place]
     killed = time.monotonic()
     machines.tool("kill", "--cluster", CLUSTER, place)
-    now = wait("the database elsewhere", 300, lambda: machines.place(*others))
+    there = wait("its container elsewhere", 300, lambda: machines.listening(*others))
+    now = wait("the database elsewhere", 300, lambda: machines.place(*there))
     seconds = time.monotonic() - killed
     assert machines.rows(now) >= saved
+    wait("its health check", 60, lambda: "is healthy" in machines.status(now))
     assert re.search(
         r'Status: "container is healthy; volumes are from the backup of .* UTC, .* old when it started',
         machines.status(now),

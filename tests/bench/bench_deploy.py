@@ -35,6 +35,7 @@ _SPARE_COPIES = 9
 GOALS: dict[str, tuple[str, float, str]] = {
     "deploy": ("copies running, from the start of the play or the command, s", 0.7, ""),
     "cpu": ("the same in seconds of processors", math.inf, ""),
+    "floor": ("as many by docker run alone, without Ansible, fleet and units, s", math.inf, ""),
     "failover": ("all copies running again after a machine was lost, s", 0.5, ""),
     "unit": ("one container: systemctl start beside docker run, s", 1.3, ""),
     "again": ("second run of the play with as many services, s", 5.0, "s"),
@@ -126,6 +127,7 @@ def measure_ours(lab: Lab, options: argparse.Namespace, logs: Path, progress: Pr
         found["cpu"].append(spent.cpu)
         progress.say(f"{options.copies} copies run after {spent.wall:.1f} s; {told(spent)}")
         deploy(lab, logs / "deploy-none.log", [])
+        found["floor"].append(measure_floor(lab, options.copies))
     for _ in range(options.tries):
         deploy(lab, logs / "deploy-copies.log", services(copies=_SPARE_COPIES))
         victim = machine_that_leads_nothing(lab)
@@ -165,6 +167,17 @@ def revive(lab: Lab, victim: str) -> None:
     with fleet_of(lab, lab.names[0]) as fleet:
         wait(f"{victim} to be back", 180, fleet.whole)
     lab.on(victim, "until docker info >/dev/null 2>&1; do sleep 0.2; done", timeout=60)
+
+
+def measure_floor(lab: Lab, copies: int) -> float:
+    """Seconds that docker itself takes for so many containers, two at a time on each host."""
+    each = -(-copies // len(lab.names))
+    run = "docker run --detach flotilla-bench:1 /bin/busybox sleep 1000000"
+    begun = time.monotonic()
+    lab.on_all(f"seq {each} | xargs --max-procs=2 --replace {run}", timeout=_WAIT)
+    seconds = time.monotonic() - begun
+    lab.on_all("docker ps --quiet | xargs docker rm --force", timeout=_WAIT)
+    return seconds * copies / (each * len(lab.names))
 
 
 def measure_starts(lab: Lab, count: int) -> tuple[list[float], list[float]]:
@@ -273,6 +286,7 @@ def bench(options: argparse.Namespace) -> None:
             progress.say("making a Swarm of the hosts")
             make_swarm(lab)
             beside.update(measure_swarm(lab, options, logs, progress))
+            beside["floor"] = beside["deploy"]
     path = write_results("deploy", results)
     print(f"\n{report(ours, beside)}\n\nresults: {path}", flush=True)
 

@@ -130,10 +130,11 @@ class Lab:
             raise BenchError(f"on {host}, {command!r} failed with exit code {done.returncode}: {done.stderr.strip()}")
         return done.stdout
 
-    def on_all(self, command: str, text: str = "") -> dict[str, str]:
+    def on_all(self, command: str, text: str = "", timeout: float = _SSH_TIMEOUT) -> dict[str, str]:
         """Run a command on all hosts at once; host name to output."""
         with ThreadPoolExecutor(max_workers=16) as pool:
-            return dict(zip(self.names, pool.map(lambda host: self.on(host, command, text), self.names), strict=True))
+            said = pool.map(lambda host: self.on(host, command, text, timeout), self.names)
+            return dict(zip(self.names, said, strict=True))
 
     def etcd_password(self) -> str:
         """The password of etcd's user root, which the play has kept; "" where it made no users."""

@@ -64,6 +64,17 @@ def test_f3_a_machine_dies(lab: Lab) -> None:
     _a_machine_dies(lab, leader=False)
 
 
+def test_f3_busy_machines_are_not_taken_for_dead(lab: Lab) -> None:
+    """21 processes spin for a minute."""
+    units = dict.fromkeys(names(21), "[Service]\nExecStart=/usr/bin/timeout 180 sh -c 'while :; do :; done'\n")
+    lab.submit(units)
+    lab.until_active(units, 60)
+    before = lab.invocations()
+    time.sleep(60)
+    assert [change.key for change in lab.history() if "/presence/" in change.key and change.value is None] == []
+    require(oracle.check_same(before, lab.invocations()), lab.check_history())
+
+
 def test_f3_the_leaders_machine_dies(lab: Lab) -> None:
     _a_machine_dies(lab, leader=True)
 

@@ -117,8 +117,11 @@ def test_all_of_it_runs_again_when_its_machine_dies(machines: Machines) -> None:
     machines.tool("kill", "--cluster", machines.cluster, machines.hosts[lost])
     begun = time.monotonic()
     wait("the application's page", 60, machines.page)
-    print(f"{CONTAINERS} Quadlets answer elsewhere after {time.monotonic() - begun:.1f} s")
     wait("all containers", 30, lambda: len(machines.where(witness)) == CONTAINERS)
+    # hosts have the monotonic clock of this machine
+    place = machines.hosts[machines.addresses.index(machines.where(witness)["photos-server.container"])]
+    moments = machines.on(place, "systemctl show -P ActiveEnterTimestampMonotonic 'photos-*'").split()
+    print(f"all {CONTAINERS} containers run elsewhere after {max(map(int, moments)) / 1e6 - begun:.1f} s")
     machines.tool("start", "--cluster", machines.cluster, machines.hosts[lost])
 
 
