@@ -82,15 +82,20 @@ def bad_link(host: Host, loss: float, delay: float) -> Iterator[None]:
         link.communicate()
 
 
-_FULL = (
-    "mkdir /run/kept && cp -a /run/fleet/units/. /run/kept/ && "
-    "mount -t tmpfs -o size=1M,mode=755 tmpfs /run/fleet/units && cp -a /run/kept/. /run/fleet/units/ && "
-    "rm -rf /run/kept; head -c 2M /dev/zero >/run/fleet/units/.filler; :"
-)
-_FREE = (
-    "rm -f /run/fleet/units/.filler; mkdir /run/kept && cp -a /run/fleet/units/. /run/kept/;"
-    "umount -l /run/fleet/units && cp -a /run/kept/. /run/fleet/units/; rm -rf /run/kept"
-)
+# fleetd stands still while its files go from one disk to the other: what it did meanwhile would be lost
+_MOVE = """
+set -e
+fleetd=$(systemctl show -P MainPID fleet)
+trap 'test $fleetd = 0 || kill -CONT $fleetd' EXIT
+test $fleetd = 0 || kill -STOP $fleetd
+rm -f /run/fleet/units/.filler
+mkdir /run/kept; cp -a /run/fleet/units/. /run/kept/
+%s /run/fleet/units
+find /run/fleet/units -mindepth 1 -delete
+cp -a /run/kept/. /run/fleet/units/; rm -r /run/kept
+"""
+_FULL = _MOVE % "mount -t tmpfs -o size=1M,mode=755 tmpfs" + "head -c 2M /dev/zero >/run/fleet/units/.filler || :"
+_FREE = _MOVE % "umount -l"
 
 
 @contextlib.contextmanager

@@ -184,10 +184,10 @@ class Publisher:
     def _key(self, name: str = "") -> str:
         return self.assignments.keys.state(self.assignments.machine_id, name)
 
-    async def _written(self) -> dict[str, int]:
-        """Units that have a state in etcd, each with its lease."""
-        listing = await self.etcd.prefix(self._key(), keys_only=True)
-        return {self.assignments.keys.split(kv.key)[2]: kv.lease for kv in listing.kvs}
+    async def _written(self) -> dict[str, tuple[int, bytes]]:
+        """Units that have a state in etcd, each with its lease and value."""
+        listing = await self.etcd.prefix(self._key())
+        return {self.assignments.keys.split(kv.key)[2]: (kv.lease, kv.value) for kv in listing.kvs}
 
     async def on_lease(self, lease: Lease, names: Collection[str]) -> None:
         """Everything is written again, and what is no longer here is removed."""
@@ -195,11 +195,15 @@ class Publisher:
         self.changed(*await self._written(), *names)
 
     async def mend(self, lease: Lease, names: Collection[str]) -> None:
-        """Write again what somebody else has overwritten or removed of this machine's states."""
+        """Write again what somebody else has overwritten or removed of this machine's states.
+
+        That may be a write of its own, too, which a member of etcd that stood still has carried out after later ones.
+        """
         written = await self._written()
         for name in {*names, *written} - self._changed:
-            if written.get(name) != (lease.id if self.state_of(name) else None):
-                log.warning("the state of %s in etcd is not what this machine wrote, and is written again", name)
+            state = self.state_of(name)
+            if written.get(name) != ((lease.id, encode_state(state).encode()) if state else None):
+                log.info("the state of %s in etcd is not that of now, and is written again", name)
                 self.changed(name)
 
     async def run(self) -> None:
