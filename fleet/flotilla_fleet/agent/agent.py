@@ -45,6 +45,7 @@ HALT_FIRST = 5.0
 HALT_MOST = 300.0
 """The time doubles up to this when that happens again and again, as with a unit that conflicts with it."""
 TOLD_IN = 0.1  # seconds in which systemd signals a change after a start; without a signal it is asked
+OWN_UNITS, PACKAGED_UNITS = Path("/etc/systemd/system"), Path("/lib/systemd/system")  # count before and after fleet's
 UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 
 
@@ -163,7 +164,7 @@ class Agent:
             self._kick(name)
 
     def _kick_all(self) -> None:
-        for name in {*self.local, *self.assignments.wanted}:
+        for name in {*self.local, *self.errors, *self.assignments.wanted}:
             self._kick(name)
 
     def _kick(self, name: str) -> None:
@@ -286,12 +287,22 @@ class Agent:
         other = self.local.unit_of(service)
         if other != want.name and other in self.local:
             raise NotUpError(f"systemd would call it {service}, as it does {other} on this machine: rename one of them")
+        if have is None and (own := await self._own_unit(service)):
+            raise NotUpError(f"this machine has a unit of that name, {own}: stop and remove it, or take another name")
         stale = have is not None or await self.systemd.is_loaded(service)
         await self._write(want, reload=stale)
         self.files.release(want.name, serialize(want.options))
         self._set_local(want.name, await self._local_of(want))
         if want.desired == LOADED:
             await self.states.ask(want.name)
+
+    async def _own_unit(self, service: str) -> Path | None:
+        """The file of a unit that is not fleet's, and that systemd would report and stop in place of fleet's."""
+        first, packaged = OWN_UNITS / service, PACKAGED_UNITS / service
+        if first.is_file() and not first.resolve().is_relative_to(self.units_directory.parent):
+            return first
+        runs = packaged.is_file() and (await self.systemd.states([service]))[service].active == "active"
+        return packaged if runs else None
 
     async def _write(self, want: Assignment, reload: bool) -> None:
         """Hand the unit's file to systemd, which may hold an older one (``reload``)."""

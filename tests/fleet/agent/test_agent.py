@@ -19,7 +19,7 @@ from flotilla_fleet.agent import states
 from flotilla_fleet.agent.local import Local, Step, Way, next_step, way_to
 from flotilla_fleet.agent.states import GATHER_STATES
 from flotilla_fleet.etcd import KV, RangeResult, WatchEvent
-from flotilla_fleet.model import Assignment, JobState, UnitState, digest_of, encode_assignment
+from flotilla_fleet.model import Assignment, JobState, UnitState, digest_of, encode_assignment, encode_state
 from flotilla_fleet.presence import Lease, now
 from flotilla_fleet.systemd import (
     MANAGER,
@@ -168,6 +168,33 @@ async def test_a_question_about_a_unit_at_rest_raises_no_other(tmp_path: Path) -
     await rig.systemd.reload()
     await asyncio.sleep(5 * GATHER_STATES)
     assert rig.systemd.calls["states"] == 1, "asked about what cannot have ended"
+
+
+@pytest.mark.parametrize("folder", ["OWN_UNITS", "PACKAGED_UNITS"])
+async def test_a_unit_of_the_machine_is_not_taken_for_fleets(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folder: str
+) -> None:
+    monkeypatch.setattr(f"flotilla_fleet.agent.agent.{folder}", tmp_path)
+    (tmp_path / "u.service").write_text(TEXT)
+    rig = Rig(tmp_path / "fleet")
+    rig.systemd.active["u.service"] = "the administrator's"
+    await rig.list(want())
+    assert f"has a unit of that name, {tmp_path}/u.service" in rig.agent.errors["u.service"]
+    await rig.list()
+    assert rig.systemd.active["u.service"] == "the administrator's"
+    assert not rig.agent.errors
+
+
+@pytest.mark.parametrize(("written", "again"), [("active", []), ("inactive", ["u.service"])])
+async def test_a_state_that_etcd_took_late_is_written_over(tmp_path: Path, written: str, again: list[str]) -> None:
+    rig = Rig(tmp_path)
+    await rig.list(want())
+    publisher, state = rig.agent.publisher, rig.agent.state_of("u.service")
+    publisher.due()
+    value = encode_state(replace(state, active=written)).encode()
+    rig.etcd.listing = RangeResult(1, (KV(f"/t/state/{ME}/u.service", value, 1, 1, publisher.lease.id),))
+    await rig.agent.mend(publisher.lease)
+    assert publisher.due()[0] == again
 
 
 async def test_a_reload_of_systemd_ends_nothing(tmp_path: Path) -> None:
