@@ -9,5 +9,23 @@
   vars:
     rotate_certs_authorities: true
 
+- name: See them leave
+  hosts: "{{ fleet_group | default('machines') }}"
+  gather_facts: false
+  run_once: true
+  tasks:
+    - name: Wait until fleet has no more machines than the inventory
+      flotilla.cluster.fleet_machine_info:
+      register: __revoke_fleet
+      until: __revoke_fleet.machines is defined and __revoke_fleet.machines | length <= groups[fleet_group | default('machines')] | length
+      retries: 20
+      delay: 5
+
+    - name: Tell what is left to do
+      ansible.builtin.debug:
+        msg: >-
+          Only hosts of the inventory get into etcd now. Change the passwords of your services, which all machines could read, and look
+          at 'fleetctl list-unit-files' for units that are not yours.
+
 - name: Remove what etcd knows of those machines
   ansible.builtin.import_playbook: site.yml

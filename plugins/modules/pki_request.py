@@ -25,6 +25,7 @@ description:
 options:
   directory:
     description: Where keys, certificates and authorities lie. It is made with mode 0755, owned by root.
+      One with another owner or mode that holds only files of others is refused.
     type: path
     default: /etc/flotilla/pki
   authorities:
@@ -141,6 +142,7 @@ options:
       - Whether an installed authority may be replaced by one that has no key in common with it.
       - V(false) protects a running cluster from a controller that lost its authorities, or has
         those of another cluster.
+      - With V(true), each certificate that is asked for gets a new key.
     type: bool
     default: false
   seal:

@@ -117,8 +117,9 @@ def _describe(pem: bytes | None) -> str:
 class Pair:
     """A key and its certificate on the host."""
 
-    def __init__(self, store: Store, options: dict[str, t.Any], signed: str | None) -> None:
+    def __init__(self, store: Store, options: dict[str, t.Any], signed: str | None, new_key: bool) -> None:
         self.store = store
+        self.new_key = new_key
         self.wanted = _pki.wanted_from(options)
         self.signed = (signed or "").encode()
         self.key_path = store.path(f"{self.wanted.name}.key")
@@ -180,7 +181,7 @@ class Pair:
 
     def _request(self, reasons: list[str]) -> dict[str, t.Any]:
         self.store.note(self.certificate_path, "; ".join(reasons), "a new certificate")
-        key = self._key(self.key_path)
+        key = None if self.new_key else self._key(self.key_path)
         if key is None:
             key = self._pending_key()
         else:
@@ -285,7 +286,8 @@ def _refuse_stranger(
         return  # what cannot be read protects nothing
     if not trusted & {_pki.public_bytes(item) for item in bundle}:
         raise PkiError(
-            f"{path} on this host is another authority {name} than the controller's: restore the"
+            f"{path} on this host is another authority {name} than the controller's. If revoke.yml has shut it"
+            " out, install the machine anew. Else restore the"
             " directory of authorities that this cluster was made with, or allow the replacement"
             " (replace_authorities, in role pki pki_replace_authorities) and accept that members do"
             " not trust one another until all have it"
@@ -356,6 +358,7 @@ def _carry_out(
     users = tuple(UserSpec(u["name"], u["group"] or u["name"], u["home"], u["shell"]) for u in params["users"])
     # the directory itself may be elsewhere
     folder = DirectorySpec(os.path.realpath(store.directory))
+    is_new = all(state.kind == "absent" for state in store.paths.values())
     store.paths[folder.path] = files.look(folder.path, False)
     desired = Desired(
         "pki",
@@ -374,6 +377,11 @@ def _carry_out(
     plan = plan_host(desired, Observed(paths=store.paths, users=known, groups=groups))
     if plan.problems:
         raise PkiError(" ".join(plan.problems).rstrip("."))
+    if is_new and plan.directories and os.path.isdir(folder.path) and files.inside(folder.path):
+        raise PkiError(
+            f"{folder.path} holds files of others, and would have to belong to root and be open to all (0755): give"
+            " another directory (in role pki pki_host_directory)"
+        )
     if not store.dry:
         system.clean_up([desired])
         system.write_plan(plan)
@@ -389,7 +397,11 @@ def keep(params: t.Mapping[str, t.Any], check_mode: bool) -> tuple[dict[str, t.A
     Raises PkiError and HostError with a sentence, and OSError.
     """
     store = Store(params["directory"], check_mode)
-    pairs = [Pair(store, options, params["signed"].get(options["name"])) for options in params["certificates"]]
+    # A host that comes from other authorities may have been shut out, and its keys be in a thief's hands.
+    new_keys = params["replace_authorities"]
+    pairs = [
+        Pair(store, options, params["signed"].get(options["name"]), new_keys) for options in params["certificates"]
+    ]
     _refuse_contradictions(params)
     now = datetime.datetime.now(datetime.timezone.utc)
     reissue_before = _pki.parse_time(params["reissue_before"])

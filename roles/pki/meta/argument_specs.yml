@@ -204,6 +204,6 @@ argument_specs:
         default:
           - python3-cryptography
       pki_replace_authorities:
-        description: Whether hosts may get an authority that has nothing in common with the one they trust now.
+        description: Whether hosts may get an authority that has nothing in common with the one they trust now, and new keys.
         type: bool
         default: false

@@ -238,6 +238,16 @@ def test_another_authority_can_be_allowed(ask, folder, installed):
     result = ask(authorities={"etcd-client-ca": other.pem}, replace_authorities=True)
     assert result["requests"][0]["reasons"] == ["etcd-client-ca did not sign it"]
     assert (folder / "etcd-client-ca.crt").read_text() == other.pem
+    old_key, signed = (folder / "etcd-server.key").read_text(), other.sign(result["requests"][0])
+    ask(authorities={"etcd-client-ca": other.pem}, replace_authorities=True, signed={"etcd-server": signed})
+    assert (folder / "etcd-server.key").read_text() != old_key, "who has stolen it would be let in again"
+
+
+def test_a_folder_that_hides_files_of_others_is_not_opened(ask, folder):
+    folder.mkdir(mode=0o750, parents=True)
+    (folder / "mine.key").touch()
+    assert "holds files of others" in ask()["msg"]
+    assert (mode(folder), os.listdir(folder)) == (0o750, ["mine.key"])
 
 
 def test_an_authority_of_the_same_name_with_another_key_did_not_sign(authority):
