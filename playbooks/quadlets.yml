@@ -10,9 +10,17 @@
   tasks:
     - name: Refuse what is no folder
       ansible.builtin.fail:
-        msg: "quadlets is '{{ quadlets | default('') }}', which is no folder in {{ '.' | realpath }}: give one with -e quadlets=FOLDER"
+        msg: >-
+          quadlets is '{{ quadlets | default('') }}', which is no folder in {{ '.' | realpath }}: give one with -e quadlets=FOLDER, or
+          -e "quadlets='WITH BLANKS'"
       run_once: true
       when: quadlets | default('') == '' or source is not ansible.builtin.directory
+
+    - name: Refuse check mode, which would say that nothing changes
+      ansible.builtin.fail:
+        msg: --check cannot tell what a folder would change. 'fleetctl cat UNIT' shows what the cluster has.
+      run_once: true
+      when: ansible_check_mode
 
     - name: Find machines that answer
       ansible.builtin.ping:

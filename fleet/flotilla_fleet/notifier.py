@@ -121,8 +121,8 @@ class Notifier:
         presence, moment = self._presence, now()
         lost = presence.lease is None or presence.lease.left < 0
         problem = (presence.problem or "etcd does not answer") if lost else ""
-        problems = n.of_this_machine(presence.machine, presence.etcd.cluster.refusal, problem)
-        self._of_machine = n.observe(self._of_machine, problems, moment, time.time())
+        problems = [*n.of_this_machine(presence.machine, presence.etcd.cluster.refusal, problem)]
+        self._of_machine = n.observe(self._of_machine, problems, moment, time.time()) if problems else {}
         self._publish()
         if not self._engine.leading:
             self._of_cluster = self._told = None

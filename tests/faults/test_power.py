@@ -13,7 +13,7 @@ from faults.oracle import Wanted, require
 from localhosts.system import write_file
 
 from flotilla_fleet.engine.engine import BOOT_SECONDS
-from flotilla_fleet.notices import OVER, SOON
+from flotilla_fleet.notices import SOON
 
 LATE = 10
 """Seconds after the start of etcd at which a host gets its address, or its disk."""
@@ -101,7 +101,7 @@ def test_a_machine_that_boots_without_a_quorum_says_so(lab: Lab) -> None:
     login = lab[0].root / "run/fleet/motd"
     wait("the login message", SOON + 30 + SLACK, lambda: "is cut off from the cluster" in login.read_text())
     lab.start(*lab.others(lab[0]))
-    wait("it is gone", OVER + 30 + SLACK, lambda: not login.exists() or "cut off" not in login.read_text())
+    wait("it is gone", 30 + SLACK, lambda: not login.exists() or "cut off" not in login.read_text())
 
 
 def test_at_a_shutdown_etcd_and_docker_stop_after_the_units(lab: Lab) -> None:

@@ -298,3 +298,11 @@ def test_lists_point_people_to_notices_and_programs_to_nothing(
             assert fleetctl((notice,), command) == (0, plain[1], hint)
             assert fleetctl((), command) == (0, plain[1], "")
             assert fleetctl((notice, notice), command)[2].startswith("2 things need your attention")
+
+
+def test_without_etcd_there_is_no_all_clear(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    store = MemoryStore()
+    store.outage = "etcd has no quorum"
+    with Server(store, tmp_path / "s", notices=lambda: ()) as server:
+        assert main(["--endpoint", f"unix://{server.path}", "notices"]) == 1
+    assert "etcd has no quorum" in capfd.readouterr().err

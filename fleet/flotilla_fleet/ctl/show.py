@@ -71,6 +71,8 @@ def notices(session: Session, _arguments: list[str]) -> int:
     }
     fields = fields_of(session.options, columns)
     records = session.client.notices()
+    if not records:
+        session.machines()  # fails without etcd, which is no all-clear even before it has lasted
     if records or session.options.text("format") == "json":
         sys.stdout.write(to_text(session.options, columns, fields, records))
     elif _is_for_person():
