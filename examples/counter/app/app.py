@@ -21,9 +21,10 @@ app = bottle.Bottle()
 @app.get("/")
 def visit() -> dict[str, object]:
     # Connections end when a service moves to another machine, so each request makes its own.
-    with closing(psycopg2.connect(password=PASSWORD)) as database, database, database.cursor() as cursor:
+    with closing(psycopg2.connect(password=PASSWORD)) as database, database.cursor() as cursor:
         cursor.execute("INSERT INTO visits DEFAULT VALUES RETURNING number")
         (visits,) = cursor.fetchone()
+        database.commit()
     with redis.Redis.from_url(os.environ["REDIS_URL"]) as cache:
         cache.set("lately", 0, ex=60, nx=True)
         return {"version": VERSION, "visits": visits, "lately": cache.incr("lately")}
