@@ -17,8 +17,8 @@ from functools import cached_property, lru_cache
 from typing import Any, Literal
 
 from .unit.file import Requirements, requirements, serialize, unit_hash
+from .unit.option import UnitOption
 from .unit.quadlet import own_options
-from .unit.records import UnitOption
 
 JobState = Literal["inactive", "loaded", "launched"]
 

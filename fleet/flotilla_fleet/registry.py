@@ -18,7 +18,7 @@ from .engine.rebalance import Move, rebalance
 from .keys import Keys
 from .model import JobState, Machine, RecordError, Target, Unit, UnitState, decode_unit, encode_unit
 from .remote_exec import Answer, Request, execute
-from .unit.records import UnitOption
+from .unit.option import UnitOption
 
 PART = 500  # keys that are read together by who wants them all and keeps none
 

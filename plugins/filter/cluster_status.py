@@ -183,12 +183,13 @@ def _is_bad(unit: Record, places: t.Sequence[Record]) -> bool:
     """Whether a unit is not as wanted; one that is only starting may become so."""
     from ..module_utils._unit import file as _unit_file
     from ..module_utils._unit import records as _unit_records
+    from ..module_utils._unit.option import UnitOption
 
     if any(place["active"] == "failed" for place in places) or any(state["error"] for state in unit["states"]):
         return True
     if unit["desired_state"] != "launched" or "@." in unit["name"]:
         return False
-    once = _unit_file.runs_once(_unit_records.UnitOption(**option) for option in unit["options"])
+    once = _unit_file.runs_once(UnitOption(**option) for option in unit["options"])
     if once and unit["reason"] == _unit_records.HAS_RUN:
         return False
     # between two tries: it has ended before it was up, or again and again since

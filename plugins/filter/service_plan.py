@@ -131,7 +131,9 @@ def service_plan(
 ) -> dict[str, t.Any]:
     """Return the decision that RETURN describes."""
     # Ansible imports all filters of a collection for the first of them: what only this one needs waits until it runs.
-    from ..plugin_utils import _proxy, _service, _service_problems
+    from ..plugin_utils._service import problems as _service_problems
+    from ..plugin_utils._service import proxy as _proxy
+    from ..plugin_utils._service import units as _service_units
 
     problems = _service_problems.problems(services, group, proxies)
     if problems:
@@ -150,7 +152,7 @@ def service_plan(
         nothing: dict[str, t.Any] = {key: [] for key in lists}
         return {**nothing, "with_files": False, "problems": problems}
     return {
-        **_service.plan(services, stored, group, proxies, paths, machines, new_volumes),
+        **_service_units.plan(services, stored, group, proxies, paths, machines, new_volumes),
         "answers": _proxy.answers(proxies, machine),
     }
 

@@ -90,8 +90,9 @@ from contextlib import closing
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils._etcd.client import ETCD_ARGUMENTS, ETCD_REQUIRED_TOGETHER, EtcdUnavailable
+from ..module_utils._etcd.client import ETCD_ARGUMENTS, ETCD_REQUIRED_TOGETHER
 from ..module_utils._etcd.cluster import Status, judge
+from ..module_utils._etcd.refusal import EtcdUnavailable
 from ..module_utils._etcd.stream import EtcdStreamClient, watch_body
 from ..module_utils._http import answer
 from ..module_utils._http_errors import ClusterError, HttpError, OptionError, printable

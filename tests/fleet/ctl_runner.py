@@ -21,8 +21,8 @@ from memory_store import MACHINES, MemoryStore
 from flotilla_fleet.ctl import session as ctl_session
 from flotilla_fleet.ctl.main import main
 from flotilla_fleet.model import Target, Unit, UnitState
+from flotilla_fleet.unit.option import UnitOption
 from flotilla_fleet.unit.progress import GRACE, UNPLACED
-from flotilla_fleet.unit.records import UnitOption
 
 F1, F2, F3 = (machine.id for machine in MACHINES)
 ROOT = Path(__file__).resolve().parents[2]

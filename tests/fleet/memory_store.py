@@ -14,7 +14,7 @@ from flotilla_fleet.etcd import EtcdError
 from flotilla_fleet.model import JobState, Machine, Target, Unit, UnitState
 from flotilla_fleet.registry import Event, UnitView
 from flotilla_fleet.remote_exec import Answer, Request
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 MACHINES = tuple(
     Machine(

@@ -19,7 +19,7 @@ from flotilla_fleet.etcd import Etcd, op_put
 from flotilla_fleet.model import JobState, Unit
 from flotilla_fleet.notifier import Notifier
 from flotilla_fleet.unit.file import parse_unit
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"
 TTL = 2

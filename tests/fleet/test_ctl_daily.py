@@ -23,7 +23,8 @@ from flotilla_fleet.ctl.explain import explain
 from flotilla_fleet.model import decode_target, encode_target
 from flotilla_fleet.remote_exec import Answer
 from flotilla_fleet.unit import records
-from flotilla_fleet.unit.records import Machine, UnitOption, UnitState
+from flotilla_fleet.unit.option import UnitOption
+from flotilla_fleet.unit.records import Machine, UnitState
 
 CORE_1 = Machine(F1, "10.78.0.11", {"disk": "ssd"}, name="core-01")
 CORE_2 = Machine(F2, "10.78.0.12", {}, name="core-02")

@@ -13,7 +13,7 @@ from ctl_runner import F2, GLOBAL, Ctl, running
 from flotilla_fleet.ctl.remote import container_name
 from flotilla_fleet.model import Target, Unit
 from flotilla_fleet.unit import records
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 # An engine that knows one container, by one filter, and says what it is asked to run.
 ENGINE = """#!/bin/sh

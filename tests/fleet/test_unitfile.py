@@ -20,7 +20,7 @@ from flotilla_fleet.unit.file import (
     unit_hash,
 )
 from flotilla_fleet.unit.glob import glob_match
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 HELLO = "[Unit]\nDescription=Hello\n\n[Service]\nExecStart=/bin/sleep infinity\n"
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 
 from flotilla_fleet.engine.scheduler import Change, Snapshot, plan
 from flotilla_fleet.model import Assignment, JobState, Machine, Target, Unit, UnitState
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 A, B, C = "a" * 32, "b" * 32, "c" * 32
 

@@ -23,6 +23,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import clie
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import kv as _etcd_kv
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.client import EtcdClient
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import EtcdClusterClient
+from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.kv_entries import Wanted
 from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import ClusterError
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
 from support.etcd import EtcdProcess, binary, etcd_or_skip, free_port
@@ -100,7 +101,7 @@ def test_values_of_three_megabytes_go_in_several_transactions(cluster: SecureClu
 def test_a_prefix_is_not_deleted_when_a_key_came_in_between(cluster: SecureCluster) -> None:
     client = plain_client(cluster)
     client.txn([], [_etcd.request_put(b"/race/1", b"x")])
-    wanted = [_etcd_kv.Wanted(b"/race/", None, True)]
+    wanted = [Wanted(b"/race/", None, True)]
     (step,) = _etcd_kv.plan(wanted, _etcd_kv.read(client, wanted, values=True))
     client.txn([], [_etcd.request_put(b"/race/2", b"came later")])
     assert client.txn([step.compare], [step.operation]).succeeded is False

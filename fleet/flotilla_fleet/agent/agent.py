@@ -26,8 +26,8 @@ from ..presence import Lease
 from ..state_files import StateFiles, write_atomic
 from ..systemd import ActiveState, Ended, Systemd, SystemdError
 from ..unit.file import parse_unit, requirements, runs_once, serialize
+from ..unit.option import UnitOption
 from ..unit.quadlet import pod_of
-from ..unit.records import UnitOption
 from .assignments import Assignments
 from .fencing import Fence, stop_in_time
 from .files import UnitFiles

@@ -16,8 +16,8 @@ from ..model import LAUNCHED, LOADED, Assignment, JobState, digest_of
 from ..state_files import StateFiles
 from ..unit.file import UnitFileError, parse_unit, requirements, unit_hash
 from ..unit.name import UnitNameError, is_part, is_quadlet, is_template, validate_unit_name
+from ..unit.option import UnitOption
 from ..unit.quadlet import own_options, service_of
-from ..unit.records import UnitOption
 
 log = logging.getLogger(__name__)
 

@@ -16,8 +16,9 @@ from ..etcd import KV, WatchEvent
 from ..keys import Keys
 from ..model import decode_machine
 from ..unit.file import requirements
+from ..unit.option import UnitOption
 from ..unit.progress import standing
-from ..unit.records import Unit, UnitOption
+from ..unit.records import Unit
 from .answers import Json, filled, machine_json
 
 

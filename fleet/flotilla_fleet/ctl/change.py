@@ -32,9 +32,10 @@ from ..unit.name import (
     template_of,
     validate_unit_name,
 )
+from ..unit.option import UnitOption
 from ..unit.progress import DONE, ENDED, FAILED, Goal
 from ..unit.quadlet import local_files, quadlet_options, references, with_files
-from ..unit.records import FILE_MAX, FILES, Unit, UnitOption
+from ..unit.records import FILE_MAX, FILES, Unit
 from .errors import CtlError, UsageError
 from .session import Session, err, mangle, out
 from .wait import SOMEWHERE, Outcome, Waiter, judge, read

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from ..unit.file import SECTION, UnitFileError, check_requirements, numbered_options, requirements
 from ..unit.name import ALL_TYPES, UnitNameError, validate_unit_name
-from ..unit.records import UnitOption
+from ..unit.option import UnitOption
 from .errors import CtlError, UsageError
 from .session import Session, err, out
 

@@ -5,11 +5,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import NamedTuple
 
 from .errors import UsageError
-from .flags import Flag, Options, from_environment
+from .flags import Flag, Options
 
 ENVIRONMENT = "FLEETCTL_"  # what the names of variables with flags of all commands begin with
 
@@ -404,19 +403,6 @@ COMMANDS = {
 
 # Flags that a command may look at although it does not take them.
 NEUTRAL = (*_SSH, Flag("forward-agent", False), Flag("no-block", False))
-
-
-def complete_options(options: Options, environment: Mapping[str, str]) -> None:
-    """Values for flags that are not given: what the named cluster has, or else the environment.
-
-    Not both: half of the way to one cluster and half of that to another would lead to neither, or to the wrong one.
-    """
-    cluster = options.text("cluster") or environment.get(f"{ENVIRONMENT}CLUSTER", "")
-    if cluster:
-        from .clusters import settings
-
-        environment = settings(cluster)
-    from_environment(options, GLOBAL_FLAGS, environment, ENVIRONMENT)
 
 
 def find_command(word: str) -> str:

@@ -17,9 +17,10 @@ from collections.abc import Iterable
 from ..unit.name import ALL_TYPES
 from ..unit.records import Unit
 from .clusters import names as clusters
-from .commands import COMMANDS, GLOBAL_FLAGS, complete_options, find_command
+from .commands import COMMANDS, GLOBAL_FLAGS, find_command
 from .errors import CtlError, UsageError
 from .flags import Flag, Options, Parser
+from .main import complete_options
 from .session import Session, names_of, out
 
 TIMEOUT = 2.0  # seconds; who presses Tab does not wait longer

@@ -13,11 +13,25 @@ import gc
 import io
 import os
 import sys
+from collections.abc import Mapping
 
 from .. import __version__
-from .commands import COMMANDS, GLOBAL_FLAGS, NEUTRAL, complete_options, find_command
+from .commands import COMMANDS, ENVIRONMENT, GLOBAL_FLAGS, NEUTRAL, find_command
 from .errors import CtlError, UsageError
-from .flags import Options, Parser
+from .flags import Options, Parser, from_environment
+
+
+def complete_options(options: Options, environment: Mapping[str, str]) -> None:
+    """Values for flags that are not given: what the named cluster has, or else the environment.
+
+    Not both: half of the way to one cluster and half of that to another would lead to neither, or to the wrong one.
+    """
+    cluster = options.text("cluster") or environment.get(f"{ENVIRONMENT}CLUSTER", "")
+    if cluster:
+        from .clusters import settings
+
+        environment = settings(cluster)
+    from_environment(options, GLOBAL_FLAGS, environment, ENVIRONMENT)
 
 
 def read_words(argv: list[str]) -> tuple[str, Options, list[str]]:

@@ -19,8 +19,8 @@ from itertools import chain
 from ..model import INACTIVE, Machine, Target, Unit
 from ..unit.file import Requirements
 from ..unit.name import expand, is_part, is_quadlet
+from ..unit.option import UnitOption
 from ..unit.quadlet import Options, references, with_parts
-from ..unit.records import UnitOption
 from .host import group_of, release_order
 
 NOT_SHARED = (".image", ".build")

@@ -12,7 +12,8 @@ import typing as t
 from dataclasses import dataclass, field
 
 from .._http_errors import OptionError, printable
-from .client import FAILED_PRECONDITION, EtcdClient, EtcdError, prefix_end
+from .client import EtcdClient, prefix_end
+from .refusal import FAILED_PRECONDITION, EtcdError
 
 ROOT = "root"
 _TYPES = {"read": "READ", "write": "WRITE", "readwrite": "READWRITE"}

@@ -18,6 +18,18 @@ import typing as t
 
 from .._http import Deadline, HttpClient, Reply, Tls, base_url, check_seconds
 from .._http_errors import ClusterError, HttpError, OptionError
+from .refusal import (
+    DEADLINE_EXCEEDED,
+    FAILED_PRECONDITION,
+    INVALID_ARGUMENT,
+    PERMISSION_DENIED,
+    UNAUTHENTICATED,
+    UNAVAILABLE,
+    EtcdError,
+    EtcdUncertain,
+    refusal,
+    unavailable,
+)
 
 # The documentation that belongs to it: plugins/doc_fragments/_etcd.py.
 ETCD_ARGUMENTS: dict[str, dict[str, t.Any]] = {
@@ -44,38 +56,6 @@ _ROUNDS = 3
 _ROUND_PAUSE = 0.3
 # seconds after which etcd has committed what it was writing; it does so every 0.1 s
 _COMMITTED = 0.3
-
-# gRPC codes
-INVALID_ARGUMENT = 3
-DEADLINE_EXCEEDED = 4
-NOT_FOUND = 5
-PERMISSION_DENIED = 7
-RESOURCE_EXHAUSTED = 8
-FAILED_PRECONDITION = 9
-UNAVAILABLE = 14
-UNAUTHENTICATED = 16
-
-
-class EtcdError(ClusterError):
-    """An answer of etcd that is an error.
-
-    :ivar code: gRPC code
-    :ivar message: etcd's own words
-    """
-
-    def __init__(self, asked: str, code: int, message: str, fix: str) -> None:
-        super().__init__(f"{asked}: etcd answered {message!r} (gRPC code {code}); {fix}")
-        self.code = code
-        self.message = message
-        self.fix = fix
-
-
-class EtcdUnavailable(ClusterError):
-    """No endpoint gave an answer; nothing was changed by the request."""
-
-
-class EtcdUncertain(ClusterError):
-    """A write was sent, and no answer tells whether it was done. To be read before it is tried again."""
 
 
 class KeyValue(t.NamedTuple):
@@ -448,7 +428,7 @@ class EtcdClient:
                         ) from error
                 if self._deadline.passed:
                     break
-        raise _refusals().unavailable(path, failures)
+        raise unavailable(path, failures)
 
     def _client(self, url: str) -> HttpClient:
         client = self._clients.get(url)
@@ -495,18 +475,11 @@ class EtcdClient:
         headers = {"Authorization": self._token} if self._token else None
         reply = self._client(url).request("POST", f"/v3{path}", body, headers=headers)
         if reply.status != 200:
-            raise _refusals().refusal(reply)
+            raise refusal(reply)
         data = reply.json_object()
         if "error" in data:
-            raise _refusals().refusal(reply)
+            raise refusal(reply)
         return Fields(reply, data)
-
-
-def _refusals() -> t.Any:
-    """What explains errors. Loaded late: there is one seldom, and Python compiles it for each module anew."""
-    from . import refusal as _etcd_refusal
-
-    return _etcd_refusal
 
 
 def _outdated_token(error: EtcdError) -> bool:

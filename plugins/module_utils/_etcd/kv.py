@@ -9,19 +9,14 @@ What to do is decided by pure functions (C(wanted_of), C(unexpected), C(plan)); 
 
 from __future__ import annotations
 
-import base64
 import secrets
 import typing as t
-from types import MappingProxyType
 
 from .._http_errors import ClusterError, OptionError
 from .client import (
     Compare,
     EtcdClient,
-    EtcdUncertain,
-    KeyValue,
     Operation,
-    RangeResult,
     cut,
     operation_bytes,
     prefix_end,
@@ -30,6 +25,8 @@ from .client import (
     unmodified,
     unmodified_since,
 )
+from .kv_entries import Stored, Wanted, parse_prune, parse_wanted, read_leases, text_or_base64, unexpected_words
+from .refusal import EtcdUncertain
 
 # another writer that changes the same keys between our read and our write, so often in a row
 _ATTEMPTS = 5
@@ -42,26 +39,6 @@ class KvConflict(ClusterError):
 
 class KvUnexpected(ClusterError):
     """A key is not what the caller expects it to be, so nothing is written."""
-
-
-class Condition(t.NamedTuple):
-    """What a key has to be to be written: its value, or the revision of its last write (0: it does not exist)."""
-
-    value: bytes | None = None
-    revision: int | None = None
-
-
-class Wanted(t.NamedTuple):
-    """One entry of the option: a key, or with C(prefix) all keys that begin so; C(value) None: absent.
-
-    :ivar ttl: seconds of the lease that the key is bound to; 0: to none; None: whatever it is
-    """
-
-    key: bytes
-    value: bytes | None
-    prefix: bool = False
-    ttl: int | None = None
-    condition: Condition | None = None
 
 
 class Change(t.NamedTuple):
@@ -107,57 +84,13 @@ class Outcome:
         self.skipped: tuple[bytes, ...] = ()
 
 
-class Stored(t.NamedTuple):
-    """What etcd holds of the wanted entries, and below the prefixes where nothing else is to be.
-
-    :ivar ttls: seconds of the leases that matter, 0 for one that has ended
-    :ivar shared: those of them that hold other keys, too, which would live on if they were renewed
-    """
-
-    keys: t.Mapping[bytes, KeyValue | None]
-    prefixes: t.Mapping[bytes, RangeResult]
-    revision: int
-    ttls: t.Mapping[int, int] = MappingProxyType({})
-    shared: t.AbstractSet[int] = frozenset()
-
-
 def wanted_of(keys: t.Any, state: str, prune: t.Sequence[str]) -> tuple[list[Wanted], list[bytes]]:
     """What the options C(keys) and C(prune) ask for: entries, and prefixes below which nothing else is to be.
 
     :raises OptionError: for anything that is not clear; nothing is guessed
     """
-    plain = _plain(keys) if state == "present" and not prune else None
-    if plain is not None:
-        return plain, []
-    # late, as keys with their texts need nothing of it
-    from .kv_entries import parse_prune, parse_wanted
-
     wanted = parse_wanted(keys, state)
     return wanted, parse_prune(prune, wanted)
-
-
-def _plain(keys: t.Any) -> list[Wanted] | None:
-    """The entries of a mapping of keys to texts or whole numbers, None for all else, wrong or not."""
-    if not isinstance(keys, dict):
-        return None
-    # not isinstance: true is an int, too
-    if not all(isinstance(key, str) and key and type(value) in (str, int) for key, value in keys.items()):
-        return None
-    try:
-        return [Wanted(key.encode("utf-8"), str(value).encode("utf-8")) for key, value in keys.items()]
-    except UnicodeEncodeError:
-        return None
-
-
-def encoded(name: str, what: str, text: str) -> bytes:
-    """The bytes of a text that stands in a task.
-
-    :raises OptionError: when it has none
-    """
-    try:
-        return text.encode("utf-8")
-    except UnicodeEncodeError:
-        raise OptionError(f"{name} has a {what} that is not valid Unicode; give it as value_base64") from None
 
 
 def read(client: EtcdClient, wanted: t.Sequence[Wanted], prune: t.Sequence[bytes] = (), *, values: bool) -> Stored:
@@ -174,9 +107,6 @@ def read(client: EtcdClient, wanted: t.Sequence[Wanted], prune: t.Sequence[bytes
     leases = sorted({kv.lease for kv in kvs if kv is not None and kv.lease})
     if not leases:
         return Stored(keys, prefixes, revision)
-    # only what that file has read has a ttl
-    from .kv_entries import read_leases
-
     return Stored(keys, prefixes, revision, *read_leases(client, leases, wanted))
 
 
@@ -339,9 +269,6 @@ def apply(
         outcome.revision = max(outcome.revision, stored.revision)
         others = unexpected(wanted, stored)
         if others and not skip:
-            # only what that file has read has a condition
-            from .kv_entries import unexpected_words
-
             raise KvUnexpected(unexpected_words(others, stored, show=show, first=attempt == 0))
         outcome.skipped = tuple(entry.key for entry in others)
         left = set(outcome.skipped)
@@ -390,14 +317,6 @@ def _record(outcome: Outcome, changes: t.Iterable[Change]) -> None:
         earlier = outcome.changes.get(change.key)
         first = change if earlier is None else earlier
         outcome.changes[change.key] = change._replace(before=first.before, ttl_before=first.ttl_before)
-
-
-def text_or_base64(data: bytes) -> str:
-    """Bytes for people: the text if it is text, else its base64 with a mark before it."""
-    try:
-        return data.decode("utf-8")
-    except UnicodeDecodeError:
-        return "base64:" + base64.b64encode(data).decode("ascii")
 
 
 def results(outcome: Outcome, *, sensitive: bool, diff: bool) -> dict[str, t.Any]:

@@ -2,25 +2,75 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What a task says of keys, checked, and the sentences about it.
-
-Apart from the rest because keys with texts, the usual task, need none of it: what a module is sent with, Python
-compiles anew on each run.
-"""
+"""What a task says of keys, checked, and the sentences about it."""
 
 from __future__ import annotations
 
 import base64
 import binascii
 import typing as t
+from types import MappingProxyType
 
 from .._http_errors import OptionError, printable
-from .client import PERMISSION_DENIED, EtcdClient, EtcdError
-from .kv import Condition, Stored, Wanted, encoded, text_or_base64
+from .client import EtcdClient, KeyValue, RangeResult
+from .refusal import PERMISSION_DENIED, EtcdError
 
 _VALUE_FIELDS = ("value", "value_base64", "value_file")
 _CONDITION_FIELDS = ("if_value", "if_value_base64", "if_revision")
 _ENTRY_FIELDS = ("key", "prefix", "state", *_VALUE_FIELDS, "ttl", *_CONDITION_FIELDS)
+
+
+class Condition(t.NamedTuple):
+    """What a key has to be to be written: its value, or the revision of its last write (0: it does not exist)."""
+
+    value: bytes | None = None
+    revision: int | None = None
+
+
+class Wanted(t.NamedTuple):
+    """One entry of the option: a key, or with C(prefix) all keys that begin so; C(value) None: absent.
+
+    :ivar ttl: seconds of the lease that the key is bound to; 0: to none; None: whatever it is
+    """
+
+    key: bytes
+    value: bytes | None
+    prefix: bool = False
+    ttl: int | None = None
+    condition: Condition | None = None
+
+
+class Stored(t.NamedTuple):
+    """What etcd holds of the wanted entries, and below the prefixes where nothing else is to be.
+
+    :ivar ttls: seconds of the leases that matter, 0 for one that has ended
+    :ivar shared: those of them that hold other keys, too, which would live on if they were renewed
+    """
+
+    keys: t.Mapping[bytes, KeyValue | None]
+    prefixes: t.Mapping[bytes, RangeResult]
+    revision: int
+    ttls: t.Mapping[int, int] = MappingProxyType({})
+    shared: t.AbstractSet[int] = frozenset()
+
+
+def encoded(name: str, what: str, text: str) -> bytes:
+    """The bytes of a text that stands in a task.
+
+    :raises OptionError: when it has none
+    """
+    try:
+        return text.encode("utf-8")
+    except UnicodeEncodeError:
+        raise OptionError(f"{name} has a {what} that is not valid Unicode; give it as value_base64") from None
+
+
+def text_or_base64(data: bytes) -> str:
+    """Bytes for people: the text if it is text, else its base64 with a mark before it."""
+    try:
+        return data.decode("utf-8")
+    except UnicodeDecodeError:
+        return "base64:" + base64.b64encode(data).decode("ascii")
 
 
 def _read_file(path: str) -> bytes:

@@ -11,7 +11,7 @@ import typing as t
 
 from .._http_errors import OptionError
 from .client import EtcdClient, KeyValue
-from .kv import encoded, text_or_base64
+from .kv_entries import encoded, text_or_base64
 
 
 def query(

@@ -15,8 +15,8 @@ from contextlib import closing
 from dataclasses import dataclass, field
 
 from .._http_errors import ClusterError, OptionError
-from .client import EtcdError
 from .cluster import Alarm, EtcdClusterClient, Member, OpenMember, Status, View, look, problems_of
+from .refusal import EtcdError
 
 ALARMS = ("NOSPACE", "CORRUPT")
 _OUT_OF_RANGE = 11

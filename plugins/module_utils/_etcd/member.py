@@ -15,8 +15,8 @@ from dataclasses import dataclass
 
 from .._http import Deadline, base_url
 from .._http_errors import ClusterError, OptionError, printable
-from .client import FAILED_PRECONDITION, NOT_FOUND, UNAVAILABLE, EtcdError, EtcdUncertain
 from .cluster import EtcdClusterClient, Member, OpenMember, Status, View, look
+from .refusal import FAILED_PRECONDITION, NOT_FOUND, UNAVAILABLE, EtcdError, EtcdUncertain
 
 _PAUSE = 0.3
 

@@ -2,11 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What etcd's refusals mean, and what to do about them.
-
-Apart from the client because it is loaded only when there is something to explain: what a module is sent with, Python
-compiles anew on each run.
-"""
+"""What etcd's refusals mean, and what to do about them."""
 
 from __future__ import annotations
 
@@ -14,15 +10,38 @@ import typing as t
 
 from .._http import Reply
 from .._http_errors import ClusterError, HttpError, printable
-from .client import (
-    DEADLINE_EXCEEDED,
-    PERMISSION_DENIED,
-    RESOURCE_EXHAUSTED,
-    UNAUTHENTICATED,
-    UNAVAILABLE,
-    EtcdError,
-    EtcdUnavailable,
-)
+
+# gRPC codes
+INVALID_ARGUMENT = 3
+DEADLINE_EXCEEDED = 4
+NOT_FOUND = 5
+PERMISSION_DENIED = 7
+RESOURCE_EXHAUSTED = 8
+FAILED_PRECONDITION = 9
+UNAVAILABLE = 14
+UNAUTHENTICATED = 16
+
+
+class EtcdError(ClusterError):
+    """An answer of etcd that is an error.
+
+    :ivar code: gRPC code
+    :ivar message: etcd's own words
+    """
+
+    def __init__(self, asked: str, code: int, message: str, fix: str) -> None:
+        super().__init__(f"{asked}: etcd answered {message!r} (gRPC code {code}); {fix}")
+        self.code = code
+        self.message = message
+        self.fix = fix
+
+
+class EtcdUnavailable(ClusterError):
+    """No endpoint gave an answer; nothing was changed by the request."""
+
+
+class EtcdUncertain(ClusterError):
+    """A write was sent, and no answer tells whether it was done. To be read before it is tried again."""
 
 
 def unavailable(path: str, failures: t.Mapping[str, ClusterError]) -> EtcdUnavailable:

@@ -11,8 +11,8 @@ import typing as t
 
 from .._http import Reply
 from .._http_errors import ClusterError, HttpError
-from .client import EtcdClient, EtcdError, Fields, passing
-from .refusal import refusal, unavailable
+from .client import EtcdClient, Fields, passing
+from .refusal import EtcdError, refusal, unavailable
 
 
 def watch_body(key: bytes, revision: int) -> dict[str, t.Any]:

@@ -30,9 +30,10 @@ from .._unit.file import (
     serialize,
 )
 from .._unit.name import UnitNameError, append_suffix, is_part, is_template, template_of, validate_unit_name
+from .._unit.option import UnitOption
 from .._unit.progress import DONE, ENDED, IN_ORDER, UNPLACED, WAITING, Goal, Patience, Progress, everywhere, progress
 from .._unit.quadlet import quadlet_options
-from .._unit.records import Machine, Unit, UnitOption, UnitState
+from .._unit.records import Machine, Unit, UnitState
 from .client import FleetClient, describe, fleet_client
 
 if t.TYPE_CHECKING:

@@ -16,7 +16,8 @@ from contextlib import closing
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
 from .._etcd import auth
-from .._etcd.client import ETCD_ARGUMENTS, ETCD_REQUIRED_TOGETHER, EtcdClient, EtcdUnavailable, EtcdUncertain
+from .._etcd.client import ETCD_ARGUMENTS, ETCD_REQUIRED_TOGETHER, EtcdClient
+from .._etcd.refusal import EtcdUnavailable, EtcdUncertain
 from .._fleet import left
 from .._http_errors import ClusterError
 

@@ -10,7 +10,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
-from .records import Machine, Unit, UnitOption, UnitState
+from .option import UnitOption
+from .records import Machine, Unit, UnitState
 
 Json = dict[str, Any]
 Record = TypeVar("Record")

@@ -22,7 +22,7 @@ from typing import cast
 
 from .glob import glob_match
 from .name import expand, quote
-from .records import UnitOption
+from .option import UnitOption
 
 LINE_MAX = 2048  # bytes with the newline, as upstream
 SECTION = "X-Fleet"

@@ -18,7 +18,7 @@ from functools import lru_cache
 
 from .file import SECTION, serialize
 from .name import QUADLET_TYPES, expand, instance_of, is_instance, is_part, is_quadlet, is_template, template_of
-from .records import UnitOption
+from .option import UnitOption
 
 Options = tuple[UnitOption, ...]
 

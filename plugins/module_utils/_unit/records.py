@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
+from .option import UnitOption
+
 if TYPE_CHECKING:
     from .file import Requirements
 
@@ -24,14 +26,6 @@ FILE_MAX = 500_000
 """Bytes that one of these may have; etcd takes no more than 1.5 MB at a time."""
 SYSTEM_FOLDERS = r"/|/(bin|boot|dev|etc|lib|lib64|proc|run|sbin|sys|tmp|usr|var/run|var/log|var/lib/docker)(/.*)?"
 """Pattern of paths that are a machine's own; elsewhere a service keeps data."""
-
-
-class UnitOption(NamedTuple):
-    """One assignment of a unit file."""
-
-    section: str
-    name: str
-    value: str
 
 
 class Unit(NamedTuple):

@@ -10,7 +10,7 @@ import re
 import shlex
 import typing as t
 
-from .. import _service
+from .._service import units as _service_units
 from . import jobs, keys, options
 from .mounts import Mounts
 from .report import Project, Report
@@ -85,7 +85,7 @@ def _literal(value: t.Any) -> t.Any:
 def _environment(name: str, service: Model, report: Report) -> tuple[Description, Description]:
     """Variables that stand in the unit, and all others: nobody knows which of them is a password."""
     given = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
-    shown = {key: value for key, value in given.items() if not _service.is_line(value)}
+    shown = {key: value for key, value in given.items() if not _service_units.is_line(value)}
     for key in shown:
         sentence = "whoever may read units can read it, as it has several lines: use secrets if it is one"
         report.warn(f"services.{name}.environment.{key}", sentence)

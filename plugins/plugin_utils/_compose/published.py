@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import typing as t
 
-from .. import _names, _service_ports
+from .._service import names as _names
+from .._service import ports as _service_ports
 from .report import Report
 
 Description = dict[str, t.Any]

@@ -10,7 +10,8 @@ import dataclasses
 import itertools
 import typing as t
 
-from .. import _service_order, _service_ports
+from .._service import order as _service_order
+from .._service import ports as _service_ports
 from . import builds, container, jobs, keys, mounts, names, published
 from .report import Project, Report
 from .source import Source

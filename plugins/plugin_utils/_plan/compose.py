@@ -11,10 +11,13 @@ import os
 import re
 import typing as t
 
-from .. import _service, _service_ports, _service_problems, _turns
 from .._compose import program, services
 from .._compose.report import Project
 from .._compose.source import Source
+from .._service import ports as _service_ports
+from .._service import problems as _service_problems
+from .._service import turns as _turns
+from .._service import units as _service_units
 from . import settings
 from .hosts import Cluster, Controller, Host
 
@@ -52,7 +55,7 @@ def _settled(stored: t.Iterable[t.Mapping[str, t.Any]]) -> set[str]:
 
 def _own_ports(stored: t.Iterable[t.Mapping[str, t.Any]], name: str) -> set[int]:
     """Ports that the deployment has already, of its proxy or of containers."""
-    own = [_turns.options_of(unit["content"]) for unit in stored if _service.owner_of(unit) == name]
+    own = [_turns.options_of(unit["content"]) for unit in stored if _service_units.owner_of(unit) == name]
     held = _turns.held_by(*(option.value for options in own for option in options))
     return {int(thing.partition(" ")[2]) for thing in held if thing.startswith("port ")}
 
@@ -74,7 +77,7 @@ def _published(stored: t.Sequence[t.Mapping[str, t.Any]], name: str) -> dict[int
     """The same of ports that other deployments publish."""
     return {
         port: f"on all machines by {who}"
-        for proxy in _service.proxies_of_others(stored, name)
+        for proxy in _service_units.proxies_of_others(stored, name)
         for port, who in _service_ports.answering(*proxy).items()
     }
 

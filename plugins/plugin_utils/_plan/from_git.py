@@ -13,7 +13,8 @@ import subprocess
 import typing as t
 
 from ...module_utils._unit.records import FILES
-from .. import _command_line, _proxy
+from .._service import command_line as _command_line
+from .._service import proxy as _proxy
 from .hosts import Cluster, Controller, Host
 
 ROOT = "/usr/lib/flotilla"

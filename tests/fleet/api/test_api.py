@@ -30,7 +30,7 @@ from flotilla_fleet.metrics import Metrics
 from flotilla_fleet.model import JobState, Target, Unit, UnitState
 from flotilla_fleet.registry import Event
 from flotilla_fleet.services import ServiceRegistry
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 HELLO = [{"section": "Service", "name": "ExecStart", "value": "/bin/sleep infinity"}]
 JSON = ("application/json",)

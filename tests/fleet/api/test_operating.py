@@ -18,7 +18,7 @@ from flotilla_fleet.api.access import Role, needed, role_of
 from flotilla_fleet.engine.rebalance import Move
 from flotilla_fleet.model import Target, Unit
 from flotilla_fleet.remote_exec import Answer, Request
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 HERE, THERE = MACHINES[0].id, MACHINES[1].id
 

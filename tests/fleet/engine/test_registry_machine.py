@@ -52,7 +52,7 @@ from flotilla_fleet.model import (
 from flotilla_fleet.presence import LeaseLost
 from flotilla_fleet.registry import Registry
 from flotilla_fleet.unit.glob import glob_match
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 T = TypeVar("T")
 

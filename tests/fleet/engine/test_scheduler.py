@@ -17,7 +17,7 @@ from flotilla_fleet.engine.rebalance import rebalance
 from flotilla_fleet.engine.scheduler import plan
 from flotilla_fleet.model import JobState, Machine, Target, Unit
 from flotilla_fleet.unit.glob import glob_match
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 
 def test_spreads_to_the_least_loaded_then_the_lowest_id() -> None:

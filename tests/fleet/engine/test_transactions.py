@@ -20,7 +20,7 @@ from flotilla_fleet.engine.transactions import Write, batches, writes_of
 from flotilla_fleet.etcd import MAX_TXN_BYTES, MAX_TXN_OPS, op_put
 from flotilla_fleet.keys import Keys
 from flotilla_fleet.model import Assignment, Target, Unit, encode_unit
-from flotilla_fleet.unit.records import UnitOption
+from flotilla_fleet.unit.option import UnitOption
 
 LINE = UnitOption("Service", "Environment", "X" * 1000)
 

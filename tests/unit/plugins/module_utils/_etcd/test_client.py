@@ -14,15 +14,13 @@ import pytest
 pytest.importorskip("requests")
 
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import client as _etcd
-from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.client import (
-    EtcdClient,
+from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.client import EtcdClient, Fields, prefix_end
+from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import EtcdClusterClient
+from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.refusal import (
     EtcdError,
     EtcdUnavailable,
     EtcdUncertain,
-    Fields,
-    prefix_end,
 )
-from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import EtcdClusterClient
 from ansible_collections.flotilla.cluster.plugins.module_utils._http import Reply
 from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import HttpError, OptionError
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import ANY, Exchange

@@ -16,13 +16,9 @@ pytest.importorskip("hypothesis")
 
 import hypothesis
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import kv as _etcd_kv
-from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.client import (
-    EtcdClient,
-    EtcdUncertain,
-    Fields,
-    cut,
-    prefix_end,
-)
+from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.client import EtcdClient, Fields, cut, prefix_end
+from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.kv_entries import Condition, Wanted
+from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.refusal import EtcdUncertain
 from ansible_collections.flotilla.cluster.plugins.module_utils._http import Reply
 from hypothesis import strategies as st
 
@@ -155,9 +151,9 @@ OTHERS = st.tuples(st.sampled_from(NAMES), st.one_of(st.none(), VALUES))
 TROUBLES = st.lists(st.one_of(st.none(), st.sampled_from(["lost", "dropped"]), OTHERS), max_size=4)
 
 
-def entries(wanted: dict[bytes, bytes | None], prefix: bool) -> list[_etcd_kv.Wanted]:
-    found = [_etcd_kv.Wanted(key, value) for key, value in wanted.items()]
-    return found + ([_etcd_kv.Wanted(b"p/", None, True)] if prefix else [])
+def entries(wanted: dict[bytes, bytes | None], prefix: bool) -> list[Wanted]:
+    found = [Wanted(key, value) for key, value in wanted.items()]
+    return found + ([Wanted(b"p/", None, True)] if prefix else [])
 
 
 @hypothesis.given(STORED, WANTED, st.booleans(), TROUBLES)
@@ -197,7 +193,7 @@ def test_check_mode_tells_exactly_what_is_done_without_it(stored, wanted, prefix
 @hypothesis.given(STORED, st.sampled_from(NAMES[:3]), VALUES, st.lists(st.one_of(st.none(), VALUES), max_size=3))
 def test_one_key_ends_as_wanted_whoever_else_writes_it(stored, key, value, writes):
     etcd = MemoryEtcd(stored, [(key, other) for other in writes])
-    outcome = _etcd_kv.apply(etcd, [_etcd_kv.Wanted(key, value)], check=False, values=True)
+    outcome = _etcd_kv.apply(etcd, [Wanted(key, value)], check=False, values=True)
     # nobody writes after our last request, and a request that came too late changed nothing
     assert etcd.data[key][0] == value
     assert etcd.writes <= len(writes) + 1
@@ -230,8 +226,8 @@ def test_below_a_pruned_prefix_there_is_what_is_listed_and_nothing_else(stored, 
         assert again.changes == {}
 
 
-def conditional(key: bytes, wanted: bytes | None, **condition: t.Any) -> _etcd_kv.Wanted:
-    return _etcd_kv.Wanted(key, wanted, condition=_etcd_kv.Condition(**condition))
+def conditional(key: bytes, wanted: bytes | None, **condition: t.Any) -> Wanted:
+    return Wanted(key, wanted, condition=Condition(**condition))
 
 
 @hypothesis.given(STORED, st.lists(st.one_of(st.none(), OTHERS), max_size=4), VALUES, VALUES)
@@ -269,7 +265,7 @@ def test_a_value_is_swapped_only_for_the_one_expected(stored, troubles, old, new
 )
 def test_conditions_of_one_key(condition, holds):
     etcd = MemoryEtcd({b"a": b"x"}, [])
-    wanted = [conditional(b"a", b"z", **condition), _etcd_kv.Wanted(b"b", b"also")]
+    wanted = [conditional(b"a", b"z", **condition), Wanted(b"b", b"also")]
     for check in (True, False):
         if holds:
             outcome = _etcd_kv.apply(etcd, wanted, check=check, values=True)
@@ -316,7 +312,7 @@ def test_what_an_unmet_condition_tells():
 @pytest.mark.parametrize("troubles", [[], ["lost"], ["dropped"], [(b"b", b"other")]])
 def test_keys_with_a_time_to_live_share_a_lease_that_is_kept(troubles):
     etcd = MemoryEtcd({b"a": b"1", b"b": b"1"}, troubles)
-    wanted = [_etcd_kv.Wanted(key, b"1", ttl=60) for key in (b"a", b"b", b"c")]
+    wanted = [Wanted(key, b"1", ttl=60) for key in (b"a", b"b", b"c")]
     outcome = _etcd_kv.apply(etcd, wanted, check=False, values=True)
     assert len(etcd.leases) == 1
     lease = next(iter(etcd.leases))
@@ -327,7 +323,7 @@ def test_keys_with_a_time_to_live_share_a_lease_that_is_kept(troubles):
     assert (again.changes, list(etcd.leases)) == ({}, [lease])
     # a lease that is left alone, one of another length, and none
     for ttl, changed in ((None, False), (90, True), (0, True)):
-        outcome = _etcd_kv.apply(etcd, [_etcd_kv.Wanted(b"a", b"1", ttl=ttl)], check=False, values=True)
+        outcome = _etcd_kv.apply(etcd, [Wanted(b"a", b"1", ttl=ttl)], check=False, values=True)
         assert bool(outcome.changes) is changed
         if ttl is not None:
             assert etcd.leases.get(etcd.bound[b"a"], 0) == ttl
@@ -335,7 +331,7 @@ def test_keys_with_a_time_to_live_share_a_lease_that_is_kept(troubles):
 
 def test_a_key_that_is_no_longer_asked_for_is_not_kept_by_the_others_lease():
     etcd = MemoryEtcd({}, [])
-    both = [_etcd_kv.Wanted(key, b"1", ttl=60) for key in (b"a", b"b")]
+    both = [Wanted(key, b"1", ttl=60) for key in (b"a", b"b")]
     _etcd_kv.apply(etcd, both, check=False, values=True)
     renewed: list[int] = []
     etcd.lease_renew = lambda lease: renewed.append(lease) is None  # type: ignore[method-assign]
@@ -351,5 +347,5 @@ def test_a_key_that_is_no_longer_asked_for_is_not_kept_by_the_others_lease():
 def test_a_lease_shorter_than_the_cluster_has_is_refused_and_given_back():
     etcd = MemoryEtcd({}, [])
     with pytest.raises(_etcd_kv.OptionError, match="a ttl of 1 s, and leases of this cluster live 2 s at least"):
-        _etcd_kv.apply(etcd, [_etcd_kv.Wanted(b"a", b"1", ttl=1)], check=False, values=True)
+        _etcd_kv.apply(etcd, [Wanted(b"a", b"1", ttl=1)], check=False, values=True)
     assert (etcd.leases, etcd.writes) == ({}, 0)

@@ -18,17 +18,13 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._fleet.units impo
     steps,
 )
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit.file import parse_unit, unit_hash
+from ansible_collections.flotilla.cluster.plugins.module_utils._unit.option import UnitOption
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit.progress import (
     DONE,
     ENDED,
     WAITING,
 )
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit.records import (
-    Machine,
-    Unit,
-    UnitOption,
-    UnitState,
-)
+from ansible_collections.flotilla.cluster.plugins.module_utils._unit.records import Machine, Unit, UnitState
 
 ONE = tuple(parse_unit("[Service]\nExecStart=/bin/one\n"))
 TWO = tuple(parse_unit("[Service]\nExecStart=/bin/two\n"))

@@ -10,10 +10,10 @@ import pathlib
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.plugin_utils import _service_problems
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose import jobs, services
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.report import Project
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.source import Source
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import problems as _service_problems
 
 Service = dict[str, t.Any]
 DEFAULT = {"default": None}

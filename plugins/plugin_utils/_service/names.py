@@ -15,7 +15,7 @@ import re
 import typing as t
 import zlib
 
-from . import _proxy
+from . import proxy as _proxy
 
 Description = t.Mapping[str, t.Any]
 

@@ -13,8 +13,8 @@ import itertools
 import re
 import typing as t
 
-from ..module_utils._unit.records import UnitOption
-from . import _https
+from ...module_utils._unit.option import UnitOption
+from . import https as _https
 
 Description = t.Mapping[str, t.Any]
 

@@ -14,8 +14,8 @@ import ipaddress
 import re
 import typing as t
 
-from ..module_utils._unit.records import FILES
-from . import _https
+from ...module_utils._unit.records import FILES
+from . import https as _https
 
 Description = t.Mapping[str, t.Any]
 Sections = dict[str, list[tuple[str, str]]]

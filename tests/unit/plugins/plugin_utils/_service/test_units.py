@@ -13,12 +13,10 @@ import typing as t
 import pytest
 from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
-from ansible_collections.flotilla.cluster.plugins.plugin_utils import (
-    _command_line,
-    _service,
-    _service_ports,
-    _service_problems,
-)
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import command_line as _command_line
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import ports as _service_ports
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import problems as _service_problems
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import units as _service_units
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
 
@@ -119,7 +117,7 @@ def test_data_of_what_runs_beside_a_service_count(beside: dict[str, t.Any], volu
 
 
 def test_the_least_that_can_be_said() -> None:
-    template, copy = _service.units_of(WEB, "g")
+    template, copy = _service_units.units_of(WEB, "g")
     assert (template["name"], template["state"]) == ("web@.service", "inactive")
     assert (copy["name"], copy["state"]) == ("web@1.service", "launched")
     assert template["content"] == copy["content"]
@@ -157,7 +155,7 @@ def test_all_that_can_be_said() -> None:
         "stop_timeout": 30,
         "arguments": ["--read-only"],
     }
-    units = _service.units_of(service, "g")
+    units = _service_units.units_of(service, "g")
     assert [unit["name"] for unit in units] == ["web@.service", *(f"web@{i}.service" for i in (1, 2, 3))]
     found = options(units[1]["content"])
     assert found["Service", "ExecStart"] == [
@@ -186,7 +184,7 @@ def test_all_that_can_be_said() -> None:
 
 def test_a_global_service_is_one_unit() -> None:
     service = {**WEB, "global": True, "ports": ["80:80"], "constraints": {"metadata": ["disk=ssd"], "conflicts": ["x"]}}
-    (unit,) = _service.units_of(service, "g")
+    (unit,) = _service_units.units_of(service, "g")
     found = options(unit["content"])
     assert unit["name"] == "web.service"
     assert found["X-Fleet", "Global"] == ["true"]
@@ -198,7 +196,7 @@ def test_a_global_service_is_one_unit() -> None:
 
 def test_nothing_gives_up_on_what_shall_always_run() -> None:
     front = {"name": "front", "listen": [{"service": "web", "port": 80}]}
-    for unit in _service.wanted_units([{**WEB, "ports": ["80"], "announce": 80}], "g", [front]):
+    for unit in _service_units.wanted_units([{**WEB, "ports": ["80"], "announce": 80}], "g", [front]):
         found = options(unit["content"])
         assert found["Service", "Restart"] == ["always"]
         assert found["Unit", "StartLimitIntervalSec"] == ["0"], unit["name"]
@@ -206,7 +204,7 @@ def test_nothing_gives_up_on_what_shall_always_run() -> None:
 
 def test_one_that_had_to_be_killed_has_ended_well_and_one_without_memory_is_started_again() -> None:
     def life(**change: t.Any) -> list[list[str] | None]:
-        found = options(_service.units_of({**WEB, **change}, "g")[0]["content"])
+        found = options(_service_units.units_of({**WEB, **change}, "g")[0]["content"])
         return [found.get(("Service", key)) for key in ("SuccessExitStatus", "RestartForceExitStatus")]
 
     assert life() == life(restart="on-failure") == [["143 137"], ["137"]]
@@ -227,7 +225,7 @@ def test_one_that_had_to_be_killed_has_ended_well_and_one_without_memory_is_star
 def test_a_new_version_runs_beside_the_old_one_unless_it_needs_what_that_has(
     change: dict[str, t.Any], way: str
 ) -> None:
-    found = options(_service.units_of({**WEB, **change}, "g")[0]["content"])
+    found = options(_service_units.units_of({**WEB, **change}, "g")[0]["content"])
     assert found["Service", "ExecReload"] == [f"/usr/lib/flotilla/container --update {way} 10"]
 
 
@@ -270,7 +268,7 @@ def test_what_is_wrong_with_files(files: list[dict[str, str]], sentence: str) ->
 
 def test_a_long_command_goes_on_in_further_lines() -> None:
     environment = {f"VARIABLE_{number:02}": "a value of some length, as they are " + "x" * 40 for number in range(60)}
-    content = _service.units_of({**WEB, "environment": environment}, "g")[0]["content"]
+    content = _service_units.units_of({**WEB, "environment": environment}, "g")[0]["content"]
     (command,) = options(content)["Service", "ExecStart"]
     # what systemd makes of it
     words = shlex.split(command.replace("\\\n", " "))
@@ -296,7 +294,7 @@ def test_images(image: str) -> None:
 def conflicts(*services: dict[str, t.Any]) -> dict[str, list[str]]:
     """Of the units that run: with which others they share no machine."""
     assert service_plan(services, [], "g")["problems"] == []
-    found = {unit["name"]: options(unit["content"]) for unit in _service.wanted_units(services, "g")}
+    found = {unit["name"]: options(unit["content"]) for unit in _service_units.wanted_units(services, "g")}
     return {name: each.get(("X-Fleet", "Conflicts"), []) for name, each in found.items() if "@." not in name}
 
 
@@ -311,7 +309,7 @@ def test_services_with_one_port_share_no_machine() -> None:
     # fleet takes no conflicts of a unit that is tied to a machine
     tied = {**web, "constraints": {"machine_id": "abc"}}
     assert conflicts(tied, shop) == {"shop@1.service": ["web@*.service", "shop@*.service"], "web@1.service": []}
-    for unit in _service.wanted_units([tied, shop], "g"):
+    for unit in _service_units.wanted_units([tied, shop], "g"):
         _unit_file.check_requirements(_unit_file.parse_unit(unit["content"]))
 
 
@@ -413,21 +411,21 @@ def test_a_new_service_is_taken_back_by_removing_it() -> None:
 
 
 def test_what_is_there_already_is_not_taken_back() -> None:
-    there = stored(_service.units_of(WEB, "g"))
+    there = stored(_service_units.units_of(WEB, "g"))
     plan = service_plan([WEB], there, "g")
     assert plan["back"] == []
     assert plan["problems"] == []
 
 
 def test_what_another_wrote_in_another_form_is_the_same() -> None:
-    there = stored(_service.units_of(WEB, "g"))
+    there = stored(_service_units.units_of(WEB, "g"))
     for unit in there:
         unit["content"] = "# a comment\n" + unit["content"].replace("=", " = ", 1)
     assert service_plan([WEB], there, "g")["back"] == []
 
 
 def test_an_update_is_taken_back_to_what_there_was() -> None:
-    there = stored(_service.units_of(WEB, "g"))
+    there = stored(_service_units.units_of(WEB, "g"))
     there[1]["desired_state"] = "loaded"
     plan = service_plan([{**WEB, "image": "example/web:2"}], there, "g")
     assert plan["back"] == [
@@ -439,9 +437,9 @@ def test_an_update_is_taken_back_to_what_there_was() -> None:
 def test_what_is_described_no_more_goes_and_others_stay() -> None:
     there = stored(
         [
-            *_service.units_of({**WEB, "replicas": 3}, "g"),
-            *_service.units_of({**WEB, "name": "old", "global": True}, "g"),
-            *_service.units_of({**WEB, "name": "theirs"}, "other"),
+            *_service_units.units_of({**WEB, "replicas": 3}, "g"),
+            *_service_units.units_of({**WEB, "name": "old", "global": True}, "g"),
+            *_service_units.units_of({**WEB, "name": "theirs"}, "other"),
             {"name": "hand.service", "content": "[Service]\nExecStart=/bin/true\n", "state": "launched"},
         ]
     )
@@ -488,7 +486,7 @@ SHOP: dict[str, t.Any] = {**WEB, "name": "shop"}
 def test_a_new_name_is_up_before_the_old_one_goes_unless_both_cannot_be(
     old: dict[str, t.Any], new: dict[str, t.Any], apart: bool
 ) -> None:
-    there = stored(_service.units_of({**WEB, **old}, "g"))
+    there = stored(_service_units.units_of({**WEB, **old}, "g"))
     plan = service_plan([{**SHOP, **new}], there, "g")
     comes, goes = ["shop@.service", "shop@1.service"], ["-web@.service", "-web@1.service"]
     assert turns(plan["units"]) == ([*goes, *comes] if apart else [*comes, *goes])
@@ -498,7 +496,7 @@ def test_a_new_name_is_up_before_the_old_one_goes_unless_both_cannot_be(
 
 
 def test_a_proxy_gets_the_port_of_a_service_that_goes() -> None:
-    there = stored(_service.units_of({**WEB, "global": True, "ports": ["80:8080"]}, "g"))
+    there = stored(_service_units.units_of({**WEB, "global": True, "ports": ["80:8080"]}, "g"))
     plan = service_plan([], there, "g", [FRONT])
     assert turns(plan["units"]) == ["-web.service", "front.service", "front-follow.service"]
 
@@ -548,17 +546,17 @@ def test_where_a_service_answers(entry: dict[str, t.Any], place: str) -> None:
 def test_ports_of_other_proxies_belong_to_the_services_behind_them() -> None:
     listen = [{"service": "web", "port": 81, "mode": "tcp"}, {"service": "shop", "port": 80, "host": "shop.example"}]
     there = stored(service_plan([], [], "shop", [{"name": "till", "listen": listen}])["units"])
-    (proxy,) = _service.proxies_of_others(there, "g")
+    (proxy,) = _service_units.proxies_of_others(there, "g")
     assert _service_ports.answering(*proxy) == {
         81: "service web of the deployment shop",
         80: "till.service of the deployment shop",
     }
-    assert _service.proxies_of_others(there, "shop") == []
+    assert _service_units.proxies_of_others(there, "shop") == []
 
 
 def test_units_of_others_are_refused() -> None:
     hand = {"name": "web@1.service", "content": "[Service]\nExecStart=/bin/true\n", "state": "launched"}
-    there = stored([hand, *_service.units_of({**WEB, "name": "b", "global": True}, "other")])
+    there = stored([hand, *_service_units.units_of({**WEB, "name": "b", "global": True}, "other")])
     plan = service_plan([WEB, {**WEB, "name": "b", "global": True}], there, "g")
     assert plan["problems"] == [
         "unit b.service is there already and belongs to the deployment other: give the service another name, or destroy"
@@ -572,7 +570,7 @@ ANNOUNCED: dict[str, t.Any] = {**WEB, "replicas": 2, "ports": ["8080"], "announc
 
 
 def test_a_service_that_is_announced_has_a_sidekick_for_each_copy() -> None:
-    units = {unit["name"]: unit for unit in _service.units_of(ANNOUNCED, "g")}
+    units = {unit["name"]: unit for unit in _service_units.units_of(ANNOUNCED, "g")}
     assert {name: unit["state"] for name, unit in units.items()} == {
         "web@.service": "inactive",
         "web@1.service": "launched",
@@ -615,13 +613,13 @@ def test_names_and_volumes_that_new_containers_need_for_themselves() -> None:
 )
 def test_a_replica_that_moves_starts_before_it_stops_unless_it_writes(more: dict[str, t.Any], first: bool) -> None:
     """With what announces it: proxies know the new one before the old one goes."""
-    units = _service.units_of({**ANNOUNCED, **more}, "g")
+    units = _service_units.units_of({**ANNOUNCED, **more}, "g")
     assert {("X-Fleet", "StartFirst") in options(unit["content"]) for unit in units} == {first}
 
 
 def test_the_sidekick_of_a_global_service_is_on_the_same_machines() -> None:
     service = {**WEB, "global": True, "ports": ["80:80"], "announce": 80, "constraints": {"metadata": ["disk=ssd"]}}
-    unit, sidekick = _service.units_of(service, "g")
+    unit, sidekick = _service_units.units_of(service, "g")
     assert sidekick["name"] == "web-announce.service"
     found = options(sidekick["content"])
     assert found["X-Fleet", "Global"] == ["true"]
@@ -632,7 +630,7 @@ def test_the_sidekick_of_a_global_service_is_on_the_same_machines() -> None:
 
 
 def test_a_job_has_a_timer_where_it_is() -> None:
-    service, timer = _service.units_of({**WEB, "schedule": "*-*-* 03:30:00"}, "g")
+    service, timer = _service_units.units_of({**WEB, "schedule": "*-*-* 03:30:00"}, "g")
     assert (service["name"], service["state"]) == ("web.service", "loaded")
     assert (timer["name"], timer["state"]) == ("web.timer", "launched")
     found = options(service["content"])
@@ -643,7 +641,7 @@ def test_a_job_has_a_timer_where_it_is() -> None:
     found = options(timer["content"])
     assert found["Timer", "OnCalendar"] == ["*-*-* 03:30:00"]
     assert found["X-Fleet", "MachineOf"] == ["web.service"]
-    everywhere = _service.units_of({**WEB, "schedule": "daily", "global": True}, "g")
+    everywhere = _service_units.units_of({**WEB, "schedule": "daily", "global": True}, "g")
     assert [options(unit["content"])["X-Fleet", "Global"] for unit in everywhere] == [["true"], ["true"]]
 
 
@@ -757,7 +755,7 @@ def test_services_come_after_those_that_they_wait_for() -> None:
         {**WEB, "name": "migrate", "once": True, "after": ["db"]},
         {**WEB, "name": "db", "ports": ["5432"], "announce": 5432},
     ]
-    units = _service.wanted_units(services, "g")
+    units = _service_units.wanted_units(services, "g")
     after = {unit["name"]: unit.get("after") for unit in units}
     db = ["db@1.service", "db-announce@1.service"]
     assert list(after) == [
@@ -775,17 +773,17 @@ def test_services_come_after_those_that_they_wait_for() -> None:
 
 def test_what_runs_once_is_over_when_it_has_ended_and_does_not_run_to_take_an_update_back() -> None:
     once = {**WEB, "once": True}
-    (unit,) = _service.units_of(once, "g")
+    (unit,) = _service_units.units_of(once, "g")
     found = options(unit["content"])
     assert (found["Service", "Type"], found["Service", "Restart"]) == (["oneshot"], ["no"])
     assert ("Service", "ExecReload") not in found
-    back = _service.plan([{**once, "image": "example/web:2"}], stored([unit]), "g")["back"]
+    back = _service_units.plan([{**once, "image": "example/web:2"}], stored([unit]), "g")["back"]
     assert back == [{"name": "web.service", "content": unit["content"], "state": "loaded"}]
 
 
 def test_what_is_not_started_again_counts_as_up_when_it_has_ended() -> None:
     for restart, stays in (("always", False), ("on-failure", True), ("no", True)):
-        found = options(_service.units_of({**WEB, "restart": restart}, "g")[0]["content"])
+        found = options(_service_units.units_of({**WEB, "restart": restart}, "g")[0]["content"])
         assert (("Service", "RemainAfterExit") in found) == stays
 
 

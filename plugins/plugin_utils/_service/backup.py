@@ -14,8 +14,9 @@ import json
 import re
 import typing as t
 
-from ..module_utils._unit.records import SYSTEM_FOLDERS
-from . import _command_line, _proxy
+from ...module_utils._unit.records import SYSTEM_FOLDERS
+from . import command_line as _command_line
+from . import proxy as _proxy
 
 Description = t.Mapping[str, t.Any]
 Options = list[tuple[str, str]]

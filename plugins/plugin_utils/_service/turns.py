@@ -14,10 +14,10 @@ import functools
 import re
 import typing as t
 
-from ..module_utils._unit import file as _unit_file
-from ..module_utils._unit import glob as _unit_glob
-from ..module_utils._unit import name as _unit_name
-from ..module_utils._unit import records as _unit_records
+from ...module_utils._unit import file as _unit_file
+from ...module_utils._unit import glob as _unit_glob
+from ...module_utils._unit import name as _unit_name
+from ...module_utils._unit.option import UnitOption
 
 Unit = dict[str, t.Any]
 
@@ -30,7 +30,7 @@ _NETWORK = re.compile(r"--net(?:work)?[=\s](host)\b")
 
 
 @functools.lru_cache(maxsize=4096)
-def options_of(content: str) -> tuple[_unit_records.UnitOption, ...]:
+def options_of(content: str) -> tuple[UnitOption, ...]:
     """A template and its copies are one text."""
     return tuple(_unit_file.parse_unit(content))
 

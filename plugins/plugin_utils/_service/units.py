@@ -13,19 +13,18 @@ from __future__ import annotations
 import re
 import typing as t
 
-from ..module_utils._unit import file as _unit_file
-from ..module_utils._unit.records import FILES, UnitOption
-from . import (
-    _command_line,
-    _https,
-    _names,
-    _proxy,
-    _service_backup,
-    _service_data,
-    _service_order,
-    _service_ports,
-    _turns,
-)
+from ...module_utils._unit import file as _unit_file
+from ...module_utils._unit.option import UnitOption
+from ...module_utils._unit.records import FILES
+from . import backup as _backup
+from . import command_line as _command_line
+from . import data as _data
+from . import https as _https
+from . import names as _names
+from . import order as _order
+from . import ports as _ports
+from . import proxy as _proxy
+from . import turns as _turns
 
 Description = t.Mapping[str, t.Any]
 Unit = dict[str, t.Any]
@@ -58,7 +57,7 @@ def _unpublished(service: Description) -> list[str]:
     """Ports that are announced and not published yet: docker chooses one of the machine for each."""
     if any(str(text).startswith(("--network=host", "--net=host")) for text in service.get("arguments") or []):
         return []
-    matches = [_service_ports.PORT.fullmatch(str(text)) for text in service.get("ports") or []]
+    matches = [_ports.PORT.fullmatch(str(text)) for text in service.get("ports") or []]
     published = {int(match["container"]) for match in matches if match}
     return [str(port) for port in _names.ports_of(service) if port not in published]
 
@@ -86,7 +85,7 @@ def _metadata(service: Description) -> list[tuple[str, str]]:
 
 def _moves(service: Description) -> list[tuple[str, str]]:
     """A replica is up on its new machine before the old one stops it, unless it writes to a volume."""
-    if _service_order.ends(service) or (service.get("constraints") or {}).get("single"):
+    if _order.ends(service) or (service.get("constraints") or {}).get("single"):
         return []
     held = _turns.held_by(_command_line.command(run_arguments(service)))
     return [("StartFirst", "true")] if all(thing.startswith("port ") for thing in held) else []
@@ -103,8 +102,8 @@ def _fleet(service: Description) -> list[tuple[str, str]]:
     options += _metadata(service)
     conflicts = list(constraints.get("conflicts") or [])
     # Two copies cannot have one port of a machine; one that is tied to a machine is the only one.
-    if _service_ports.host_ports(service) and not _service_ports.alone(service) and not constraints.get("machine_id"):
-        conflicts.append(_service_ports.units_named(service))
+    if _ports.host_ports(service) and not _ports.alone(service) and not constraints.get("machine_id"):
+        conflicts.append(_ports.units_named(service))
     options += [("Conflicts", pattern) for pattern in dict.fromkeys(conflicts)]
     if not service.get("global"):
         options += [("SpreadBy", constraints["spread_by"])] if constraints.get("spread_by") else []
@@ -112,15 +111,15 @@ def _fleet(service: Description) -> list[tuple[str, str]]:
             [("MaxPerMachine", str(constraints["max_per_machine"]))] if constraints.get("max_per_machine") else []
         )
         sticky = constraints.get("sticky")
-        if _service_backup.sticks(service) if sticky is None else sticky:
+        if _backup.sticks(service) if sticky is None else sticky:
             options.append(("Sticky", "anew" if service.get("begins_anew") else "true"))
-        options += [(_service_data.DATA, service["data"])] if service.get("data") else []
+        options += [(_data.DATA, service["data"])] if service.get("data") else []
         options += [("OnPartition", "stop")] if constraints.get("single") else []
         options += _moves(service)
     options += [("MemoryReservation", str(resources["memory"]).upper().rstrip("B"))] if resources.get("memory") else []
     options += [("CPUReservation", f"{float(resources['cpus']):g}")] if resources.get("cpus") is not None else []
     options.append(("RollingUpdate", str(service.get("parallel") or 1)))
-    return options if _service_order.ends(service) else [*options, ("UpdateBy", "reload")]
+    return options if _order.ends(service) else [*options, ("UpdateBy", "reload")]
 
 
 def _serialize(sections: _proxy.Sections) -> str:
@@ -140,7 +139,7 @@ def _life(service: Description) -> list[tuple[str, str]]:
     "docker stop" ends most programs with 143, and with 137 those that it has to kill. So ends one, too, that took more
     memory than it may have: that is no good end of what is not started again.
     """
-    ends = _service_order.ends(service)
+    ends = _order.ends(service)
     restart = "no" if service.get("schedule") else str(service.get("restart") or ("no" if ends else "always"))
     if restart == "no":
         good = [("SuccessExitStatus", "143")]
@@ -162,8 +161,8 @@ def _life(service: Description) -> list[tuple[str, str]]:
 def render(service: Description, group: str) -> str:
     """The unit file of each copy of a service."""
     name, grace = str(service["name"]), service.get("stop_timeout") or 10
-    container = name if _service_ports.alone(service) else f"{name}-%i"
-    copy = "" if _service_ports.alone(service) else ", copy %i"
+    container = name if _ports.alone(service) else f"{name}-%i"
+    copy = "" if _ports.alone(service) else ", copy %i"
     ready = "healthy" if (service.get("health") or {}).get("command") else "started"
     command = _command_line.command([PROGRAM, container, ready, *run_arguments(service)])
     sidekicks = [("Wants", sidekick_of(service, "%i", port)) for port in _names.ports_of(service)]
@@ -172,11 +171,11 @@ def render(service: Description, group: str) -> str:
     names = [("Wants", proxy), ("After", proxy)] if service.get("hosts") else []
     # two containers cannot have one port of the machine, and must not write to one volume
     alone = _turns.held_by(command) or (service.get("constraints") or {}).get("single")
-    leaves = _service_backup.leaves(service)
+    leaves = _backup.leaves(service)
     update = ("ExecReload", f"{PROGRAM} --update {'instead' if alone else 'beside'} {grace}")
     kind = [
         # a job has no time by which it must have ended
-        ("Type", "oneshot" if _service_order.ends(service) else "notify"),
+        ("Type", "oneshot" if _order.ends(service) else "notify"),
         ("NotifyAccess", "all"),
     ]
     return _serialize(
@@ -192,14 +191,14 @@ def render(service: Description, group: str) -> str:
             ],
             "Service": [
                 *kind,
-                *_service_backup.prepares(service),
+                *_backup.prepares(service),
                 ("ExecStart", command),
-                *([] if _service_order.ends(service) else [update]),
+                *([] if _order.ends(service) else [update]),
                 ("ExecStop", f"-/usr/bin/docker stop --time={grace} {container}"),
                 *leaves,
                 ("ExecStopPost", f"-{PROGRAM} --remove {container}"),
                 *_life(service),
-                ("TimeoutStopSec", str(grace + (_service_backup.LEAVING if leaves else 20))),
+                ("TimeoutStopSec", str(grace + (_backup.LEAVING if leaves else 20))),
             ],
             "X-Fleet": _fleet(service),
             **_mark(name, group, *([("Backup", service["settings"])] if service.get("settings") else [])),
@@ -266,7 +265,7 @@ def _sidekicks(service: Description, group: str) -> list[tuple[str, str, str]]:
         (sidekick_of(service, "%i", port), render_sidekick(service, group, port), "launched")
         for port in _names.ports_of(service)
     ]
-    for kind, sections in _service_backup.sidekicks(service).items():
+    for kind, sections in _backup.sidekicks(service).items():
         content = _serialize({**sections, **_beside(service, f"{name}{copy}.service"), **_mark(name, group)})
         found.append((f"{name}-backup{copy}.{kind}", content, "launched" if kind == "timer" else "loaded"))
     return found
@@ -313,7 +312,7 @@ def _files(service: Description) -> list[Description]:
 def files_of(services: t.Iterable[Description], group: str) -> list[dict[str, t.Any]]:
     """The files of services, as M(flotilla.cluster.fleet_file) takes them."""
     services = list(services)
-    backups = [file for service in services if (file := _service_backup.file_of(service, group))]
+    backups = [file for service in services if (file := _backup.file_of(service, group))]
     return backups + [
         {
             "name": file_name(service, file, group),
@@ -341,7 +340,7 @@ def _completed(service: Description, group: str, known: t.Mapping[str, str], pat
         "volumes": [*(service.get("volumes") or []), *(f"{source}:{path}:ro" for path, source in found.items())],
         "environment_files": [*(service.get("environment_files") or []), *variables],
     }
-    backup = _service_backup.file_of(service, group)
+    backup = _backup.file_of(service, group)
     return {**whole, "settings": paths.get(backup["name"], backup["name"])} if backup else whole
 
 
@@ -365,7 +364,7 @@ def wanted_units(
     # who waits for another service may need to reach it at once
     units = _proxy_units("names", _names.sections(services, group, known), group)
     launched: dict[str, list[str]] = {}
-    for service in _service_order.in_order(_service_ports.kept_apart(whole)):
+    for service in _order.in_order(_ports.kept_apart(whole)):
         after = [name for other in service.get("after") or [] for name in launched[other]]
         own = units_of(service, group)
         units += [{**unit, "after": after} if after else unit for unit in own]
@@ -447,7 +446,7 @@ def plan(
     not be meant, in sentences.
     """
     now = {unit["name"]: unit["content"] for unit in stored}
-    services, problems, volumes = _service_data.at_home(services, now, machines, new_volumes)
+    services, problems, volumes = _data.at_home(services, now, machines, new_volumes)
     wanted = wanted_units(services, group, proxies, stored, paths)
     known = {unit["name"]: unit for unit in stored}
     names = {unit["name"] for unit in wanted}
@@ -482,7 +481,7 @@ def plan(
             for name in strangers
         ]
         + problems
-        + _service_ports.taken(
+        + _ports.taken(
             services,
             proxies,
             proxies_of_others(stored, group),
@@ -495,7 +494,7 @@ def plan(
             if any(f"{FILES}/{name}" in unit["content"] for unit in stored)
         ],
         "volumes": volumes,
-        "doubts": _service_data.doubts(services, now),
+        "doubts": _data.doubts(services, now),
         "packages": _packages(names, services, proxies, group),
         "containers": _needed_alone(unit for unit in wanted if unit["name"] not in known),
         "names": _names.PLACE if f"{group}-names.service" in names.difference(known) else [],

@@ -10,9 +10,15 @@ import json
 import re
 import typing as t
 
-from ..module_utils._unit.records import FILE_MAX
-from . import _command_line, _names, _proxy, _service, _service_backup, _service_order, _service_ports
-from ._plan import settings
+from ...module_utils._unit.records import FILE_MAX
+from .._plan import settings
+from . import backup as _backup
+from . import command_line as _command_line
+from . import names as _names
+from . import order as _order
+from . import ports as _ports
+from . import proxy as _proxy
+from . import units as _units
 
 Description = t.Mapping[str, t.Any]
 
@@ -52,7 +58,7 @@ def _text_problems(service: Description) -> list[str]:
             problems.append(f"{option} has a null character, which a unit file cannot hold")
         elif SPECIFIER.search(text.replace("%%", "")):
             problems.append(f'{option} is "{text}": "%" begins a specifier such as %i; write %% for a percent sign')
-    return problems or _command_line.problems(_service.run_arguments(service))
+    return problems or _command_line.problems(_units.run_arguments(service))
 
 
 def _list_problems(service: Description) -> list[str]:
@@ -75,9 +81,9 @@ def _environment_problems(service: Description) -> list[str]:
         place = f"secret_environment[{key}]"
         if isinstance(value, bool) or not isinstance(value, (str, int, float)):
             problems.append(f"{place} is no text: put what the container shall get in quotes")
-        elif not _service.is_line(str(value)):
+        elif not _units.is_line(str(value)):
             problems.append(
-                f"{place} has several lines, or more than {_service.LINE_MAX} bytes, which docker reads from no file of"
+                f"{place} has several lines, or more than {_units.LINE_MAX} bytes, which docker reads from no file of"
                 " variables: put it into one of files"
             )
     return problems
@@ -86,7 +92,7 @@ def _environment_problems(service: Description) -> list[str]:
 def _port_problems(service: Description) -> list[str]:
     problems = []
     for text in map(str, service.get("ports") or []):
-        match = _service_ports.PORT.fullmatch(text)
+        match = _ports.PORT.fullmatch(text)
         numbers = [int(number) for number in (match["host"], match["container"]) if number] if match else []
         if not numbers or not all(0 < number < 65536 for number in numbers):
             problems.append(f'ports holds "{text}": give [[ADDRESS:]HOST:]CONTAINER[/udp], such as 8080:80')
@@ -96,7 +102,7 @@ def _port_problems(service: Description) -> list[str]:
 def _announce_problems(service: Description) -> list[str]:
     ports = _names.ports_of(service)
     problems = [f"announce holds {port}: give ports, each from 1 to 65535" for port in ports if not 0 < port < 65536]
-    matches = [match for text in service.get("ports") or [] if (match := _service_ports.PORT.fullmatch(str(text)))]
+    matches = [match for text in service.get("ports") or [] if (match := _ports.PORT.fullmatch(str(text)))]
     problems += [
         f"announce holds {match['host']}, a port of the host: give that of the container, {match['container']}"
         for match in matches
@@ -128,7 +134,7 @@ def _schedule_problems(service: Description) -> list[str]:
     if text is None:
         return []
     problems = []
-    if not _service_backup.CALENDAR.fullmatch(str(text)):
+    if not _backup.CALENDAR.fullmatch(str(text)):
         problems.append(f'schedule is "{text}": give a calendar event of systemd, such as daily or *-*-* 03:30:00')
     if service.get("replicas") is not None:
         problems.append("schedule and replicas exclude one another: a job runs once at its time, or on each machine")
@@ -145,7 +151,7 @@ def problems_of(service: Description) -> list[str]:
     replicas, constraints = service.get("replicas"), service.get("constraints") or {}
     if replicas is not None and not 0 <= replicas <= MOST_COPIES:
         problems.append(f"replicas is {replicas}: give 0 to {MOST_COPIES}")
-    if (replicas or 1) > 1 and constraints.get("machine_id") and _service_ports.host_ports(service):
+    if (replicas or 1) > 1 and constraints.get("machine_id") and _ports.host_ports(service):
         problems.append(
             f"replicas is {replicas}, but constraints.machine_id is one machine, where only one copy can have a port of"
             " the host: give ports without one"
@@ -153,7 +159,7 @@ def problems_of(service: Description) -> list[str]:
     if service.get("global") and replicas is not None:
         problems.append(f"global and replicas exclude one another: {_ON_EACH}")
     problems += _port_problems(service) + _announce_problems(service) + _schedule_problems(service)
-    problems += _file_problems(service) + _service_order.once_problems(service) + _service_backup.problems(service)
+    problems += _file_problems(service) + _order.once_problems(service) + _backup.problems(service)
     problems += _environment_problems(service) + _text_problems(service)
     if service.get("global"):
         problems += [
@@ -210,8 +216,8 @@ def problems(services: t.Sequence[Description], group: str, proxies: t.Sequence[
                 f'proxy "{proxy["name"]}": use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
             )
         sentences += [f"proxy {proxy['name']}: {problem}" for problem in _proxy.problems_of(proxy)]
-    sentences += _names.problems(services) + _service_order.problems(services)
-    return sentences or [*_clashes(services, group, proxies), *_service_ports.clashes(services, proxies)]
+    sentences += _names.problems(services) + _order.problems(services)
+    return sentences or [*_clashes(services, group, proxies), *_ports.clashes(services, proxies)]
 
 
 def _clashes(services: t.Sequence[Description], group: str, proxies: t.Sequence[Description]) -> list[str]:
@@ -219,13 +225,13 @@ def _clashes(services: t.Sequence[Description], group: str, proxies: t.Sequence[
 
     And containers: that of a service without copies may be called like a copy of another one.
     """
-    names = [unit["name"] for unit in _service.wanted_units(services, group, proxies)]
+    names = [unit["name"] for unit in _units.wanted_units(services, group, proxies)]
     problems = [
         f"unit {name} is wanted by two descriptions: give one of them another name"
         for name in sorted({name for name in names if names.count(name) > 1})
     ]
-    copied = {str(service["name"]) for service in services if not _service_ports.alone(service)}
-    for name in sorted(str(service["name"]) for service in services if _service_ports.alone(service)):
+    copied = {str(service["name"]) for service in services if not _ports.alone(service)}
+    for name in sorted(str(service["name"]) for service in services if _ports.alone(service)):
         other, _dash, number = name.rpartition("-")
         if number.isdigit() and other in copied:
             problems.append(

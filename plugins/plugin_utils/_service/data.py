@@ -12,7 +12,9 @@ from __future__ import annotations
 import re
 import typing as t
 
-from . import _service_backup, _service_ports, _turns
+from . import backup as _backup
+from . import ports as _ports
+from . import turns as _turns
 
 Description = t.Mapping[str, t.Any]
 #: in section X-Fleet of a unit: the machine on which its data were found, which a later run keeps
@@ -54,7 +56,7 @@ def _volumes(service: Description, services: t.Iterable[Description]) -> set[str
         return set()
     if constraints.get("machine_id") or constraints.get("machine_of"):
         return set()
-    unit = _service_ports.units_named(service).replace("*", "1")
+    unit = _ports.units_named(service).replace("*", "1")
     return _named([service, *(one for one in services if (one.get("constraints") or {}).get("machine_of") == unit)])
 
 
@@ -88,7 +90,7 @@ def at_home(
     placed, problems, unknown = list[Description](), list[str](), set[str]()
     for service in services:
         volumes, before, machine = _volumes(service, services), _before(service, stored), ""
-        keeps = (service.get("constraints") or {}).get("sticky") or _service_backup.sticks(service)
+        keeps = (service.get("constraints") or {}).get("sticky") or _backup.sticks(service)
         if volumes and before is not None:
             machine = next((option.value for option in _turns.options_of(before) if option.name == DATA), "")
         elif volumes and machines is None:

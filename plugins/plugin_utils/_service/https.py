@@ -107,7 +107,7 @@ def _entry_problems(entry: Description) -> list[str]:
 def _certificate_problems(host: str, tls: Description) -> list[str]:
     """Why browsers would not take it, or HAProxy could not."""
     # only who brings certificates needs Python's cryptography
-    from ..module_utils._pki import certificates as _pki
+    from ...module_utils._pki import certificates as _pki
 
     if not _pki.HAS_CRYPTOGRAPHY:
         return ["cannot be checked: install Python's cryptography on the controller"]

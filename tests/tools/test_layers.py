@@ -1,0 +1,47 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The product's Python files import one another without a circle, also inside of functions."""
+
+from __future__ import annotations
+
+import ast
+import graphlib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def imported(path: Path) -> Iterator[Path]:
+    """The project's own files that a file imports."""
+    for node in ast.walk(ast.parse(path.read_text())):
+        if isinstance(node, ast.ImportFrom):
+            base = path.parents[node.level - 1] if node.level else ROOT / "fleet"
+            module = base.joinpath(*(node.module or "").split("."))
+            for candidate in (module, *(module / alias.name for alias in node.names)):
+                if candidate.with_suffix(".py").is_file():
+                    yield candidate.with_suffix(".py").resolve()
+
+
+def circle(folder: Path) -> list[str]:
+    """Files below a folder of which each imports the one before, the first being the last; none without a circle."""
+    graph = {path.resolve(): set(imported(path)) for path in folder.rglob("*.py")}
+    try:
+        graphlib.TopologicalSorter(graph).prepare()
+    except graphlib.CycleError as error:
+        return [str(path.relative_to(folder.parent)) for path in error.args[1]]
+    return []
+
+
+@pytest.mark.parametrize("folder", ["plugins", "fleet/flotilla_fleet"])
+def test_no_circle(folder: str) -> None:
+    assert circle(ROOT / folder) == []
+
+
+def test_an_import_in_a_function_closes_a_circle(tmp_path: Path) -> None:
+    (tmp_path / "a.py").write_text("from .b import late\n")
+    (tmp_path / "b.py").write_text("def late():\n    from . import a\n")
+    assert len(circle(tmp_path)) == 3
