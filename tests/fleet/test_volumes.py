@@ -145,6 +145,8 @@ class Machine:
         self.data, self.broken, self.restarts, self.holder = folder / "data", "", 0, "here"
         self.snapshots: list[dict[str, Any]] = []
         self.done: list[str] = []
+        self.up_since = 0
+        self.more: list[str] = []
         settings = {
             "target": "rest:http://r/",
             "environment": {},
@@ -163,7 +165,7 @@ class Machine:
 
     def run(self, words: Sequence[str], *more: Any) -> str:
         if words[0] == "systemctl":
-            return f"{self.restarts}\n"
+            return f"{self.restarts}\n{self.up_since}\n"
         if words[0] == "flock":
             return OUTPUT(words)
         words = words[words.index("restic") + 1 :]
@@ -187,7 +189,8 @@ class Machine:
     def call(self, action: str) -> str:
         """What the replica's data are after an action of its units."""
         session = SimpleNamespace(client=SimpleNamespace(unit=lambda _name: SimpleNamespace(machine_id=self.holder)))
-        volumes.volumes(session, [action, "db@1.service", "db-1", f"{self.data}:/data"])  # type: ignore[arg-type]
+        words = [action, "db@1.service", "db-1", f"{self.data}:/data", *self.more]
+        volumes.volumes(session, words)  # type: ignore[arg-type]
         rows = self.data / "rows"
         return rows.read_text() if rows.exists() else ""
 
@@ -239,6 +242,72 @@ def test_a_restore_that_broke_off_is_finished_before_the_replica_starts(machine:
     assert machine.call("prepare") == "newest"
     # what was half removed by then is no backup
     assert [one["tags"] for one in machine.snapshots[1:]] == [["machine:here", "replaced", "old"]]
+
+
+def test_old_data_do_not_become_the_newest_backup(machine: Machine) -> None:
+    machine.add("newest", NOON, ["machine:there"])
+    machine.data.mkdir()
+    (machine.data / "rows").write_text("old")
+    machine.broken = "all"
+    assert machine.call("prepare") == "old"
+    machine.broken = ""
+    with pytest.raises(CtlError, match=r"lacks what is in the backup of 2026-12-20 .*fleetctl restart db@1"):
+        machine.call("save")
+    assert machine.call("prepare") == "newest"
+    machine.call("save")
+    assert machine.snapshots[-1]["tags"] == ["machine:here"]
+
+
+@pytest.mark.parametrize(("up_since", "data"), [(0, "newest"), (5, "own")])
+def test_only_what_has_been_up_here_is_restarted_without_a_look(machine: Machine, up_since: int, data: str) -> None:
+    machine.add("newest", NOON, ["machine:there"])
+    machine.data.mkdir()
+    (machine.data / "rows").write_text("own")
+    machine.restarts, machine.up_since = 1, up_since
+    assert machine.call("prepare") == data
+
+
+def test_one_volume_of_two_that_was_removed_comes_back(machine: Machine, tmp_path: Path) -> None:
+    uploads = tmp_path / "uploads"
+    machine.more = [f"{uploads}:/uploads"]
+    machine.call("prepare")
+    (uploads / "photo").touch()
+    (machine.data / "rows").write_text("own")
+    machine.call("save")
+    (machine.data / "rows").unlink()
+    assert machine.call("prepare") == "", "a program may empty its folder"
+    machine.data.rmdir()
+    with pytest.raises(CtlError, match="is not saved"):
+        machine.call("save")
+    assert machine.call("prepare") == "saved-0"
+    (machine.data / "rows").write_text("new")
+    assert machine.call("prepare") == "new"
+
+
+def test_a_file_among_the_volumes_is_named(machine: Machine, tmp_path: Path) -> None:
+    machine.more = [f"{tmp_path}/settings:/settings"]
+    with pytest.raises(CtlError, match="settings is a file, and backups take folders"):
+        machine.call("prepare")
+
+
+def test_a_backup_counts_for_what_it_has_and_while_it_goes_on(
+    machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def named() -> list[str]:
+        volumes.volumes(None, ["unsaved"])  # type: ignore[arg-type]
+        return [line.split()[0] for line in capsys.readouterr().out.splitlines()]
+
+    there = [f"data {machine.data}", f"uploads {tmp_path}/uploads"]
+    monkeypatch.setattr(volumes, "_each", lambda listing, _question: there if "volume" in listing else [])
+    machine.data.mkdir()
+    (machine.data / "rows").write_text("own")
+    machine.call("save")
+    machine.more = [f"{tmp_path}/uploads:/uploads"]
+    machine.call("prepare")
+    capsys.readouterr()
+    assert named() == ["uploads"]
+    (tmp_path / "db@1.service").write_text("[Service]")
+    assert named() == ["data", "uploads"]
 
 
 def test_a_backup_by_a_clock_that_was_ahead_does_not_stay_the_newest(machine: Machine) -> None:

@@ -80,7 +80,9 @@ class Record:
     folders: dict[str, str] = field(default_factory=dict)
     """Those of the container in which it keeps data, with where they are on the machine."""
     places: list[str] = field(default_factory=list)
-    """All of its volumes on the machine, also those for copies."""
+    """All volumes on the machine that it had when it was last saved or restored, also those for copies."""
+    lost: bool = False
+    """Whether one of the folders was removed, and is a new one."""
     seen: str = ""
     """Time of the newest backup when the data here became the replica's own."""
     saved: str = ""
@@ -222,6 +224,13 @@ def _children(place: str) -> list[Path]:
     return [path for path in Path(place).iterdir() if path.name != "lost+found"]
 
 
+def _settings_of(unit: str) -> str:
+    """The file that tells of a unit's backup, "" when it has none or is not on this machine."""
+    path = UNITS / unit
+    named = _SETTINGS.search(path.read_text(errors="replace") if path.exists() else "")
+    return named[1] if named else ""
+
+
 class Replica:
     """The volumes of a replica on this machine, and its repository."""
 
@@ -229,24 +238,32 @@ class Replica:
         self.unit = unit
         self._record = RECORDS / f"{unit}.json"
         self.record = self._read()
-        path = UNITS / unit
-        named = _SETTINGS.search(path.read_text(errors="replace") if path.exists() else "")
+        named = _settings_of(unit)
         if not named:
             raise CtlError(
                 f"{unit} is no service with a backup on this machine: see where it is with fleetctl status {unit}"
             )
-        self.settings: dict[str, Any] = json.loads(Path(named[1]).read_text())
+        self.settings: dict[str, Any] = json.loads(Path(named).read_text())
         self.guard: Callable[[], None] = lambda: None
         """Raises :class:`CtlError` when restic must not go on."""
         self._known: list[Backup] = []
         self.copied: dict[str, str] = {}
         """What to save while the container runs."""
+        self.places: list[str] = []
         if container:
-            named_places = (text.partition(":") for text in volumes)
-            folders = {folder.rstrip("/"): _place(source) for source, _colon, folder in named_places}
-            data, self.copied = with_copies(folders, self.settings["copies"])
-            self.keep(container=container, folders=data, places=list(folders.values()))
+            self._find_volumes(container, volumes)
         self.container = self.record.container
+
+    def _find_volumes(self, container: str, volumes: Iterable[str]) -> None:
+        folders, lost = {}, False
+        for source, _colon, folder in (text.partition(":") for text in volumes):
+            place, is_new = _place(source)
+            folders[folder.rstrip("/")] = place
+            # An empty folder may be meant, as that of a queue.
+            lost |= is_new and place in self.record.folders.values() and self.settings["restore"]
+        data, self.copied = with_copies(folders, self.settings["copies"])
+        self.places = list(folders.values())
+        self.keep(container=container, folders=data, **({"lost": True} if lost else {}))
 
     def _read(self) -> Record:
         return Record(**json.loads(self._record.read_text())) if self._record.exists() else Record()
@@ -328,17 +345,21 @@ def _each(listing: str, question: str) -> list[str]:
     return _output(inspect).splitlines() if names else []
 
 
-def _place(source: str) -> str:
-    """Where a volume or folder is on this machine; both are made where they are missing, as docker does."""
+def _place(source: str) -> tuple[str, bool]:
+    """Where a volume or folder is on this machine, and whether it was missing: then it is made, as docker does."""
     if source.startswith("/"):
+        if os.path.isdir(source):
+            return source, False
+        if os.path.exists(source):
+            raise CtlError(f"{source} is a file, and backups take folders: mount its folder, or add :ro")
         os.makedirs(source, exist_ok=True)
-        return source
+        return source, True
     inspect = ["docker", "volume", "inspect", "--format={{.Mountpoint}}", source]
     try:
-        return _output(inspect).strip()
-    except CtlError:
+        return _output(inspect).strip(), False
+    except CtlError as exc:
         _output(["docker", "volume", "create", source])
-        return _output(inspect).strip()
+        return _output(inspect).strip(), "no such volume" in str(exc).lower()
 
 
 # -- the command ---------------------------------------------------------------
@@ -364,16 +385,17 @@ def _check_target(replica: Replica) -> None:
         )
 
 
+def _is_restarted(unit: str) -> bool:
+    """Whether it has been up here and only starts its container again, so that it has not been anywhere else."""
+    return "0" not in _systemd("show", "--property=NRestarts,ActiveEnterTimestampMonotonic", "--value", unit).split()
+
+
 def _prepare(_session: Session, replica: Replica) -> None:
     """Have the data there with which the replica has to start."""
-    record, empty = replica.record, replica.is_empty()
+    record, empty = replica.record, replica.record.lost or replica.is_empty()
     _check_target(replica)
-    if not record.restore:
-        if not replica.settings["restore"]:
-            return
-        # who only starts its container again has not been anywhere else
-        if not empty and _systemd("show", "--property=NRestarts", "--value", replica.unit).strip() != "0":
-            return
+    if not record.restore and (not replica.settings["restore"] or (not empty and _is_restarted(replica.unit))):
+        return
     try:
         backups = replica.backups()
     except CtlError as exc:
@@ -392,8 +414,10 @@ def _prepare(_session: Session, replica: Replica) -> None:
         with replica.alone():
             replica.restore(backup, is_old=newer is not None)
             seen = max(one.time for one in backups).isoformat()
-            replica.keep(restore="", removed="", restored=backup.time.isoformat(), seen=seen)
+            restored = backup.time.isoformat()
+            replica.keep(restore="", removed="", lost=False, restored=restored, seen=seen, places=replica.places)
     elif empty:
+        replica.keep(lost=False)
         tell("there is no backup yet: starts with empty volumes")
 
 
@@ -414,6 +438,16 @@ def _has_to_save(replica: Replica) -> bool:
     return True
 
 
+def _check_age(replica: Replica) -> None:
+    """Old data would become the newest backup, and push out the good ones."""
+    newer = needed(replica.backups(), replica.record, local_machine_id(), replica.record.lost)
+    if newer and replica.settings["restore"]:
+        raise CtlError(
+            f"what {replica.unit} has here is not saved, as it lacks what is in {described(newer, datetime.now(UTC))}:"
+            f" 'fleetctl restart {replica.unit}' restores that, and keeps what is here as one more backup"
+        )
+
+
 def _save(session: Session, replica: Replica, at_rest: bool = False) -> None:
     settings = replica.settings
     with replica.alone():
@@ -425,9 +459,9 @@ def _save(session: Session, replica: Replica, at_rest: bool = False) -> None:
         if not at_rest:  # the next machine waits for a last backup, and for no other
             replica.guard = lambda: _check_place(session, replica)
             replica.guard()
-        replica.backups()
+        _check_age(replica)
         replica.save(replica.record.folders if at_rest else replica.copied)
-        replica.keep(saved=datetime.now(UTC).isoformat())
+        replica.keep(saved=datetime.now(UTC).isoformat(), places=replica.places)
         tell("saved")
         if not at_rest:  # others wait for a replica that leaves
             replica.restic("forget", "--quiet", "--prune", "--group-by=", f"--keep-last={settings['keep']}")
@@ -467,7 +501,9 @@ def _find(replica: Replica, moment: str) -> None:
 
 
 def _unsaved() -> None:
-    records = [Record(**json.loads(path.read_text())) for path in RECORDS.glob("*.json")]
+    # a unit that has lost its backup has data since, one that has left has none
+    paths = [path for path in RECORDS.glob("*.json") if _settings_of(path.stem) or not (UNITS / path.stem).exists()]
+    records = [Record(**json.loads(path.read_text())) for path in paths]
     saved = {place for record in records if record.saved or record.restored for place in record.places}
     mounts = '{{or (index .Config.Labels "flotilla.unit") .Name}} {{json .Mounts}}'
     containers = _each("ps --quiet", f"inspect --format={mounts}")
