@@ -7,6 +7,12 @@
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
   tasks:
+    - name: Refuse another state
+      ansible.builtin.fail:
+        msg: "git_state is '{{ git_state }}': give present or absent"
+      run_once: true
+      when: git_state not in ['present', 'absent']
+
     - name: Look at the machines
       flotilla.cluster.host_info:
         settings: true

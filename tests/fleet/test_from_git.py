@@ -172,6 +172,16 @@ def test_each_commit_is_deployed_once_also_by_another_machine(
     assert machine.record.reason == ""
 
 
+def test_the_good_commit_comes_back_after_a_push_by_force(
+    shop: Shop, tmp_path: Path, deployed: Callable[[], list[str]]
+) -> None:
+    shop.push(f"echo $ANSIBLE_HOST_PATTERN_MISMATCH >>{tmp_path}/log")
+    shop.machine(tmp_path / "first").look()
+    shop.push("exit 2", "--amend")
+    shop.machine(tmp_path / "second").look()
+    assert deployed() == ["error", "error"]
+
+
 def test_a_job_that_has_moved_tells_at_once_what_was_wrong(
     shop: Shop, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

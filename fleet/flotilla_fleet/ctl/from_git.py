@@ -181,6 +181,10 @@ class Repository:
         """Have the files of a commit in the folder; its title."""
         self._git("init", "--quiet", at=self.folder)
         self._git("fetch", "--quiet", "--no-tags", self.url, f"refs/heads/{self.branch}", at=self.folder)
+        try:
+            self._git("cat-file", "-e", commit, at=self.folder)
+        except CtlError:  # after a push by force; servers keep it for a while
+            self._git("fetch", "--quiet", "--no-tags", self.url, commit, at=self.folder)
         self._git("checkout", "--quiet", "--force", "--detach", commit, at=self.folder)
         self._git("clean", "--quiet", "-ffdx", at=self.folder)
         return self._git("log", "-1", "--format=%s", at=self.folder).strip()
@@ -240,7 +244,13 @@ class Deployer:
         runtime = Path(os.environ["RUNTIME_DIRECTORY"])
         words = ["ansible-playbook", f"--inventory={runtime / 'inventory.json'}", self._playbook]
         words += [f"--extra-vars=@{runtime / 'variables.json'}"]
-        options = {"NOCOLOR": 1, "DISPLAY_SKIPPED_HOSTS": 0, "NO_TARGET_SYSLOG": 1, "TASK_TIMEOUT": TASK_SECONDS}
+        options: dict[str, object] = {
+            "NOCOLOR": 1,
+            "DISPLAY_SKIPPED_HOSTS": 0,
+            "NO_TARGET_SYSLOG": 1,
+            "TASK_TIMEOUT": TASK_SECONDS,
+        }
+        options["HOST_PATTERN_MISMATCH"] = "error"  # else a play for other hosts does nothing, and succeeds
         lines = []
         with subprocess.Popen(
             words,

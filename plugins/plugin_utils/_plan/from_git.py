@@ -105,7 +105,9 @@ def _host_keys(host: str, path: str) -> str:
     return "".join(f"{line}\n" for line in done.stdout.splitlines() if not line.startswith("#"))
 
 
-def _problems(repository: str, name: str, wanted: t.Sequence[str], key: str, host_keys: str) -> t.Iterator[str]:
+def _problems(
+    repository: str, name: str, wanted: t.Sequence[str], secrets: t.Mapping[str, str], host_keys: str
+) -> t.Iterator[str]:
     host = _ssh_host(repository)
     if len(wanted) != 1:
         yield f"give one of {', '.join(PLAYBOOKS)}, as a path in the repository; there are {len(wanted)}"
@@ -115,7 +117,9 @@ def _problems(repository: str, name: str, wanted: t.Sequence[str], key: str, hos
         yield f'repository is "{repository}": give a URL that git clone takes'
     elif re.match(r"[a-z+]+://[^/@]*:[^/@]*@", repository):
         yield "repository has a password in it, which everybody could read who sees units: give it in git_token"
-    if host and not key:
+    elif re.match(r"https?://[^/@]*@", repository) and not secrets["token"]:
+        yield "repository has a user's name without git_token: take it out, and if it is a token, give it in git_token"
+    if host and not secrets["key"]:
         yield f"{host} is reached by ssh: give the path of a deploy key that may read the repository in git_key"
     if host and not host_keys:
         yield f"the host key of {host} is not known: log in once to accept it, or name its file in git_known_hosts"
@@ -162,7 +166,7 @@ def plan(
     wanted = [kind for kind in PLAYBOOKS if paths.get(kind)]
     ssh = _ssh_host(repository)
     host_keys = _host_keys(ssh, known_hosts) if ssh else ""
-    problems = list(_problems(repository, name, wanted, secrets["key"], host_keys))
+    problems = list(_problems(repository, name, wanted, secrets, host_keys))
     package, problem = _compose_package(host, docker_compose) if wanted == ["compose"] else ([], "")
     problems += [problem] if problem else []
     if problems:

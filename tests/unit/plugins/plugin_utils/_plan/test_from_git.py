@@ -64,6 +64,7 @@ def test_a_playbook_of_the_repository_gets_no_variables_of_ours():
         ({"paths": {}}, "give one of compose, quadlets, playbook"),
         ({"paths": {"compose": "a", "playbook": "b"}}, "there are 2"),
         ({"repository": "https://me:word@git.example/shop.git"}, "give it in git_token"),
+        ({"repository": "https://token@git.example/shop.git"}, "if it is a token, give it in git_token"),
         ({"repository": "git@git.example:shop.git"}, "git.example is reached by ssh: give the path of a deploy key"),
         (
             {"repository": "ssh://git@[2001:db8::1]:2222/shop", "secrets": {"key": "k"}},
