@@ -16,6 +16,12 @@
       run_once: true
       when: quadlets | default('') == '' or source is not ansible.builtin.directory
 
+    - name: Refuse another state
+      ansible.builtin.fail:
+        msg: "quadlets_state is '{{ quadlets_state }}': give present or absent"
+      run_once: true
+      when: quadlets_state not in ['present', 'absent']
+
     - name: Refuse check mode, which would say that nothing changes
       ansible.builtin.fail:
         msg: --check cannot tell what a folder would change. 'fleetctl cat UNIT' shows what the cluster has.

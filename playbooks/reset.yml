@@ -57,13 +57,13 @@
       ansible.builtin.shell:
         cmd: |
           set -eu
-          cd /run/fleet/units
-          for unit in *; do
-              [ -e "$unit" ] || continue
+          for path in /run/fleet/services/* /run/fleet/units/*; do
+              [ -e "$path" ] || continue
+              unit=${path##*/}
               echo "stopping $unit"
               systemctl stop "$unit" || if systemctl is-active --quiet "$unit"; then exit 1; fi
               systemctl disable --runtime --quiet "$unit" || true
-              rm -f "$unit" "/run/systemd/system/$unit"
+              rm -f "$path" "/run/systemd/system/$unit"
               systemctl reset-failed "$unit" 2>/dev/null || true
           done
           systemctl daemon-reload

@@ -18,7 +18,7 @@ from typing import Any, Literal
 
 from .unit.file import Requirements, requirements, serialize, unit_hash
 from .unit.option import UnitOption
-from .unit.quadlet import own_options
+from .unit.quadlet import dependencies, own_options
 
 JobState = Literal["inactive", "loaded", "launched"]
 
@@ -61,6 +61,11 @@ class Unit:
     def needs(self) -> Requirements:
         """What the [X-Fleet] section asks of a machine, specifiers expanded for this name."""
         return self.shared or requirements(self.name, self.options)
+
+    @cached_property
+    def dependencies(self) -> set[str]:
+        """The units that it has an order with, needs or starts, as its file calls them."""
+        return dependencies(self.name, self.options)
 
     @property
     def is_global(self) -> bool:

@@ -123,7 +123,7 @@ def test_a_container_knows_no_more_of_its_pod_than_names() -> None:
 
 
 def test_what_podman_refuses_is_told_with_file_and_line() -> None:
-    files = {"web.container": "[Container]\nImage=web\nMemory=5m\n"}
+    files = {"web.container": "[Container]\nExec=echo in group\nMemory=5m\n"}
     why = "unsupported key 'Memory' in group 'Container'"
     said = (
         "quadlet-generator[7]: Loading source unit file /tmp/x/web.container\n"
@@ -216,6 +216,41 @@ def test_a_folder_is_started_and_destroyed_by_one_command(ctl: Ctl) -> None:
     assert status == 0
     assert out.splitlines()[-2:] == ["Destroyed app.network", "Destroyed data.volume"]
     assert not states(ctl)
+
+
+def test_parts_of_a_folder_stay_while_others_name_them(ctl: Ctl) -> None:
+    Path("blog.container").write_text("[Container]\nImage=blog\nNetwork=app.network\n")
+    assert ctl("start", "shop/", "blog.container")[0] == 0
+    assert ctl("destroy", "shop/")[2] == "Unit app.network stays, as blog.container names it\n"
+    assert set(states(ctl)) == {"app.network", "blog.container"}
+    assert ctl("destroy", "app.network")[1] == "Destroyed app.network\n"
+
+
+def test_quadlets_in_folders_below_come_along(ctl: Ctl) -> None:
+    Path("shop/more/still").mkdir(parents=True)
+    Path("shop/more/still/db.container").write_text("[Container]\nImage=db\n")
+    assert ctl("start", "shop/")[0] == 0
+    assert states(ctl)["db.container"] == "launched"
+    Path("shop/more/web.container").write_text("[Container]\nImage=other\n")
+    status, _out, err = ctl("start", "--replace", "shop/")
+    assert status == 1
+    assert "shop/web.container and shop/more/web.container would be one unit" in err
+
+
+def test_an_instance_has_drop_ins_of_its_own(ctl: Ctl) -> None:
+    Path("shop/worker@1.container.d").mkdir()
+    Path("shop/worker@1.container.d/own.conf").write_text("[Container]\nEnvironment=FIRST=1\n")
+    ctl("submit", "shop/")
+    assert ctl("start", "shop/worker@1.container", "shop/worker@10.container")[0] == 0
+    assert "FIRST=1" in ctl("cat", "worker@1")[1]
+    assert "FIRST=1" not in ctl("cat", "worker@10")[1]
+    ctl("destroy", "worker@1.container")
+    assert ctl("cat", "worker@1")[0] == 1, "which is not short for worker@10"
+
+
+def test_a_plain_unit_knows_a_quadlet_by_its_service_only(ctl: Ctl) -> None:
+    Path("a.service").write_text("[Unit]\nAfter=web.container\n")
+    assert "systemd ignores the dependency on web.container: write web.service" in ctl("submit", "a.service")[2]
 
 
 def test_a_file_that_is_not_there_is_named(ctl: Ctl) -> None:

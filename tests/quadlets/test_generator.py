@@ -8,6 +8,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -15,7 +16,11 @@ from pathlib import Path
 
 import pytest
 
-from flotilla_fleet.ctl.change import read_file
+from flotilla_fleet.agent.quadlets import Quadlets
+from flotilla_fleet.agent.states import NotUpError
+from flotilla_fleet.ctl.change import files_of, read_file
+from flotilla_fleet.ctl.errors import CtlError
+from flotilla_fleet.model import Assignment
 from flotilla_fleet.unit.file import parse_unit
 from flotilla_fleet.unit.quadlet import Options, quadlet_options, refusals, services, sources, with_parts
 
@@ -162,3 +167,47 @@ def test_fleetctl_reads_the_drop_ins_that_podman_does(podman: Podman) -> None:
     options = read_file(str(podman.folder / "shop-web-a.container")) or []
     assert [option.value for option in options if option.name == "PodmanArgs"] == theirs
     assert len(theirs) == 5
+
+
+def test_of_two_files_of_one_name_podman_takes_the_first_and_fleetctl_none(podman: Podman) -> None:
+    made = podman.reads({"web.container": WEB, "more/web.container": "[Container]\nImage=localhost/other:1\n"})
+    assert not made.refused
+    assert made.value("web.service", "ExecStart").endswith("localhost/web:1")
+    with pytest.raises(CtlError, match="would be one unit"):
+        files_of([f"{podman.folder}/"])
+
+
+def test_two_units_of_one_container_name_end_each_other(podman: Podman) -> None:
+    made = podman.reads(dict.fromkeys(("a.container", "b.container"), f"{WEB}ContainerName=web\n"))
+    for service in ("a.service", "b.service"):
+        assert {"web", "--replace"} <= set(made.value(service, "ExecStart").split())
+
+
+def test_blanks_in_a_command(podman: Podman) -> None:
+    made = podman.gets("web.container", {"web.container": f'{WEB}Exec=echo "a b"\n'})
+    assert made.value("web.service", "ExecStart").endswith('"a b"' if podman.is_old else '"a\\x20b"')
+
+
+def agent_makes(podman: Podman, name: str, text: str, **parts: str) -> dict[str, str]:
+    known = {part.replace("_", "."): tuple(parse_unit(content)) for part, content in parts.items()}
+    want = Assignment(name, with_parts(name, tuple(parse_unit(text)), known.get)[0], "launched")
+    return asyncio.run(Quadlets(podman.folder, podman.program).make(want))
+
+
+def test_kube_image_and_build_become_services(podman: Podman) -> None:
+    assert "kube play" in agent_makes(podman, "app.kube", "[Kube]\nYaml=/srv/app.yml\n")["app.service"]
+    build = "[Build]\nImageTag=localhost/web:2\nSetWorkingDirectory=/srv/web\n"
+    made = agent_makes(podman, "web.container", "[Container]\nImage=web.build\n", web_build=build)
+    assert list(made) == ["web.service", "web-build.service"]
+    assert "localhost/web:2" in made["web.service"]
+    made = agent_makes(podman, "web.container", "[Container]\nImage=a.image\n", a_image="[Image]\nImage=a.example/b\n")
+    assert "image pull a.example/b" in made["a-image.service"]
+
+
+@pytest.mark.parametrize(
+    ("line", "path"), [("Mount=type=bind,source=./pages,target=/srv", "./pages"), ("Image=web.build", "./")]
+)
+def test_what_lies_beside_a_quadlet_and_cannot_come_along_is_refused(podman: Podman, line: str, path: str) -> None:
+    build = "[Build]\nImageTag=localhost/web:2\nFile=Containerfile\nSetWorkingDirectory=unit\n"
+    with pytest.raises(NotUpError, match=f"it needs {path} beside its file"):
+        agent_makes(podman, "web.container", f"{WEB}{line}\n", web_build=build)

@@ -10,6 +10,7 @@ known before anything is stopped, and a new unit needs no ``daemon-reload``.
 from __future__ import annotations
 
 import asyncio
+import re
 import tempfile
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -119,4 +120,11 @@ class Quadlets:
             told = refusals(errors, files) or errors.strip().splitlines()[-1:]
             raise NotUpError(f"podman {self.release} refuses it: {'; '.join(told) or 'it does not say why'}")
         parts = [made[name] for name in files if name in made and is_part(name) and name != want.name]
-        return dict([made[want.name], *parts])
+        texts = dict([made[want.name], *parts])
+        # podman takes a relative path for one in the folder from which it has read the file
+        if path := re.search(rf"{re.escape(folder)}([^\s,:\"]*)", "".join(texts.values())):
+            raise NotUpError(
+                f"it needs .{path[1] or '/'} beside its file, which no machine has: give a path that machines have,"
+                " or for a build the URL of a git repository"
+            )
+        return texts

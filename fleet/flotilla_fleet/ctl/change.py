@@ -34,7 +34,7 @@ from ..unit.name import (
 )
 from ..unit.option import UnitOption
 from ..unit.progress import DONE, ENDED, FAILED, Goal
-from ..unit.quadlet import local_files, quadlet_options, references, with_files
+from ..unit.quadlet import dependencies, local_files, quadlet_options, references, service_of, with_files
 from ..unit.records import FILE_MAX, FILES, Unit
 from .errors import CtlError, UsageError
 from .session import Session, err, mangle, out
@@ -66,11 +66,22 @@ def files_of(arguments: Iterable[str]) -> list[str]:
         if not argument.endswith("/"):
             paths.append(argument)
         else:
-            files = [path for path in glob.glob(os.path.join(argument, "*.*")) if path.rpartition(".")[2] in ALL_TYPES]
-            if not files:
-                raise CtlError(f"no unit files in {argument}")
-            paths += sorted(filter(os.path.isfile, files), key=lambda path: (not is_part(path), path))
+            paths += sorted(_in_folder(argument), key=lambda path: (not is_part(path), path))
     return paths
+
+
+def _in_folder(folder: str) -> Iterable[str]:
+    """Its unit files, and Quadlets in folders below it, which podman reads as well."""
+    top = glob.escape(folder)
+    paths = [path for path in glob.glob(f"{top}*.*") if path.rpartition(".")[2] in ALL_TYPES]
+    paths += sorted(filter(is_quadlet, glob.glob(f"{top}*/**/*.*", recursive=True)))
+    files: dict[str, str] = {}
+    for path in filter(os.path.isfile, paths):
+        if (first := files.setdefault(os.path.basename(path), path)) != path:
+            raise CtlError(f"{first} and {path} would be one unit: rename or remove one of them")
+    if not files:
+        raise CtlError(f"no unit files in {folder}")
+    return files.values()
 
 
 def _with_named(arguments: Iterable[str], above: tuple[str, ...] = ()) -> list[str]:
@@ -98,8 +109,14 @@ def _to_stop(arguments: Sequence[str]) -> list[str]:
 
 
 def read_file(path: str) -> list[UnitOption] | None:
-    """The options of a unit file, and of a Quadlet's drop-ins; None when there is no such file."""
+    """The options of a unit file, and of a Quadlet's drop-ins; None when there is no such file.
+
+    An instance with drop-ins of its own has its template's file.
+    """
     options = _read_file(path)
+    folder, name = os.path.split(path)
+    if options is None and is_quadlet(name) and is_instance(name) and os.path.isdir(f"{path}.d"):
+        options = _read_file(os.path.join(folder, template_of(name)))
     if options is not None and is_quadlet(path):
         options += [option for file in _drop_ins(path) for option in _read_file(file) or ()]
     if options is not None and not options:
@@ -218,7 +235,9 @@ def _content_for(session: Session, files: _Files, templates: dict[str, Unit | No
     return options
 
 
-def _warn_of_requirements(name: str, options: Iterable[UnitOption]) -> None:
+def _warn_of_requirements(name: str, options: Sequence[UnitOption]) -> None:
+    for other in () if is_quadlet(name) else sorted(filter(is_quadlet, dependencies(name, options))):
+        err(f"WARNING: Unit {name}: systemd ignores the dependency on {other}: write {service_of(other)}")
     needs = requirements(name, options)
     for key in needs.unknown:
         err(f'WARNING: Unit {name}: unrecognized requirement in [X-Fleet] section: "{key}"')
@@ -455,10 +474,27 @@ def _lowered(session: Session, goals: list[Goal], names: list[str], verb: str, d
     return status
 
 
+def _without_needed(session: Session, names: list[str], arguments: list[str]) -> list[str]:
+    """Of a folder, those parts stay that other units name: these could not move any more."""
+    spare = set(filter(is_part, names)).difference(map(mangle, arguments))
+    stored = {unit.name: unit.options for unit in session.client.units()} if spare else {}
+    users = [name for name in stored if is_quadlet(name) and _runs(name) and name not in names]
+    stay: dict[str, str] = {}
+    for user in users:
+        for name in references(user, stored[user]):
+            for part in (name, template_of(name)):
+                if part in spare and part in stored and part not in stay:
+                    stay[part] = user
+                    users.append(part)
+    for part, user in stay.items():
+        err(f"Unit {part} stays, as {user} names it")
+    return [name for name in names if name not in stay]
+
+
 def destroy(session: Session, arguments: list[str]) -> int:
     _need_units(arguments)
     names = list(dict.fromkeys(mangle(argument) for argument in files_of(arguments)))
-    names.sort(key=is_part)  # not before those that name them
+    names = sorted(_without_needed(session, names, arguments), key=is_part)  # not before those that name them
     removed = []
     for name in names:
         if session.client.delete_unit(name):

@@ -21,6 +21,7 @@ from typing import NamedTuple, TypeVar
 from ..unit.events import SETTLE, taken
 from ..unit.name import is_template, prefix_of
 from ..unit.quadlet import service_of
+from ..unit.records import Unit
 from .client import ASK_TIMEOUT, Answer, Stream
 from .errors import CtlError
 from .remote import RemoteCommand, each_machine, machines_of, only_one, replicas, run_on, split_place
@@ -139,13 +140,22 @@ def journal(session: Session, arguments: list[str]) -> int:
     placed = machines_of(session, arguments[0])
     if follow:
         only_one(session, placed, "follow")
-    return each_machine(session, placed, _command(session, placed.name))
+    return each_machine(session, placed, _command(session, placed.unit))
 
 
-def _command(session: Session, name: str) -> RemoteCommand:
+def _command(session: Session, unit: Unit) -> RemoteCommand:
     options = session.options
     query = {"lines": str(options.number("lines")), "output": options.text("output")}
-    words = ["journalctl", "--unit", service_of(name), "--no-pager", "-n", query["lines"], "-o", query["output"]]
+    words = [
+        "journalctl",
+        "--unit",
+        service_of(unit.name, unit.options),
+        "--no-pager",
+        "-n",
+        query["lines"],
+        "-o",
+        query["output"],
+    ]
     words += ["-f"] if options.on("follow") else []
     words = ["sudo", *words] if options.on("sudo") else words
     return RemoteCommand("journal", words, max(session.client.timeout, ASK_TIMEOUT), query)
@@ -244,7 +254,7 @@ class _Follower:
                 name, machine = self._choice
                 placed = machines_of(self._session, f"{name}@{machine}" if machine else name)
                 only_one(self._session, placed, "follow")
-                return run_on(self._session, placed.machines[0], _command(self._session, placed.name).words)
+                return run_on(self._session, placed.machines[0], _command(self._session, placed.unit).words)
             if news is not None:
                 self._take(news)
             sys.stdout.write(self._merger.ready(time.monotonic()))

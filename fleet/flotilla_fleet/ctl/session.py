@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
@@ -158,6 +159,8 @@ class Session:
         start = os.path.basename(argument)
         if unit is not None or not start:
             return unit
+        if re.fullmatch(r".*@\d+", start):
+            start += "."  # web@2 is not short for web@20
         # Servers that do not know the query give all units.
         matches = [unit for unit in self.client.units(namePrefix=start) if unit.name.startswith(start)]
         if len(matches) > 1:

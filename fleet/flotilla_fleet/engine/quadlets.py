@@ -11,7 +11,7 @@ bind to each other.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from itertools import chain
@@ -20,7 +20,7 @@ from ..model import INACTIVE, Machine, Target, Unit
 from ..unit.file import Requirements
 from ..unit.name import expand, is_part, is_quadlet
 from ..unit.option import UnitOption
-from ..unit.quadlet import Options, references, with_parts
+from ..unit.quadlet import Options, references, service_of, with_parts
 from .host import group_of, release_order
 
 NOT_SHARED = (".image", ".build")
@@ -86,10 +86,29 @@ def resolve(units: Mapping[str, Unit], targets: Mapping[str, Target], machines: 
     for name, others in _of_one_container(resolved.values()).items():
         needs = resolved[name].needs
         resolved[name] = replace(resolved[name], shared=replace(needs, conflicts=(*needs.conflicts, *others)))
-    for group in _groups([unit for unit in resolved.values() if not unit.is_global]):
-        for unit in _bound(group, targets, machines):
-            resolved[unit.name] = unit
-    return Quadlets({**units, **resolved}, incomplete)
+    units = {**units, **resolved}
+    shared = {name: _shared(unit) for name, unit in resolved.items() if not unit.is_global}
+    for unit, other in _orders(units):
+        if unit.is_global:
+            incomplete[unit.name] = f"depends on {other.name}, which one machine has: make that global, too"
+        else:
+            shared.setdefault(unit.name, {unit.name}).add(other.name)
+            shared.setdefault(other.name, {other.name})
+    for group in _groups(shared):
+        units.update((unit.name, unit) for unit in _bound([units[name] for name in group], targets, machines))
+    return Quadlets(units, incomplete)
+
+
+def _orders(units: Mapping[str, Unit]) -> Iterator[tuple[Unit, Unit]]:
+    """Units that are to run, each with one that it depends on and that is not global; one of the two is a Quadlet."""
+    wanted = [unit for unit in units.values() if unit.desired != INACTIVE]
+    known = {
+        name: unit for unit in wanted if not unit.is_global for name in (unit.name, service_of(unit.name, unit.options))
+    }
+    for unit in wanted:
+        for other in (known[word] for word in sorted(unit.dependencies) if word in known):
+            if is_quadlet(unit.name) or is_quadlet(other.name):
+                yield unit, other
 
 
 @lru_cache(4096)
@@ -120,19 +139,18 @@ def _shared(unit: Unit) -> set[str]:
     return {name for name in {unit.name, *names, *parts} if not name.endswith(NOT_SHARED)}
 
 
-def _groups(units: Sequence[Unit]) -> Iterator[list[Unit]]:
-    """Units that go to one machine, by name; those that go alone are left out."""
-    users: dict[str, list[Unit]] = defaultdict(list)
-    for unit in units:
-        for name in _shared(unit):
+def _groups(shared: Mapping[str, set[str]]) -> Iterator[list[str]]:
+    """Units that go to one machine, by what each shares with others; those that go alone are left out."""
+    users: dict[str, list[str]] = defaultdict(list)
+    for unit, names in shared.items():
+        for name in names:
             users[name].append(unit)
     neighbours: dict[str, set[str]] = defaultdict(set)
-    known = {unit.name: unit for unit in units}
     for name, sharing in users.items():
-        if is_part(name) and len({group_of(unit.name) for unit in sharing}) == 1:
+        if is_part(name) and len({group_of(unit) for unit in sharing}) == 1:
             continue
         for unit in sharing:
-            neighbours[unit.name].update(other.name for other in sharing)
+            neighbours[unit].update(sharing)
     while neighbours:
         waiting, group = [min(neighbours)], set[str]()
         while waiting:
@@ -141,24 +159,28 @@ def _groups(units: Sequence[Unit]) -> Iterator[list[Unit]]:
                 group.add(name)
                 waiting += neighbours.pop(name, ())
         if len(group) > 1:
-            yield [known[name] for name in sorted(group)]
+            yield sorted(group)
 
 
 def _bound(group: list[Unit], targets: Mapping[str, Target], machines: Mapping[str, Machine]) -> Iterator[Unit]:
     """The units of a group, each asking for what all of them ask for, and to be where the first of them is.
 
-    The first is one that has a machine, or data on one, so that a unit that joins the group moves none.
+    The first is one that has a machine, or data on one, so that a unit that joins the group moves none. It follows no
+    other of them, or each would wait for the other.
     """
+    names = {unit.name for unit in group}
 
-    def rank(unit: Unit) -> tuple[bool, str]:
+    def rank(unit: Unit) -> tuple[bool, bool, bool, str]:
         target = targets.get(unit.name, Target())
-        return (target.machine or target.data) not in machines, unit.name
+        follows = not names.isdisjoint(unit.needs.peers)
+        return follows, (target.machine or target.data) not in machines, not unit.needs.returns, unit.name
 
     first = min(group, key=rank)
     all_needs = [unit.needs for unit in group]
     common = {
         "machine_id": next((needs.machine_id for needs in all_needs if needs.machine_id), ""),
         "metadata": tuple(dict.fromkeys(chain.from_iterable(needs.metadata for needs in all_needs))),
+        "podman": max((needs.podman for needs in all_needs), key=release_order),
         "sticky": any(needs.sticky for needs in all_needs),
     }
     for unit in group:

@@ -464,7 +464,7 @@ class Planner:
             if old == copy or (unit.name in self.snap.waiting and machine_id not in self.hosts):
                 # What a lost machine was told last says whether it stops the unit by itself.
                 continue
-            if old is None and self._is_in_the_way(unit, machine_id):
+            if old is None and (self._is_incomplete(unit) or self._is_in_the_way(unit, machine_id)):
                 continue
             if old is not None and old.options != copy.options and not self._may_change(unit):
                 if old.desired != unit.desired:
@@ -496,10 +496,14 @@ class Planner:
             self.reasons[unit.name] = f"waits until machine {machine_id} has stopped {min(leaving)}"
         return bool(leaving)
 
-    def _may_change(self, unit: Unit) -> bool:
-        """Whether a copy of the unit may get new content now."""
+    def _is_incomplete(self, unit: Unit) -> bool:
         if unit.name in self.incomplete:
             self.reasons[unit.name] = self.incomplete[unit.name]
+        return unit.name in self.incomplete
+
+    def _may_change(self, unit: Unit) -> bool:
+        """Whether a copy of the unit may get new content now."""
+        if self._is_incomplete(unit):
             return False
         if unit.needs.rolling:
             if self._may_update(unit) <= 0:

@@ -152,6 +152,16 @@ def _references(name: str, options: Options) -> tuple[str, ...]:
     return tuple(dict.fromkeys(_meant(name, word) for word in words))
 
 
+def dependencies(name: str, options: Iterable[UnitOption]) -> set[str]:
+    """The units that a unit has an order with, needs or starts, as its file calls them."""
+    options = tuple(options)
+    values = [option.value for option in options if _pattern(option) is _WORD]
+    stem, _dot, kind = name.rpartition(".")
+    if kind in ("path", "socket", "timer"):
+        values += [option.value for option in options if option.name in ("Unit", "Service")] or [f"{stem}.service"]
+    return {_meant(name, word) for value in values for word in value.split()}
+
+
 def own_options(name: str, options: Options) -> Options:
     """Without those of other Quadlets that :func:`with_parts` has added."""
     return (
@@ -264,9 +274,13 @@ def refusals(errors: str, files: Mapping[str, str]) -> list[str]:
 
 
 def _line(why: str, text: str) -> str:
+    """The line whose key podman names, or else one of whose value it names a part."""
     words = set(re.findall(r"[^\s'\",:]+", why))
-    for number, line in enumerate(text.splitlines(), 1):
-        key, _equals, value = line.partition("=")
-        if key in words or (value and words.intersection(re.split(r"[\s:,=]+", value))):
-            return f" line {number}"
-    return ""
+    pairs = (line.partition("=") for line in text.splitlines())
+    lines = [(number, key, value) for number, (key, equals, value) in enumerate(pairs, 1) if equals]
+    numbers = [number for number, key, _value in lines if key in words] or [
+        number
+        for number, key, value in lines
+        if key != "Description" and words.intersection(re.split(r"[\s:,=]+", value))
+    ]
+    return f" line {numbers[0]}" if numbers else ""

@@ -143,6 +143,58 @@ def test_an_order_on_another_quadlet_brings_both_to_one_machine() -> None:
     assert w.where("late.container") == w.where("db.container")
 
 
+def plain(name: str, text: str) -> Unit:
+    return Unit(name, tuple(parse_unit(text)), "launched")
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("late.container", "[Unit]\nAfter=other.service\n[Container]\nImage=a"),
+        ("late.service", "[Unit]\nRequires=docker.service other.service"),
+        ("a.service", "[Unit]\nAfter=other.service\n[X-Fleet]\nMachineOf=other.container"),
+        ("other.timer", "[Timer]\nOnCalendar=daily"),
+        ("a.timer", "[Timer]\nUnit=other.service"),
+    ],
+)
+def test_so_does_one_on_its_service(name: str, text: str) -> None:
+    w = world(OTHER, plain(name, text))
+    assert w.where(name) == w.where("other.container") != ""
+
+
+def test_orders_between_plain_units_place_nothing_as_upstream() -> None:
+    w = world(OTHER, plain("a.service", "[Unit]\nAfter=b.service"), plain("b.service", "[Unit]\nAfter=docker.service"))
+    assert {w.where(name) for name in w.units} == {A, B, C}
+
+
+def test_who_has_data_stays_when_two_come_together() -> None:
+    first = replace(OTHER, name="a.container")
+    w = world(DATA, NET, DB, first)
+    home = w.where("db.container")
+    assert w.where("a.container") != home
+    w.units["a.container"] = replace(first, options=(*first.options, *parse_unit("[Unit]\nAfter=db.service")))
+    w.settle()
+    assert w.where("a.container") == w.where("db.container") == home
+
+
+def test_a_global_unit_cannot_wait_for_what_one_machine_has() -> None:
+    w = world(OTHER, plain("a.container", "[Unit]\nAfter=other.container\n[X-Fleet]\nGlobal=true"))
+    assert w.why("a.container") == "depends on other.container, which one machine has: make that global, too"
+    assert not w.machines_with("a.container")
+    w.units["other.container"] = replace_needs(OTHER, "Global=true")
+    w.settle()
+    assert len(w.machines_with("a.container")) == 3
+
+
+def test_those_that_go_together_need_the_newest_podman_that_one_needs() -> None:
+    first, second = replace(WEB, name="a.container"), quadlet("b.container", "Memory=64m", "Network=app.network")
+    w = world(NET)
+    w.machines[C] = Machine(C, podman="5.8.6")
+    w.units |= {first.name: first, second.name: second}
+    w.settle()
+    assert w.where("a.container") == w.where("b.container") == C
+
+
 def test_presence_tells_the_release_of_podman() -> None:
     machine = Machine(A, podman="5.4.2")
     assert decode_machine("k", A, encode_machine(machine)).podman == "5.4.2"
