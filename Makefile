@@ -138,6 +138,10 @@ test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets,
 test-git: venv apt-lists base ## a repository that three machines deploy, with a broken version and a lost machine: about six minutes
 	$(BIN)/pytest -v -rP tests/git
 
+.PHONY: test-laptop
+test-laptop: venv base ## exec, top, journal and drain from outside, by ssh, and a machine that dies: about three minutes
+	$(BIN)/pytest -v tests/laptop
+
 .PHONY: test-monitoring
 test-monitoring: venv apt-lists base ## Prometheus on three hosts, and an alert for each fault that is made: about eight minutes
 	$(BIN)/pytest -v tests/monitoring

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Running a few commands about units on another machine, by way of etcd: status, journal, restart, usage.
+"""Running a few commands about units on another machine, by way of etcd: status, journal, restart, usage, volumes.
 
 Machines reach each other through etcd anyway, with mutual TLS and nothing more to open. The client writes
 ``ask/<machine>/<id>`` under a short lease; the machine answers in ``answer/<machine>/<id>/<number>`` under the same
@@ -50,7 +50,7 @@ it is full nothing in the cluster can change any more."""
 
 @dataclass(frozen=True)
 class Request:
-    """``what`` is status, journal, restart, or usage, which is of all units and names none.
+    """``what`` is status, journal, restart, or usage or volumes, which are of all units and name none.
 
     ``lines`` and ``output`` are journalctl's; ``follow`` never ends.
     """
@@ -81,6 +81,10 @@ def command(request: Request, service: str = "") -> list[str]:
     """
     if request.what == "usage":
         return ["systemctl", "show"]  # of what, the machine knows: see usage.py
+    if request.what == "volumes":
+        # podman does not work in fleetd's sandbox
+        outside = ["systemd-run", "--quiet", "--collect", "--pipe", "--property=RuntimeMaxSec=8"]
+        return [*outside, "fleetctl", "volumes", "unsaved"]
     try:
         validate_unit_name(request.unit)
     except UnitNameError as exc:

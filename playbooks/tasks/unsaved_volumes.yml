@@ -1,5 +1,4 @@
 ---
-# A machine that does not answer, or has no docker, cannot tell.
 - name: unsaved_volumes | Look for volumes without a backup
   ansible.builtin.command:
     argv: [fleetctl, volumes, unsaved]
@@ -13,3 +12,9 @@
     msg: >-
       {{ inventory_hostname }} has the only copy of these volumes, which do not move with their services: {{ __unsaved.stdout_lines | join(', ') }}
   when: __unsaved.stdout_lines | default([]) | length > 0
+
+# 2: there is no fleetctl, as after a reset
+- name: unsaved_volumes | Say that the machine cannot tell
+  ansible.builtin.debug:
+    msg: "WARNING: {{ inventory_hostname }} may have volumes without a backup: {{ __unsaved.stderr }}"
+  when: __unsaved.rc | default(0) not in [0, 2]

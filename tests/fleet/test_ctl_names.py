@@ -38,7 +38,7 @@ def test_commands_take_a_machine_by_what_it_is_called(ctl: Ctl, called: str) -> 
     assert ctl.ok("drain", "--no-block", called) == "Triggered drain of machine f2000000.../10.78.0.12\n"
     assert ctl.ok("metadata", called, "rack=1") == "az=az2,rack=1,role=lab\n"
     assert ctl.ok("status", f"g.service@{called}") == "text\n"
-    assert [machine for machine, _request in ctl.store.asked] == [F2]
+    assert [(machine, request.what) for machine, request in ctl.store.asked] == [(F2, "volumes"), (F2, "status")]
 
 
 def test_a_name_does_not_need_its_domain(ctl: Ctl) -> None:

@@ -59,6 +59,7 @@ def test_drain_waits_until_nothing_is_left_and_tells_what_has_no_other_place(ctl
     assert 1.0 <= time.monotonic() - started < 4.5
     assert (status, out) == (0, "Machine f2000000.../10.78.0.12 is drained\n")
     assert err == (
+        "WARNING: f2000000.../10.78.0.12 has the only copy of these volumes, which do not move: text\n"
         "Machine f2000000.../10.78.0.12: 3 units left: g.service, u.service, up.service\n"
         "Unit up.service has no other place: none of 3 machines fits\n"
     )

@@ -26,6 +26,7 @@ from flotilla_fleet.api.app import make_app, make_runner
 from flotilla_fleet.keys import Keys
 from flotilla_fleet.notices import Notice
 from flotilla_fleet.registry import Registry
+from flotilla_fleet.remote_exec import Answer
 
 ROOT = Path(__file__).resolve().parents[2]
 LIVE = "document.querySelector('body[data-live]') !== null"
@@ -93,8 +94,15 @@ async def machines(tmp_path: Path) -> AsyncIterator[list[FakeMachine]]:
         yield made
 
 
-async def test_the_page_drains_a_machine_and_shows_one_that_dies(machines: list[FakeMachine], tmp_path: Path) -> None:
-    first, second, third = machines
+async def test_the_page_drains_a_machine_and_shows_one_that_dies(
+    machines: list[FakeMachine], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first, second, _third = machines
+
+    async def volumes(*_asked: object) -> AsyncIterator[Answer]:
+        yield Answer("data (api.service)\n", 0)
+
+    monkeypatch.setattr(Registry, "execute", volumes)
     await put(first, "web.service", f"[Service]\nExecStart=/bin/sleep 9\n[X-Fleet]\nMachineID={second.id}\n")
     await put(first, "api.service")
     await until(lambda: sum(len(one.systemd.active) for one in machines) == 2, "both units run")
@@ -105,8 +113,9 @@ async def test_the_page_drains_a_machine_and_shows_one_that_dies(machines: list[
         await page.js(click("Drain"))
         others = [one for one in machines if one is not source]
         await page.until(" || ".join(on(one.ip, "api") for one in others))
-        assert page.questions == [f"Move all units of {source.ip} to other machines?"]
-        assert source.id in first.engine.image.draining or third.engine.image.draining or second.engine.image.draining
+        told = "It has the only copy of these volumes, which do not move: data (api.service)"
+        assert page.questions == [f"Move all units of {source.ip} to other machines?\n{told}"]
+        assert [list(one.engine.image.draining) for one in machines if one.engine.leading] == [[source.id]]
 
         victim = others[1] if others[1] is not first else others[0]
         known = asyncio.create_task(_gone(first, victim.id))
@@ -199,6 +208,42 @@ async def test_what_is_wrong_comes_first(cluster: SimulatedCluster, tmp_path: Pa
         cluster.etcd.down = False
         await page.until(f"{LIVE} && document.querySelector('#lost').hidden")
         page.errors.clear()  # the browser tells of answers that are errors
+
+
+# Of all that has text: the worst contrast as WCAG counts it, and how bright the page is.
+COLOURS = """(() => {
+  const canvas = document.createElement("canvas").getContext("2d");
+  const light = (...layers) => {
+    for (canvas.fillStyle of layers) canvas.fillRect(0, 0, 1, 1);
+    const [r, g, b] = [...canvas.getImageData(0, 0, 1, 1).data].map((part) => ((part / 255 + 0.055) / 1.055) ** 2.4);
+    return 0.2126 * r + 0.7152 * g + 0.0722 * b + 0.05;
+  };
+  const behind = (node) => (node ? [...behind(node.parentElement), getComputedStyle(node).backgroundColor] : ["white"]);
+  const hasText = (node) => [...node.childNodes].some((child) => child.nodeType === 3 && child.data.trim());
+  const ratios = [...document.querySelectorAll("body *")].filter((node) => hasText(node) && node.checkVisibility())
+    .map((node) => light(...behind(node)) / light(...behind(node), getComputedStyle(node).color));
+  return [Math.min(...ratios.map((ratio) => Math.max(ratio, 1 / ratio))), light(...behind(document.body))];
+})()"""
+
+
+@pytest.mark.parametrize("dark", [False, True])
+async def test_on_a_phone(cluster: SimulatedCluster, tmp_path: Path, dark: bool) -> None:
+    names = ("oslo-1", "oslo-2", "oslo-3", "bergen-1", "bergen-2", "bergen-3")
+    machines = {name: machine(number, name) for number, name in enumerate(names, 1)}
+    await cluster.add_machines(*machines.values())
+    await cluster.write(*_demo(cluster, {name: one.id for name, one in machines.items()}))
+    cluster.journal = INVOICES
+    async with page_of(cluster, tmp_path, "--write") as page:
+        await page.resize(360, 740)
+        await page.set_dark(dark)
+        assert await page.js("document.documentElement.scrollWidth") == 360
+        await page.js(click("invoices"))
+        await page.until("document.querySelector('.journal').textContent.includes('Failed')")
+        await page.js("Promise.allSettled(document.getAnimations().map((one) => one.finished))")
+        assert await page.js("document.documentElement.scrollWidth") == 360
+        contrast, brightness = await page.js(COLOURS)
+        assert contrast >= 4.5
+        assert (brightness < 0.2) is dark
 
 
 async def test_the_picture_of_the_readme(cluster: SimulatedCluster, tmp_path: Path) -> None:

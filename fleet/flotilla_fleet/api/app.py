@@ -6,7 +6,8 @@
 Where it differs from upstream on purpose is listed in ``tests/fleet/test_contract.py``, with the reasons. New here:
 ``Unit.reason`` (why a wanted unit is not placed), ``namePrefix`` and ``withReason`` of ``/units``,
 ``GET /fleet/v1/events``, what a machine says of a unit (``/units/NAME/status``, ``journal``, ``restart``),
-``/machines/ID/drain`` and ``usage``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``, and roles over TCP.
+``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``, and
+roles over TCP.
 ``GET /records`` is for the page of ``fleetctl web``.
 """
 
@@ -119,6 +120,7 @@ def _routes(units: Handlers, streams: Streams, files: Files) -> dict[str, Handle
         "/units/{name}/restart": _resource("restart", POST=units.post_restart),
         "/machines/{machine}/drain": _resource("drain", POST=units.set_drain, DELETE=units.set_drain),
         "/machines/{machine}/usage": _resource("usage", GET=units.get_usage),
+        "/machines/{machine}/volumes": _resource("volumes", GET=units.get_volumes),
         "/files": _resource("files", GET=files.list, PUT=files.put, DELETE=files.delete),
         "/notices": _resource("notices", GET=units.list_notices),
         "/rebalance": _resource("rebalance", GET=units.rebalance, POST=units.rebalance),

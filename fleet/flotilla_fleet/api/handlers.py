@@ -171,6 +171,15 @@ class Handlers:
         CONNECTION.get().what = f"unit={quote(name)}"
         return await self._execute(request, Request("restart", name))
 
+    async def get_volumes(self, request: web.Request) -> web.StreamResponse:
+        """The volumes of a machine that have no backup, for who wants to drain it."""
+        machine = await self._present(request.match_info["machine"])
+        answers = [answer async for answer in self.registry.execute(machine, Request("volumes", ""))]
+        text = "".join(answer.text for answer in answers).strip()
+        if answers[-1].code:
+            raise ApiError(503, f"machine {machine} cannot tell which volumes it has: {text}")
+        return json_answer({"unsaved": text.splitlines()})
+
     async def get_usage(self, request: web.Request) -> web.StreamResponse:
         """What units take of a machine, for who looks at it now."""
         machine = await self._present(request.match_info["machine"])

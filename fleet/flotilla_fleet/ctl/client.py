@@ -246,11 +246,18 @@ class Client(FleetApi):
 
     def usage(self, machine: str) -> Json:
         """Figures of a machine's ``units``, and the moment ``at``. Several threads may ask."""
-        connection, response = self.open("GET", f"{PREFIX}/machines/{path_part(machine)}/usage", ASK_TIMEOUT)
+        return self._of_machine(machine, "usage", "tell what units take")
+
+    def unsaved(self, machine: str) -> list[str]:
+        """The volumes of a machine that have no backup, each with who uses it."""
+        return list(self._of_machine(machine, "volumes", "tell which volumes machines have")["unsaved"])
+
+    def _of_machine(self, machine: str, what: str, ability: str) -> Json:
+        connection, response = self.open("GET", f"{PREFIX}/machines/{path_part(machine)}/{what}", ASK_TIMEOUT)
         text = self._whole(connection, response, ASK_TIMEOUT)
         status, body = self._answer(response.status, text, missing=True)
         if status in NOT_THERE:
-            raise self._lacks("tell what units take", body)
+            raise self._lacks(ability, body)
         return body
 
     def events(self) -> Stream | None:

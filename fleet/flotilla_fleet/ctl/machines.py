@@ -43,8 +43,19 @@ def _chosen(session: Session, arguments: list[str]) -> list[str]:
     return list(dict.fromkeys(ids))
 
 
+def _name_volumes(session: Session, machine: str) -> None:
+    try:
+        if volumes := session.client.unsaved(machine):
+            legend = session.machine_legend(machine)
+            err(f"WARNING: {legend} has the only copy of these volumes, which do not move: {', '.join(volumes)}")
+    except CtlError as exc:
+        err(f"WARNING: volumes without a backup may stay behind: {session.with_names(str(exc))}")
+
+
 def drain(session: Session, arguments: list[str]) -> int:
     machines = _chosen(session, arguments)
+    for machine in filter(session.machines().__contains__, machines):
+        _name_volumes(session, machine)
     for machine in machines:
         session.client.set_drain(machine, True)
     if session.options.on("no-block"):

@@ -39,6 +39,10 @@ class Ssh(NamedTuple):
     def from_options(cls, options: Options) -> Ssh:
         given = options.given
         check = "ask" if options.on("strict-host-key-checking") else "no"
+        try:
+            more = tuple(shlex.split(options.text("ssh-options")))
+        except ValueError as exc:
+            raise CtlError(f"--ssh-options is {options.text('ssh-options')!r}: {str(exc).lower()}") from None
         return cls(
             user=options.text("ssh-username"),
             port=options.number("ssh-port") if "ssh-port" in given else 0,
@@ -47,7 +51,7 @@ class Ssh(NamedTuple):
             known_hosts=options.text("known-hosts-file"),
             tunnel=options.text("tunnel"),
             forward_agent=options.on("forward-agent") if "forward-agent" in given else False,
-            more=tuple(shlex.split(options.text("ssh-options"))),
+            more=more,
         )
 
     def options(self) -> list[str]:

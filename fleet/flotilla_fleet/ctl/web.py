@@ -48,7 +48,7 @@ HEADERS = {
     "Referrer-Policy": "no-referrer",
     "X-Content-Type-Options": "nosniff",
 }
-_READS = re.compile(rf"{PREFIX}/(records|rebalance|machines/[^/]+/usage|units/[^/]+(/journal)?)")
+_READS = re.compile(rf"{PREFIX}/(records|rebalance|machines/[^/]+/(usage|volumes)|units/[^/]+(/journal)?)")
 _WRITES = re.compile(rf"(POST {PREFIX}/(rebalance|units/[^/]+/restart)|(POST|DELETE) {PREFIX}/machines/[^/]+/drain)")
 
 

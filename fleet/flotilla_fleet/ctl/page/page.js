@@ -340,14 +340,25 @@ function aboutMachine({ id, primaryIP, metadata, certificatesEnd, trouble, warni
 function actions(place, machine) {
   const button = (textContent, question, method, path) => h("button", { className: "action", textContent, onclick: () => act(textContent, question, method, path) });
   if (machine) {
-    const drains = records.drain.has(machine.id), name = machineName(machine.id), path = `${API}/machines/${machine.id}/drain`;
-    return [drains ? button("Undrain", "", "DELETE", path) : button("Drain", `Move all units of ${name} to other machines?`, "POST", path)];
+    const drains = records.drain.has(machine.id), path = `${API}/machines/${machine.id}/drain`;
+    return [drains ? button("Undrain", "", "DELETE", path) : button("Drain", () => drainQuestion(machine.id), "POST", path)];
   }
   if (!records.presence.has(place?.machine)) return [];
   return [button("Restart", `Restart ${short(place.name)} on ${machineName(place.machine)}?`, "POST", `${API}/units/${encodeURIComponent(place.name)}/restart?machineID=${place.machine}`)];
 }
 
+async function drainQuestion(id) {
+  const question = `Move all units of ${machineName(id)} to other machines?`;
+  try {
+    const { unsaved } = await (await ask("GET", `${API}/machines/${id}/volumes`)).json();
+    return unsaved.length ? `${question}\nIt has the only copy of these volumes, which do not move: ${unsaved.join(", ")}` : question;
+  } catch (error) {
+    return `${question}\nVolumes without a backup may stay behind: ${error.message}`;
+  }
+}
+
 async function act(what, question, method, path) {
+  if (typeof question === "function") question = await question();
   if (question && !confirm(question)) return;
   const result = $("result");
   result.textContent = `${what}…`;
