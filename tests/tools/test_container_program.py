@@ -309,6 +309,13 @@ def test_who_waits_for_one_that_stays_unhealthy_hears_why(engine: Engine) -> Non
     assert engine.ready() == "READY=1\nERRNO=0\nSTATUS=container is healthy"
 
 
+def test_a_check_that_finds_no_shell_is_told_with_the_cure(engine: Engine) -> None:
+    said = 'OCI runtime exec failed: exec: "/bin/sh": stat /bin/sh: no such file or directory'
+    engine.looks(state("running", health="unhealthy", said=said), state("running", health="healthy"), state("exited"))
+    engine.run("web-1", "healthy", "image")
+    assert "has no /bin/sh for its health check: remove the check" in engine.ready()
+
+
 def checked(health: str, *test: str) -> dict[str, Any]:
     """A container of which docker says that it starts, or is what its check found."""
     found = state("running", health=health)

@@ -246,6 +246,8 @@ class Container:
             if health == "unhealthy" and time.monotonic() > again:
                 last = (state["Health"].get("Log") or [{}])[-1]
                 words = f"is not healthy yet; its last check said: {last.get('ExitCode')} {last.get('Output')}".strip()
+                if "/bin/sh" in words and ("exec failed" in words or "executable file" in words):  # docker, podman
+                    words = "has no /bin/sh for its health check: remove the check, or make it HEALTHCHECK of the image"
                 self.say(words)
                 subject = "the container" if patient else "the new version"
                 notify(f"ERRNO={5 if again else 0}\nSTATUS={subject} {' '.join(words.split())}")
