@@ -75,6 +75,31 @@ def problems(services: t.Sequence[Description]) -> list[str]:
     return sentences
 
 
+def unheard(
+    services: t.Sequence[Description], proxies: t.Iterable[Description], others: t.Iterable[str]
+) -> tuple[list[str], list[str]]:
+    """Problems and doubts about names for which proxies listen in vain.
+
+    :arg others: contents of units that are not of this deployment
+    """
+    here = {str(one["name"]): [title(one["name"], ports_of(one), port) for port in ports_of(one)] for one in services}
+    known = {word for content in others for line in re.findall(r" announce (.*)", content) for word in line.split()}
+    known.update(*here.values())
+    asked = {(proxy["name"], str(entry["service"])) for proxy in proxies for entry in proxy.get("listen") or []}
+    sentences, doubts = [], []
+    for proxy, name in sorted(pair for pair in asked if pair[1] not in known):
+        titles = here.get(name, here.get(re.sub(r"\.[0-9]+$", "", name)))
+        who = f'proxy {proxy}: listen holds service "{name}"'
+        if titles:
+            sentences.append(f"{who}, which is not announced: give {' or '.join(titles)}")
+        elif titles is not None:
+            sentences.append(f"{who}, which announces no port: give it announce, or expose in a compose file")
+        else:  # another deployment may bring it later
+            cure = f"deploy it, or give one of {', '.join(here)}" if here else "deploy it, or correct the name"
+            doubts.append(f'proxy {proxy} answers with an error for service "{name}", which no unit announces: {cure}')
+    return sentences, doubts
+
+
 def _block(group: str, stored: t.Iterable[Description]) -> str:
     """The beginning of the deployment's addresses: what it has already, or one that no other deployment has."""
     own, taken = f"{group}-names.service", {}

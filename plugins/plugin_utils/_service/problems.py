@@ -217,7 +217,25 @@ def problems(services: t.Sequence[Description], group: str, proxies: t.Sequence[
             )
         sentences += [f"proxy {proxy['name']}: {problem}" for problem in _proxy.problems_of(proxy)]
     sentences += _names.problems(services) + _order.problems(services)
-    return sentences or [*_clashes(services, group, proxies), *_ports.clashes(services, proxies)]
+    return sentences or [
+        *_clashes(services, group, proxies),
+        *_file_clashes(services, group),
+        *_ports.clashes(services, proxies),
+    ]
+
+
+def _file_clashes(services: t.Sequence[Description], group: str) -> list[str]:
+    """Files with one name in the cluster, such as C(/a/b) and C(/a.b): one would get the content of the other."""
+    files: dict[str, list[str]] = {}
+    for service in services:
+        for file in service.get("files") or []:
+            name = _units.file_name(service, file, group)
+            files.setdefault(name, []).append(f"{file['path']} of service {service['name']}")
+    return [
+        f"files {' and '.join(places)} would both be {name} in the cluster: give one of them another path"
+        for name, places in files.items()
+        if len(places) > 1
+    ]
 
 
 def _clashes(services: t.Sequence[Description], group: str, proxies: t.Sequence[Description]) -> list[str]:

@@ -25,6 +25,7 @@ Unit = dict[str, t.Any]
 # The option "arguments" is written as people type it, so each way that docker knows counts.
 _PORTS = re.compile(r'(?:--publish[=\s]|\s-p[=\s]?)"?(?:[^\s"]*:)?([0-9]+):[0-9]|^(?:bind|listen) (?:\S*:)?([0-9]+)')
 _VOLUMES = re.compile(r'(?:--volume[=\s]|\s-v(?:[=\s]|(?=\S+:/)))"?([^\s":]+):(?![^\s"]*:ro\b)')
+_QUOTED = re.compile(r'(?:"--volume=|(?:--volume|\s-v)[=\s]")([^":]+):(?![^"]*:ro\b)')  # may have blanks
 _MOUNTS = re.compile(r'--mount[=\s]"?(?![^\s"]*,(?:readonly|ro)\b)[^\s"]*?\b(?:source|src)=([^\s",]+)')
 _NETWORK = re.compile(r"--net(?:work)?[=\s](host)\b")
 
@@ -46,7 +47,7 @@ def held_by(*lines: str) -> frozenset[str]:
     texts = [line.replace("\\\n", " ") for line in lines]
     ports = {f"port {one or other}" for text in texts for one, other in _PORTS.findall(text)}
     return frozenset(
-        ports.union(*(pattern.findall(text) for text in texts for pattern in (_VOLUMES, _MOUNTS, _NETWORK)))
+        ports.union(*(pattern.findall(text) for text in texts for pattern in (_VOLUMES, _QUOTED, _MOUNTS, _NETWORK)))
     )
 
 

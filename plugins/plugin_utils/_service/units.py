@@ -465,6 +465,8 @@ def plan(
         for name in [*reversed(changed), *gone]
     ]
     files = [*files_of(services, group), *_https.files(proxies, group)]
+    others = (unit["content"] for unit in stored if " announce " in unit["content"] and owner_of(unit) != group)
+    unheard, doubts = _names.unheard(services, proxies, others)
     return {
         "units": _turns.in_turn(
             wanted,
@@ -481,6 +483,7 @@ def plan(
             for name in strangers
         ]
         + problems
+        + unheard
         + _ports.taken(
             services,
             proxies,
@@ -494,7 +497,7 @@ def plan(
             if any(f"{FILES}/{name}" in unit["content"] for unit in stored)
         ],
         "volumes": volumes,
-        "doubts": _data.doubts(services, now),
+        "doubts": _data.doubts(services, now) + doubts,
         "packages": _packages(names, services, proxies, group),
         "containers": _needed_alone(unit for unit in wanted if unit["name"] not in known),
         "names": _names.PLACE if f"{group}-names.service" in names.difference(known) else [],

@@ -321,7 +321,8 @@ def test_one_port_on_all_machines_is_for_one() -> None:
     (problem,) = service_plan([web], [], "g", [front])["problems"]
     assert problem.startswith("port 80 of the machines is wanted by service web and by proxy front")
     edge = {**front, "metadata": ["edge=yes"]}
-    assert service_plan([{**web, "constraints": {"metadata": ["edge=no"]}}], [], "g", [edge])["problems"] == []
+    inner = {**web, "announce": 8080, "constraints": {"metadata": ["edge=no"]}}
+    assert service_plan([inner], [], "g", [edge])["problems"] == []
 
 
 def test_containers_have_names_of_their_own() -> None:
@@ -820,3 +821,34 @@ def test_words_that_are_longer_than_a_line_are_continued_where_systemd_makes_a_b
     assert max(map(len, lines)) < _unit_file.LINE_MAX
     assert not any(line.startswith(("#", ";", " ")) for line in lines)
     assert " ".join(lines) == f'sh -c  "{script}"'.replace("\n", "\\n")
+
+
+@pytest.mark.parametrize(
+    ("more", "way"),
+    [
+        ({"volumes": ["/srv/my data:/a"]}, "instead"),
+        ({"arguments": ["-v", "/srv/my data:/a"]}, "instead"),
+        ({"volumes": ["/srv/my data:/a:ro"]}, "beside"),
+    ],
+)
+def test_a_folder_with_a_blank_has_one_writer(more, way):
+    assert f"--update {way}" in _service_units.render({**WEB, **more}, "g")
+
+
+def test_files_that_would_have_one_name_are_refused():
+    files = [{"path": path, "content": path} for path in ("/c/a/b", "/c/a.b")]
+    (problem,) = service_plan([{**WEB, "files": files}], [], "g")["problems"]
+    assert problem.startswith("files /c/a/b of service web and /c/a.b of service web would both be g/web.c.a.b")
+
+
+def test_a_proxy_listens_for_what_is_announced():
+    def plan(services, name, others=()):
+        return service_plan(services, stored(others), "g", [{"name": "front", "listen": [{"service": name}]}])
+
+    web = {**WEB, "announce": [80, 81]}
+    assert 'proxy front: listen holds service "web", which announces no port' in plan([WEB], "web")["problems"][0]
+    assert plan([web], "web.80")["problems"][0].endswith("which is not announced: give web or web.81")
+    (doubt,) = plan([web], "wep")["doubts"]
+    assert doubt.startswith('proxy front answers with an error for service "wep", which no unit announces')
+    for fine in (plan([web], "web.81"), plan([], "web", service_plan([web], [], "other")["units"])):
+        assert (fine["problems"], fine["doubts"]) == ([], [])
