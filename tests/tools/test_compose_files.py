@@ -103,8 +103,8 @@ def test_numbers_that_change_are_told(files: Files) -> None:
     given = plan.services[0]["secret_environment"]
     assert given == {"A": "1.1", "B": "420", "C": "1.10", "D": "3", "E": "yes", "F": "1.10"}
     assert [warning.split(": ", 1)[1] for warning in plan.warnings] == [
-        'services.a.environment.A: 1.10 becomes "1.1", as it is a number: put it in quotes',
-        'services.a.environment.B: 0644 becomes "420", as it is a number: put it in quotes',
+        f"services.a.environment.{name}: the value of {name} is read as a number, which changes it: put it in quotes"
+        for name in "AB"
     ]
 
 
@@ -169,6 +169,15 @@ services:
             ["services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {environment: NONE}}"],
             "shop/0.yaml: secrets.s: variable NONE has no value: set it in the environment or in .env",
         ),
+        (["services: {a: {image: x}}\nx-flotilla: [a]"], "shop/0.yaml: x-flotilla: give names of services"),
+        (
+            ["services: {a: {image: x, volumes: ['./data:/a', 'data:/b']}}\nvolumes: {data: }"],
+            "services.a.volumes: .*/shop/data and the volume of that name would both be the volume shop_data: rename",
+        ),
+        (["services: {a: {image: x, expose: [http]}}"], 'services.a.expose: "http" is no port: give a number'),
+        (["services: {a: {image: x, ports: [{target: 1, published: b}]}}"], 'services.a.ports: "b" is no port'),
+        (["services: {a: {image: x, healthcheck: {test: [CMD-SHELL]}}}"], "test: CMD-SHELL has no command: add"),
+        (["services: {a: {image: x, volumes: [{type: bind, target: /a}]}}"], "volumes: /a has no source: give"),
         (["services: {a: {image: x"], "docker compose refuses the file: .*line 1.*: correct the file"),
     ],
 )
@@ -296,3 +305,90 @@ def test_each_key_that_docker_compose_knows_is_in_the_table(program: Path) -> No
     assert len(known) > 300
     parents = {key.rpartition(".")[0] for key in known}
     assert sorted(key for key in known - parents if not above(key)) == []
+
+
+def test_a_volume_without_a_name_keeps_its_data(files: Files) -> None:
+    text = """
+services:
+  db: {image: x, volumes: [/var/lib/postgresql/data]}
+  web: {image: x, volumes: [/app/node_modules, /tmp]}
+  many: {image: x, scale: 2, volumes: [/data]}
+"""
+    plan, described = files.read(text), files.described(text)
+    assert described["db"]["volumes"] == ["shop_db_var-lib-postgresql-data:/var/lib/postgresql/data"]
+    assert [name for name, service in described.items() if "constraints" in service] == ["db"]
+    assert described["web"]["arguments"] == ["--volume=/app/node_modules", "--volume=/tmp"]
+    named, lost = plan.warnings
+    assert "services.db.volumes: /var/lib/postgresql/data is kept in the volume shop_db_var" in named
+    assert "services.many.volumes: data in /data go with each container" in lost
+
+
+def test_an_image_is_asked_for_its_volumes_when_a_service_that_others_use_has_none(files: Files) -> None:
+    text = "services: {db: {image: pg}, web: {image: x, environment: {URL: 'pg://db:5432'}}}"
+    said = {"pg": {"ports": None, "volumes": ["/data"]}}
+    assert files.read(text).unknown == ["pg"]
+    assert "the image keeps data in /data" in files.read(text, images=said).warnings[0]
+    assert files.read(text, "services: {db: {tmpfs: ['/data:size=1m']}}", images=said).warnings == []
+    assert files.read(text, "services: {db: {volumes: ['./data:/data']}}").unknown == []
+
+
+def test_a_service_that_a_proxy_listens_for_is_announced(files: Files) -> None:
+    front = [{"name": "front", "listen": [{"service": "shop-web", "host": "a.example"}]}]
+    assert files.described("services: {web: {image: x, expose: [80]}}", proxies=front)["web"]["announce"] == [80]
+    text = "services: {web: {image: x}}"
+    first = files.read(text, proxies=front)
+    assert (first.problems, first.unknown) == ([], ["x"])
+    said = {"x": {"ports": ["22/tcp", "3000/tcp"], "volumes": None}}
+    (warning,) = files.read(text, proxies=front, images=said).warnings
+    assert "a proxy reaches shop-web at 22, the first of its ports 22, 3000" in warning
+    other = [{"name": "front", "listen": [{"service": "shop-web.3000"}]}]
+    assert files.described(text, proxies=other, images=said)["web"]["announce"] == [22, 3000]
+    for more in ("services: {web: {ports: ['81:3000']}}", "x-flotilla: {web: {announce: [3000]}}"):
+        assert files.described(text, more, proxies=front, images=said)["web"]["announce"] == [3000]
+
+
+def test_a_proxy_without_https_leaves_port_443(files: Files) -> None:
+    front = [{"name": "front", "listen": [{"service": "other", "host": "a.example"}]}]
+    assert files.read("services: {web: {image: x, ports: ['443:443', '80:80']}}", proxies=front).ports == [443]
+
+
+def test_absolute_paths_beside_the_compose_file(files: Files) -> None:
+    (files.folder / "n.conf").write_text("n")
+    plan = files.read("services: {a: {image: x, volumes: ['${PWD}/n.conf:/n.conf:ro', '${PWD}/data:/data']}}")
+    assert plan.services[0]["files"] == [{"path": "/n.conf", "content": "n", "mode": "0444"}]
+    assert plan.services[0]["volumes"] == [f"{files.folder}/data:/data"]
+    (warning,) = plan.warnings
+    assert warning.endswith("is a path of the machine that runs the service: write ./data for the one here")
+
+
+def test_replicas_with_a_volume_are_told_of(files: Files) -> None:
+    text = "services: {a: {image: x, deploy: {replicas: 3}, volumes: ['up:/up']}}\nvolumes: {up: }"
+    assert "services.a.volumes: its 3 replicas have other data in shop_up on each" in files.read(text).warnings[0]
+    assert files.read(text, "volumes: {up: {driver_opts: {type: nfs}}}").warnings == []
+
+
+def test_what_keeps_a_folder_in_git_is_no_data(files: Files) -> None:
+    (files.folder / "pg").mkdir()
+    (files.folder / "pg" / ".gitkeep").touch()
+    plan = files.read("services: {a: {image: x, volumes: ['./pg:/data']}}")
+    assert (plan.services[0].get("files"), plan.warnings) == (None, [])
+
+
+def test_a_file_that_is_no_text(files: Files) -> None:
+    (files.folder / "compose.yaml").write_bytes(b"# \xff\nservices: {}")
+    plan = compose.plan(None, None, Disk("/", False), "shop", str(files.folder.parent))  # type: ignore[arg-type]
+    assert f"{files.folder}/compose.yaml: it is no text in UTF-8" in plan.problems[0]
+
+
+def test_a_number_of_ours_may_come_from_a_variable(files: Files) -> None:
+    assert files.described("services: {a: {image: x}}\nx-flotilla: {a: {replicas: '${N:-2}'}}")["a"]["replicas"] == 2
+
+
+def test_nobody_waits_for_an_optional_service_that_is_left_out(files: Files) -> None:
+    text = "services: {a: {image: x, depends_on: {b: {condition: service_started, required: false}}}}"
+    assert "after" not in files.described(text, "services: {b: {image: x, profiles: [p]}}")["a"]
+
+
+def test_limits_of_zero(files: Files) -> None:
+    service = files.described("services: {a: {image: x, ulimits: {nofile: {soft: 0, hard: 10}, core: 0}}}")["a"]
+    assert service["arguments"] == ["--ulimit=core=0:0", "--ulimit=nofile=0:10"]

@@ -24,7 +24,11 @@ FILES = "/run/fleet/files"
 """Where units find passwords and other files that fleet keeps for them."""
 FILE_MAX = 500_000
 """Bytes that one of these may have; etcd takes no more than 1.5 MB at a time."""
-SYSTEM_FOLDERS = r"/|/(bin|boot|dev|etc|lib|lib64|proc|run|sbin|sys|tmp|usr|var/run|var/log|var/lib/docker)(/.*)?"
+SYSTEM_FOLDERS = (
+    # people keep applications and their data in these
+    r"(?!/usr/(local|src)/(?!(bin|etc|include|lib|lib64|sbin|share)(/|$)).|/var/lib/docker/volumes/.)"
+    r"(/|/(bin|boot|dev|etc|lib|lib64|proc|run|sbin|sys|tmp|usr|var/run|var/log|var/lib/docker)(/.*)?)"
+)
 """Pattern of paths that are a machine's own; elsewhere a service keeps data."""
 
 

@@ -50,7 +50,9 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         "health": health,
         "arguments": arguments,
     }
-    waits_for = [*(service.get("depends_on") or {}), *(link.partition(":")[0] for link in service.get("links") or [])]
+    # one that is not required may be left out with its profile
+    waits_for = [other for other in service.get("depends_on") or {} if other in project.model["services"]]
+    waits_for += [link.partition(":")[0] for link in service.get("links") or []]
     return {
         "name": project.named(name),
         "image": service.get("image"),
@@ -130,7 +132,7 @@ def _ports(
         before = f"[{address}]:" if ":" in address else f"{address}:" if address else ""
         if "-" in published:
             spans.append(f"--publish={before}{published}:{container}")
-        elif not published:
+        elif not published.isdigit() or not int(published):
             ports.append(container)
         elif on_machine or port.get("mode") == "host" or "/" in container or address not in _EACH_HAS:
             ports.append(f"{before}{published}:{container}")
@@ -167,6 +169,9 @@ def _health(name: str, service: Model, report: Report) -> tuple[Description, lis
     if test == ["CMD-SHELL", "NONE"]:
         sentence = 'docker compose runs a program called NONE, and here there is no check: write ["NONE"]'
         report.warn(f"services.{name}.healthcheck.test", sentence)
+    if test in (["CMD"], ["CMD-SHELL"]):
+        report.refuse(f"services.{name}.healthcheck.test", f"{test[0]} has no command: add it to the list")
+        return {}, []
     if check.get("disable") or test in (["NONE"], ["CMD-SHELL", "NONE"]):
         return {}, ["--no-healthcheck"]
     times = {key: options.seconds(check[key]) for key in ("interval", "timeout", "start_period") if check.get(key)}

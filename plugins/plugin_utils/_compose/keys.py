@@ -143,13 +143,15 @@ KEYS: dict[str, Key] = {
     "services.*.entrypoint": Key("`docker run --entrypoint`; the same warning as for `command`"),
     "services.*.env_file": _RESOLVED,
     "services.*.environment": Key("`secret_environment`; what has several lines is `environment`"),
-    "services.*.expose": Key("`announce`, where another service needs it"),
+    "services.*.expose": Key("`announce`, where another service or a proxy needs it"),
     "services.*.extends": _RESOLVED,
     "services.*.external_links": _refused("name the other deployment's service below `x-flotilla`, in `uses`"),
     "services.*.extra_hosts": _option("--add-host"),
     "services.*.gpus": _option("--gpus"),
     "services.*.group_add": _option("--group-add"),
-    "services.*.healthcheck": Key("`health`. The image needs a shell"),
+    "services.*.healthcheck": Key(
+        "`health`. The image needs `/bin/sh`, also for `CMD`; one without it needs a `HEALTHCHECK` of its own instead"
+    ),
     "services.*.healthcheck.disable": Key("`docker run --no-healthcheck`"),
     "services.*.healthcheck.start_interval": Key("no effect: until a check has passed, it runs every five seconds"),
     "services.*.hostname": _option("--hostname"),

@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import os
 import re
@@ -20,6 +21,10 @@ Model = t.Mapping[str, t.Any]
 # files that a folder may have to be brought to machines one by one
 _FILES_MAX = 100
 _DRIVE = re.compile(r"([A-Za-z]):(/.*)")
+# folders whose content programs make again
+_SCRATCH = re.compile(r"(/var)?/(run|log)(/.*)?|.*/\.?(tmp|temp|cache|node_modules|venv|next|__pycache__)(/.*)?")
+# what makes git keep an empty folder; PostgreSQL refuses to begin in one that has a file
+_PLACEHOLDERS = (".gitkeep", ".keep", ".gitignore")
 
 
 class UnfitError(Exception):
@@ -31,12 +36,25 @@ class Mounts:
     """What a container gets to see, in the terms of C(service_list).
 
     :ivar data: volumes and folders of its machine in which it keeps data
+    :ivar origins: names of its volumes, each with what it stands for
     """
 
     volumes: list[str] = dataclasses.field(default_factory=list)
     arguments: list[str] = dataclasses.field(default_factory=list)
     files: list[dict[str, str]] = dataclasses.field(default_factory=list)
     data: set[str] = dataclasses.field(default_factory=set)
+    origins: list[tuple[str, str]] = dataclasses.field(default_factory=list)
+
+    def keep(self, volume: str, target: str, origin: str) -> None:
+        """Add a volume for data that have none with a name in the file."""
+        self.volumes.append(f"{volume}:{target}")
+        self.data.add(volume)
+        self.origins.append((volume, origin))
+
+
+def _word(path: str) -> str:
+    """A path as part of a volume's name."""
+    return re.sub("[^A-Za-z0-9]+", "-", path).strip("-") or "folder"
 
 
 def _text(path: str) -> str:
@@ -81,16 +99,27 @@ def _brought(path: str, target: str) -> list[dict[str, str]]:
     return entries
 
 
-def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
-    """A path of a machine, or one beside the compose file, which is on the controller."""
+def _absolute(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """A path of a machine, unless it is that of a file beside the compose file."""
     source, target, read_only = str(mount["source"]), str(mount["target"]), bool(mount.get("read_only"))
     bind = mount.get("bind") or {}
     extra = ",".join(["ro"] * read_only + [bind[key] for key in ("propagation", "selinux") if bind.get(key)])
-    if source.startswith("/"):
-        mounts.volumes.append(f"{source}:{target}{':' if extra else ''}{extra}")
-        if not read_only and not re.fullmatch(SYSTEM_FOLDERS, os.path.normpath(source)):
-            mounts.data.add(source)
-        return
+    if source.startswith(f"{project.folder}/"):
+        # As with ${PWD}. Only a file that is read is safe to bring: a machine may have data at such a path.
+        if read_only and os.path.isfile(source):
+            with contextlib.suppress(UnfitError):
+                mounts.files += _brought(source, target)
+                return
+        cure = f"write .{source.removeprefix(project.folder)} for the one here"
+        report.warn(place, f"{source} is a path of the machine that runs the service: {cure}")
+    mounts.volumes.append(f"{source}:{target}{':' if extra else ''}{extra}")
+    if not read_only and not re.fullmatch(SYSTEM_FOLDERS, os.path.normpath(source)):
+        mounts.data.add(source)
+
+
+def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """A path beside the compose file, which is on the controller."""
+    source, target, read_only = str(mount["source"]), str(mount["target"]), bool(mount.get("read_only"))
     path, problem = project.path(source), ""
     try:
         files = _brought(path, target) if os.path.exists(path) else []
@@ -104,9 +133,9 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
             report.warn(place, f"the container can read {source} and not write it: add :ro if that is right")
         mounts.files += files
         return
-    volume = f"{project.model['name']}_{re.sub('[^A-Za-z0-9]+', '-', source).strip('-') or 'folder'}"
-    mounts.volumes.append(f"{volume}:{target}")
-    mounts.data.add(volume)
+    volume = f"{project.model['name']}_{_word(source)}"
+    mounts.keep(volume, target, path)
+    files = [file for file in files if os.path.relpath(file["path"], target) not in _PLACEHOLDERS]
     mounts.files += files
     if problem:
         report.warn(place, f"the service begins with an empty volume {volume}, and {source} stays here: {problem}")
@@ -118,18 +147,37 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
         )
 
 
-def _volume(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
+def _nameless(target: str, name: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """A volume without a name. docker compose hands it on to the next container, and here it goes with its own."""
+    service, place = project.model["services"][name], f"services.{name}.volumes"
+    if _SCRATCH.fullmatch(target):
+        mounts.arguments.append(f"--volume={target}")
+    elif (service.get("scale") or (service.get("deploy") or {}).get("replicas") or 1) > 1:
+        # with a name, replicas on one machine would write to the same
+        mounts.arguments.append(f"--volume={target}")
+        report.warn(place, f"data in {target} go with each container: give the volume a name if they have to stay")
+    else:
+        volume = f"{project.model['name']}_{name}_{_word(target)}"
+        mounts.keep(volume, target, f"{target} of service {name}")
+        report.warn(
+            place,
+            f"{target} is kept in the volume {volume}, which begins without data of docker compose and keeps the"
+            " service on one machine: give it a name of your own, or remove it if it holds no data",
+        )
+
+
+def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report: Report) -> None:
     """A volume of docker, by its name or without one."""
     source, target, extra = mount.get("source"), str(mount["target"]), mount.get("volume") or {}
     if not source and (drive := _DRIVE.fullmatch(target)):
         source, target = drive[1], drive[2]
         report.warn(
-            place,
+            f"services.{service}.volumes",
             f'docker compose takes "{source}:" for a drive, and puts the data into a volume without a name. Here it is'
             " the volume of that name: give it a longer one",
         )
     if not source:
-        mounts.arguments.append(f"--volume={target}")
+        _nameless(target, service, project, mounts, report)
         return
     known = (project.model.get("volumes") or {}).get(source) or {}
     name, driver, given = (
@@ -137,6 +185,7 @@ def _volume(mount: Model, place: str, project: Project, mounts: Mounts, report: 
         known.get("driver"),
         known.get("driver_opts"),
     )
+    mounts.origins.append((name, "the volume of that name"))
     flags = ["ro"] * bool(mount.get("read_only")) + ["nocopy"] * bool(extra.get("nocopy"))
     if driver or given:
         texts = ["type=volume", f"source={name}", f"target={target}", f"volume-driver={driver or 'local'}"]
@@ -179,7 +228,8 @@ def _given(service: Model, project: Project, mounts: Mounts, report: Report) -> 
     """Configs and secrets."""
     for kind, folder in (("configs", "/"), ("secrets", "/run/secrets/")):
         for entry in service.get(kind) or []:
-            name, mode = entry["source"], int(str(entry.get("mode") or "0444"), 8)
+            name, mode = entry["source"], entry.get("mode") or 0o444
+            mode = mode if isinstance(mode, int) else int(mode, 8)  # docker compose 2.26 gives a number
             if entry.get("uid") or entry.get("gid"):
                 mode |= mode >> 6 & 4  # the file is root's, and only this container sees it
             try:
@@ -196,13 +246,27 @@ def read(name: str, project: Project, report: Report) -> Mounts:
     service: Model = project.model["services"][name]
     mounts, place = Mounts(), f"services.{name}.volumes"
     for mount in service.get("volumes") or []:
-        if mount["type"] == "bind":
+        if mount["type"] == "bind" and not mount.get("source"):
+            report.refuse(place, f"{mount['target']} has no source: give the file or folder that is mounted there")
+        elif mount["type"] == "bind" and mount["source"].startswith("/"):
+            _absolute(mount, place, project, mounts, report)
+        elif mount["type"] == "bind":
             _bind(mount, place, project, mounts, report)
         elif mount["type"] == "volume":
-            _volume(mount, place, project, mounts, report)
+            _volume(mount, name, project, mounts, report)
         elif mount["type"] == "tmpfs":
             mounts.arguments.append(_memory(mount))
         else:
             report.refuse(place, f"type {mount['type']} is none that machines have: use volume or bind")
     _given(service, project, mounts, report)
     return mounts
+
+
+def refuse_clashes(mounted: t.Mapping[str, Mounts], report: Report) -> None:
+    """Refuse what is apart in the file and would be one volume, such as the folder C(./data) and the volume C(data)."""
+    first: dict[str, str] = {}
+    for name, mounts in mounted.items():
+        for volume, origin in mounts.origins:
+            if first.setdefault(volume, origin) != origin:
+                sentence = f"{first[volume]} and {origin} would both be the volume {volume}: rename one of them"
+                report.refuse(f"services.{name}.volumes", sentence)

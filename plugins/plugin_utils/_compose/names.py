@@ -13,6 +13,8 @@ Model = t.Mapping[str, t.Any]
 
 # what has the value of a name without being one: POSTGRES_DB=shop tells of no service shop
 _NO_HOST = re.compile(r"(?i).*(USER|USERNAME|PASSWORD|DATABASE|_DB|DB_NAME|SCHEMA|BUCKET)")
+#: A port or a span of them, and its protocol.
+PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(\w+))?")
 
 
 class Use(t.NamedTuple):
@@ -98,10 +100,8 @@ def _numbers(texts: t.Iterable[str]) -> set[int]:
     """Ports for TCP, of C(80), C(80/tcp) or C(80-82)."""
     numbers: set[int] = set()
     for text in texts:
-        span, _slash, protocol = str(text).partition("/")
-        if protocol in ("", "tcp"):
-            first, _dash, last = span.partition("-")
-            numbers |= set(range(int(first), int(last or first) + 1))
+        if (match := PORTS.fullmatch(str(text))) and match[3] in (None, "tcp"):
+            numbers |= set(range(int(match[1]), int(match[2] or match[1]) + 1))
     return numbers
 
 

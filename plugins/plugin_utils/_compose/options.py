@@ -50,7 +50,8 @@ def _gpu(value: Value) -> str:
 
 
 def _limit(value: t.Any) -> str:
-    return f"{value['soft']}:{value['hard']}" if isinstance(value, dict) else str(value)
+    """docker compose leaves out what is 0."""
+    return f"{value.get('soft', 0)}:{value.get('hard', 0)}" if isinstance(value, dict) else str(value)
 
 
 #: Options whose values have parts of their own.

@@ -75,18 +75,23 @@ class Compose:
     def __init__(self, files: t.Sequence[str], name: str, variables: t.Mapping[str, str]) -> None:
         self.folder = os.path.dirname(files[0])
         self._files = files
+        self._program = _program()
         self._words = [
-            *_program(),
             *(f"--file={path}" for path in files),
             *([f"--project-name={name}"] if name else []),
         ]
-        # podman's "compose" says in colour that it calls this one
-        self._environment = {**os.environ, "PODMAN_COMPOSE_WARNING_LOGS": "false", **variables}
+        # podman's "compose" says in colour that it calls this one; no shell is there to set PWD
+        self._environment = {**os.environ, "PODMAN_COMPOSE_WARNING_LOGS": "false", "PWD": self.folder, **variables}
 
-    def _config(self, *words: str) -> tuple[str, list[str]]:
-        """What C(config) says, and its warnings."""
+    def _config(self, words: t.Sequence[str], text: str = "") -> tuple[dict[str, t.Any], list[str]]:
+        """What C(config) says, and its warnings.
+
+        :arg words: options that name the files
+        :arg text: of the file C(-)
+        """
         done = subprocess.run(
-            [*self._words, "config", *words],
+            [*self._program, *words, "config", "--format=json", "--no-path-resolution"],
+            input=text,
             cwd=self.folder,
             env=self._environment,
             capture_output=True,
@@ -102,19 +107,20 @@ class Compose:
             said = f"{place} ({said})" if place else said
             cure = next((cure for words, cure in _CURES.items() if words in said), "correct the file")
             raise ComposeError(f"docker compose refuses the file: {said}: {cure}")
-        return done.stdout, [str(json.loads(match[1])) if match[1][0] == '"' else match[1] for match in logged]
+        warnings = [str(json.loads(match[1])) if match[1][0] == '"' else match[1] for match in logged]
+        return _single(json.loads(done.stdout)), warnings
 
     def model(self) -> tuple[dict[str, t.Any], list[str]]:
         """The canonical model, with relative paths as they are written, and warnings. Raises ComposeError."""
-        text, warnings = self._config("--format=json", "--no-path-resolution")
-        return _single(json.loads(text)), warnings
+        return self._config(self._words)
 
-    def variables(self) -> dict[str, str]:
-        """Variables of the environment and of .env. Raises ComposeError."""
-        text, _warnings = self._config("--environment")
-        # a value may have several lines; those of this process are known without that
-        pairs = re.findall(r"(?ms)^([A-Za-z_]\w*)=(.*?)(?=\n[A-Za-z_]\w*=|\n?\Z)", text)
-        return {**dict(pairs), **self._environment}
+    def variables(self, names: t.Iterable[str], project: str) -> dict[str, str]:
+        """Those of these variables that the environment or .env has. Raises ComposeError."""
+        # docker compose 2.26 has no "config --environment", so a service is made up that gets them
+        text = json.dumps({"services": {"a": {"image": "a", "environment": sorted(names)}}})
+        words = ["--file=-", f"--project-directory={self.folder}", f"--project-name={project}"]
+        found = self._config(words, text)[0]["services"]["a"]["environment"]
+        return {name: value for name, value in found.items() if value is not None}
 
 
 def _no_yaml(paths: t.Iterable[str]) -> str:
@@ -127,6 +133,8 @@ def _no_yaml(paths: t.Iterable[str]) -> str:
         except yaml.MarkedYAMLError as error:
             line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
             return f"{path}{line}: {error.problem}"
+        except yaml.YAMLError:
+            return f"{path}: it is no text in UTF-8"
     return ""
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
+import re
 import typing as t
 
 from .._service import order as _service_order
@@ -21,6 +22,8 @@ Description = dict[str, t.Any]
 
 #: Key of a compose file for what it cannot say: keys of C(service_list), by the names of services.
 OURS = "x-flotilla"
+# its keys for numbers, which are texts when they come from variables
+_NUMBERS = ("replicas", "parallel", "start_timeout", "stop_timeout")
 
 
 class Image(t.TypedDict):
@@ -38,12 +41,14 @@ class Known:
     :ivar settled: services that run already, and not where another one is
     :ivar taken: ports at which other proxies of the deployment listen, in place of its own
     :ivar published: ports that somebody else has, with where and who that is
+    :ivar served: names of the services for which other proxies of the deployment listen
     """
 
     images: t.Mapping[str, Image] = dataclasses.field(default_factory=dict)
     settled: t.Collection[str] = ()
     taken: t.Collection[int] = ()
     published: t.Mapping[int, str] = dataclasses.field(default_factory=dict)
+    served: t.Collection[str] = ()
 
 
 @dataclasses.dataclass(frozen=True)
@@ -52,7 +57,7 @@ class Imported:
 
     :ivar services: as C(service_list) takes them
     :ivar proxies: as C(service_proxies) takes them
-    :ivar unknown: images that have to be asked for their ports
+    :ivar unknown: images that have to be asked for their ports or volumes
     """
 
     services: list[Description]
@@ -76,6 +81,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         if need.get("condition") == "service_completed_successfully"
     }
     mounted = {name: mounts.read(name, project, report) for name in services}
+    mounts.refuse_clashes(mounted, report)
     drafts = {name: container.describe(name, project, mounted[name], name in awaited, report) for name in services}
     built: dict[str, builds.Build] = {}
     for name in services:
@@ -83,10 +89,15 @@ def read(project: Project, source: Source, known: Known) -> Imported:
             # what is made of the same, and has no name of its own, is one image
             known_as = build.image if services[name].get("image") else build.image.rpartition(":")[2]
             drafts[name]["image"] = built.setdefault(known_as, build).image
-    unknown = _connect(services, drafts, known.images, report)
+    ours = _ours(project.model, report)
+    # who says what is announced has the last word
+    served = {name: _served(drafts[name], known.served) for name in services if "announce" not in ours.get(name, {})}
+    unknown = _connect(services, drafts, known.images, served, report)
     listen = published.listen(drafts, known.taken, known.published, report)
     _keep_together(drafts, {name: mount.data for name, mount in mounted.items()}, known.settled)
-    _add_ours(project.model.get(OURS) or {}, drafts, report)
+    _add_ours(ours, drafts)
+    for name, draft in drafts.items():
+        _tell_split_data(name, draft, mounted[name].data, report)
     _let_move(drafts)
     described = [
         {key: value for key, value in draft.items() if value not in (None, "", [], {}) and value is not False}
@@ -109,10 +120,27 @@ def _judge(model: Model, report: Report) -> None:
     for name, service in model["services"].items():
         for key, sentence in report.source.changes(name, service):
             report.warn(f"services.{name}.{key}", sentence)
+        ports = [("ports", port["published"]) for port in service.get("ports") or [] if port.get("published")]
+        for key, text in [*ports, *(("expose", text) for text in service.get("expose") or [])]:
+            if not names.PORTS.fullmatch(str(text)):
+                report.refuse(f"services.{name}.{key}", f'"{text}" is no port: give a number, or a span such as 80-82')
 
 
-def _connect(services: Model, drafts: Model, images: t.Mapping[str, Image], report: Report) -> list[str]:
-    """Say who uses whom at which ports, and who runs all the time; returns images whose ports are not known yet."""
+def _served(draft: Model, titles: t.Iterable[str]) -> set[int]:
+    """Ports at which proxies ask for a service, 0 for its first one."""
+    matches = [re.fullmatch(rf"{re.escape(draft['name'])}(?:\.([0-9]+))?", title) for title in titles]
+    ports = {int(match[1] or 0) for match in matches if match}
+    # the first one that it publishes stays the first one
+    return ports - {0} if draft["everywhere"] or not ports else ports | {0}
+
+
+def _connect(
+    services: Model, drafts: Model, images: t.Mapping[str, Image], served: t.Mapping[str, set[int]], report: Report
+) -> list[str]:
+    """Say who uses whom at which ports, and who runs all the time; returns images that have to be asked.
+
+    :arg served: ports of services at which proxies ask
+    """
     asked: dict[str, set[int]] = {}
     used: dict[str, list[names.Use]] = {}
     for name in services:
@@ -122,14 +150,19 @@ def _connect(services: Model, drafts: Model, images: t.Mapping[str, Image], repo
     names.add_unnamed(running, {name: draft["image"] for name, draft in drafts.items()}, used)
     for use in itertools.chain.from_iterable(used.values()):
         asked.setdefault(use.service, set()).add(use.port)
-    unknown = [
-        name
-        for name, ports in asked.items()
-        if names.is_open(services[name], ports) and drafts[name]["image"] not in images
-    ]
-    for name, ports in asked.items():
+    # To ask an image is to pull it. What others use and mounts nothing may be a database.
+    unknown = [name for name in asked if not services[name].get("volumes")]
+    for name in running:
+        ports = {*asked.get(name, ()), *served.get(name, ())}
+        if name in asked and 0 not in asked[name] and not services[name].get("expose"):
+            ports.discard(0)  # its port stands beside its name, which counts more than those of the image
+        unknown += [name] if names.is_open(services[name], ports) else []
         image = images.get(drafts[name]["image"]) or {"ports": None, "volumes": None}
-        drafts[name]["announce"] = sorted(names.ports(services[name], ports, image["ports"] or ()))
+        announced = drafts[name]["announce"] = sorted(names.ports(services[name], ports, image["ports"] or ()))
+        if served.get(name) == {0} and len(announced) > 1:
+            own, listed = drafts[name]["name"], ", ".join(map(str, announced))
+            sentence = f"a proxy reaches {own} at {announced[0]}, the first of its ports {listed}"
+            report.warn(f"services.{name}.expose", f"{sentence}: write {own}.PORT in listen for another one")
         _tell_lost_data(name, services[name], image["volumes"] or (), report)
     for name, draft in drafts.items():
         # what has no port cannot be reached, as a worker that others only wait for
@@ -138,16 +171,26 @@ def _connect(services: Model, drafts: Model, images: t.Mapping[str, Image], repo
         answers = draft["ports"] or draft["everywhere"] or draft["health"] or draft.get("announce")
         runs_on = "always" if answers else "on-failure"
         draft["restart"] = draft["restart"] or ("no" if draft["once"] else runs_on)
-    return sorted({drafts[name]["image"] for name in unknown})
+    return sorted({drafts[name]["image"] for name in unknown} - images.keys())
 
 
 def _tell_lost_data(name: str, service: Model, folders: t.Iterable[str], report: Report) -> None:
     """Warn of data for which docker makes a volume without a name, which docker compose takes along."""
     mounted = {str(mount["target"]).rstrip("/") for mount in service.get("volumes") or []}
+    mounted |= {text.partition(":")[0].rstrip("/") for text in service.get("tmpfs") or []}
     for folder in folders:
         if folder.rstrip("/") not in mounted:
             sentence = f"the image keeps data in {folder}, which go with each container: mount a volume there"
             report.warn(f"services.{name}.volumes", sentence)
+
+
+def _tell_split_data(name: str, draft: Model, data: t.Collection[str], report: Report) -> None:
+    """Warn of replicas that have one volume with docker compose, and one on each machine here."""
+    replicas, constraints = draft["replicas"], draft["constraints"]
+    is_tied = isinstance(constraints, dict) and (constraints.get("machine_id") or constraints.get("machine_of"))
+    if data and isinstance(replicas, int) and replicas > 1 and not is_tied:
+        sentence = f"its {replicas} replicas have other data in {', '.join(sorted(data))} on each machine"
+        report.warn(f"services.{name}.volumes", f"{sentence}: run one, or use a volume of type nfs if they share data")
 
 
 def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Collection[str]) -> None:
@@ -175,15 +218,26 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Col
             drafts[name]["constraints"]["machine_of"] = _service_ports.units_named(drafts[first]).replace("*", "1")
 
 
-def _add_ours(ours: Model, drafts: Model, report: Report) -> None:
-    """Put in what the compose file says in this collection's own words."""
+def _ours(model: Model, report: Report) -> Model:
+    """What the compose file says in this collection's own words, by the names of services."""
+    ours = model.get(OURS) or {}
+    if not isinstance(ours, dict):
+        report.refuse(OURS, "give names of services, and below each keys of service_list, such as web: {replicas: 2}")
+        return {}
+    wrong = [name for name, more in ours.items() if name not in model["services"] or not isinstance(more, dict)]
+    for name in wrong:
+        report.refuse(f"{OURS}.{name}", "give the name of a service, and below it keys of service_list")
+    return {name: more for name, more in ours.items() if name not in wrong}
+
+
+def _add_ours(ours: Model, drafts: Model) -> None:
+    """Put that in."""
     for name, more in ours.items():
-        if name not in drafts or not isinstance(more, dict):
-            report.refuse(f"{OURS}.{name}", "give the name of a service, and below it keys of service_list")
-            continue
         for key, value in more.items():
             known = drafts[name].get(key)
-            if isinstance(known, dict) and isinstance(value, dict):
+            if key in _NUMBERS and str(value).isdecimal():
+                drafts[name][key] = int(value)
+            elif isinstance(known, dict) and isinstance(value, dict):
                 drafts[name][key] = {**known, **value}
             else:
                 drafts[name][key] = [*known, *value] if isinstance(known, list) and isinstance(value, list) else value

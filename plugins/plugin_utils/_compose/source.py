@@ -89,7 +89,9 @@ class Source:
             for variable, value in (service.get(key) or {}).items():
                 text = written.get(variable)
                 if isinstance(text, str) and text != value and _NUMBER.fullmatch(text):
-                    yield f"{key}.{variable}", f'{text} becomes "{value}", as it is a number: put it in quotes'
+                    # without the value, which may be a password
+                    sentence = f"the value of {variable} is read as a number, which changes it: put it in quotes"
+                    yield f"{key}.{variable}", sentence
 
 
 def _pairs(value: t.Any) -> dict[str, t.Any]:

@@ -14,6 +14,7 @@ import typing as t
 from .._compose import program, services
 from .._compose.report import Project
 from .._compose.source import Source
+from .._service import https as _https
 from .._service import ports as _service_ports
 from .._service import problems as _service_problems
 from .._service import turns as _turns
@@ -128,16 +129,13 @@ def plan(
         ]
         compose = program.Compose(paths, name, given)
         model, said = compose.model()
-        needs_variables = any(
-            entry.get("environment") for key in ("configs", "secrets") for entry in (model.get(key) or {}).values()
-        )
-        known = compose.variables() if needs_variables else {}
+        entries = [entry for key in ("configs", "secrets") for entry in (model.get(key) or {}).values()]
+        needed = {entry["environment"] for entry in entries if entry.get("environment")}
+        known = compose.variables(needed, model["name"]) if needed else {}
         source = Source({_shown(path, folder): controller.text(path) for path in paths})
     except program.ComposeError as error:
         return Plan([str(error)])
-    listen = [entry for proxy in proxies for entry in proxy.get("listen") or []]
-    # who has HTTPS is sent there from port 80
-    taken = {int(entry.get("port") or 443) for entry in listen} | {80 for entry in listen if entry.get("tls")}
+    taken = {port for proxy in proxies for _address, port in _https.ports(proxy)}
     own = _own_ports(stored, model["name"])
     imported = services.read(
         Project(model, compose.folder, known),
@@ -147,6 +145,7 @@ def plan(
             _settled(stored),
             taken,
             {**_listening(machines or {}, own), **_published(stored, model["name"])},
+            {str(entry.get("service")) for proxy in proxies for entry in proxy.get("listen") or []},
         ),
     )
     unset = sorted({match[1] for text in said if (match := _UNSET.search(text))})

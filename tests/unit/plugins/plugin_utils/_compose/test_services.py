@@ -64,8 +64,8 @@ def one(service: Service, folder: str = "/none", **top: t.Any) -> Service:
         ({"network_mode": "host", "networks": None}, ["--network=host"]),
         ({"logging": {"driver": "none", "options": {"a": "b"}}}, ["--log-driver=none", "--log-opt=a=b"]),
         (
-            {"tmpfs": ["/run:size=1m"], "volumes": [{"type": "volume", "target": "/x"}]},
-            ["--volume=/x", "--tmpfs=/run:size=1m"],
+            {"tmpfs": ["/run:size=1m"], "volumes": [{"type": "volume", "target": "/tmp"}]},
+            ["--volume=/tmp", "--tmpfs=/run:size=1m"],
         ),
         (
             {"volumes": [{"type": "tmpfs", "target": "/t", "tmpfs": {"size": "9", "mode": 0o700}}]},
@@ -232,6 +232,22 @@ def test_what_cannot_be_brought_along_is_refused(tmp_path: pathlib.Path) -> None
     assert ["logo.png is no text" in problems[0], "./none cannot be brought" in problems[1]] == [True, True]
 
 
+@pytest.mark.parametrize("mode", ["0440", 0o440])
+def test_a_mode_is_a_text_or_with_older_docker_compose_a_number(mode: str | int) -> None:
+    described = one({"secrets": [{"source": "s", "mode": mode}]}, secrets={"s": {"content": "x"}})
+    assert described["files"][0]["mode"] == "0440"
+
+
+@pytest.mark.parametrize("source", ["/usr/local/app/data", "/usr/src/app/data", "/var/lib/docker/volumes/x/_data"])
+def test_data_among_folders_of_the_system(source: str) -> None:
+    assert one({"volumes": [{"type": "bind", "source": source, "target": "/a"}]})["constraints"] == {"sticky": True}
+
+
+@pytest.mark.parametrize("source", ["/usr", "/usr/local/bin/x", "/usr/src", "/var/lib/docker/volumes"])
+def test_folders_of_the_system_keep_nobody(source: str) -> None:
+    assert "constraints" not in one({"volumes": [{"type": "bind", "source": source, "target": "/a"}]})
+
+
 def test_secrets_that_another_user_reads() -> None:
     secret = {"source": "s", "target": "/run/secrets/s", "uid": "999", "mode": "0400"}
     described = one({"secrets": [secret]}, secrets={"s": {"content": "x"}})
@@ -289,7 +305,7 @@ def test_a_service_that_nobody_names_is_used_by_those_that_use_others() -> None:
         },
         known=services.Known({"learning": {"ports": ["3003/tcp"], "volumes": []}}),
     )
-    assert imported.unknown == []
+    assert imported.unknown == ["db"], "for its volumes"
     assert {service["name"]: service.get("uses") for service in imported.services} == {
         "shop-web": ["db=shop-db", "learning=shop-learning"],
         "shop-worker": ["db=shop-db", "learning=shop-learning"],

@@ -1,0 +1,16 @@
+---
+bugfixes:
+  - role service - a volume without a name in a compose file gets one, so that its data outlive an update.
+  - role service - the play warns of volumes of more images, and of replicas with a volume.
+  - role service - a compose service for which a proxy listens is announced.
+  - role service - a proxy for a service that announces nothing is refused, and one for an unknown name is told of.
+  - role service - ``mode`` and ``environment`` of secrets and configs work with docker compose 2.26 of Debian 13.
+  - role service - a folder with a blank in its path has one writer at an update.
+  - role service - data below ``/usr/local``, ``/usr/src`` and ``/var/lib/docker/volumes`` keep a service on its machine, and are backed up.
+  - role service - ``${PWD}`` is the folder of the compose file, and a file below it that is only read is brought to machines.
+  - role service - ``.gitkeep`` is not brought into a folder for data.
+  - role service - two files, or two volumes, that would have one name are refused.
+  - role service - a proxy without HTTPS takes port 80 from a compose file, and not 443.
+  - role service - limits of 0 and optional dependencies in compose files work.
+  - role service - wrong values are told without a traceback, and no warning shows the value of a variable.
+  - role service - a health check that finds no shell in the image is told with the cure.
