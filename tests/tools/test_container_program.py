@@ -289,6 +289,27 @@ def test_images_go_a_week_after_their_last_container(docker: Docker) -> None:
     assert not note.exists()
 
 
+def test_an_image_that_was_built_stays_while_a_unit_of_the_cluster_names_it(docker: Docker) -> None:
+    """Nobody could pull it when the unit moves here."""
+    script = docker.root / "docker-images"
+    script.write_text(PROGRAM.with_name("docker-images.sh").read_text().replace("/var/lib/flotilla", str(docker.root)))
+    path = {"PATH": f"{docker.root}/bin:{os.environ['PATH']}"}
+    subprocess.run(["sh", script, "shop/web:0a", "shop/web:0b", "sha256:ab"], check=True, env=path, timeout=30)
+    assert (docker.root / "systemd-run").read_text().split()[-1] == str(script), "no unit may ever start here"
+
+    def removed(fleetctl: str) -> set[str]:
+        for note in (docker.root / "images").iterdir():
+            note.write_text("unused")
+            os.utime(note, (0, time.time() - 8 * 86400))
+        docker._play("fleetctl", f"#!/bin/sh\n{fleetctl}\n")
+        subprocess.run(["sh", script], check=True, env=path, timeout=30)
+        return {call.split()[2] for call in docker.calls() if call.startswith("image rm ")}
+
+    assert removed("exit 1") == removed('[ "$1" != cat ] && echo 1f web@1.service') == {"sha256:ab"}
+    units = 'case "$*" in "cat web@1.service") echo \'ExecStart=x "shop/web:0b"\' ;; *) echo 1f web@1.service ;; esac'
+    assert removed(units) == {"sha256:ab", "shop/web:0a"}
+
+
 def test_it_is_ready_when_it_is_healthy_and_a_late_one_is_told_of_once(engine: Engine) -> None:
     late = state("running", health="unhealthy", said="connection refused\n")
     engine.looks(state("running", health="starting"), late, late, state("running", health="healthy"), state("exited"))
@@ -410,6 +431,7 @@ def test_a_new_version_is_healthy_before_the_old_one_stops(engine: Engine) -> No
     assert old.startswith("web-1.old-")
     later = (engine.root / "systemd-run").read_text()
     assert later.startswith("--quiet --collect --on-active=5 sh -c ")
+    assert "docker-images" in later, "a unit that is only ever updated would fill the disk"
     assert f"docker stop --time=7 {old}; docker rm --force --volumes {old}" in later
 
 

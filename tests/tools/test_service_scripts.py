@@ -32,3 +32,16 @@ def test_containers_of_others_that_are_in_the_way(tmp_path: Path) -> None:
     assert asked(tmp_path, "web-1", "shop-db-1", "podmans") == ["shop-db-1", "podmans"]
     assert asked(tmp_path, "shop_data", "ledger-db-1", "ledger_data") == ["shop-db-1", "ledgerdb"]
     assert asked(tmp_path, "backup-1", "maintainer", "null", "shop") == []
+
+
+def test_only_an_image_that_had_to_be_pulled_is_noted(tmp_path: Path) -> None:
+    programs = {
+        "docker": 'case "$*" in "image inspect new:1") exit 1 ;; *.Id*) echo "sha256:of-$5" ;; esac',
+        "docker-images": f'echo "$*" >>{tmp_path}/noted',
+    }
+    for name, text in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / name).chmod(0o755)
+    script = (FILES / "images.sh").read_text().replace("/usr/lib/flotilla", str(tmp_path))
+    subprocess.run(["sh", "-c", script, "sh", "own:1", "new:1"], check=True, env={"PATH": f"{tmp_path}:/bin"})
+    assert (tmp_path / "noted").read_text() == "sha256:of-new:1\n"

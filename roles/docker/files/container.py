@@ -357,7 +357,7 @@ def identity(known: bytes) -> bytes:
 
 
 def remove_old_images() -> None:
-    """Has it done, once a day that a unit starts, by a unit of its own, as this one may stop at any moment."""
+    """Has it done, once a day that a container starts, by a unit of its own, as this one may stop at any moment."""
     path = f"{STATE}/images-looked-at"
     try:
         if time.time() - os.stat(path).st_mtime < 86400:
@@ -517,6 +517,7 @@ def update(way: str, grace: str) -> int:
     remove = f"docker stop --time={grace} {old}; docker rm --force --volumes {old}"
     later = [f"--on-active={TOLD if way == 'beside' else 0}", "sh", "-c", remove]
     os.waitpid(spawn(["systemd-run", "--quiet", "--collect", *later], []), 0)
+    remove_old_images()
     return 0
 
 

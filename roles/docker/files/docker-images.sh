@@ -1,22 +1,49 @@
 #!/bin/sh
-# Removes images that were pulled for units of role service, a week after they were first seen without a container. Written by
+# Removes images that were pulled or built for units of role service, a week after they were first seen unused. Written by
 # role flotilla.cluster.docker.
 #
-# "container" notes them, each in an empty file, and runs this. docker refuses to remove what a container still has, even one
-# that is stopped, and what has another name or images on top of it.
+# Each is noted in an empty file: what was pulled by its id, what was built by its name, with "+" for "/". "container" notes what
+# it pulls, and runs this; role service calls "docker-images ID|NAME...". docker refuses to remove what a container still has, even
+# one that is stopped, and what has another name or images on top of it.
 set -u
-cd /var/lib/flotilla/images 2>/dev/null || exit 0
-for image in *; do
-    [ -e "$image" ] || continue
-    if [ -n "$(docker ps --all --quiet --filter "ancestor=$image")" ]; then
-        : >"$image"
-    elif [ ! -s "$image" ]; then
-        echo "unused since this was written" >"$image"
-    elif [ -n "$(find "$image" -mmin +10080)" ]; then
-        if said=$(docker image rm "sha256:$image" 2>&1) || [ -z "${said##*No such image*}" ] || [ -z "${said##*image not known*}" ]; then
-            rm "$image"
+notes=/var/lib/flotilla/images
+if [ $# -gt 0 ]; then
+    mkdir -p "$notes"
+    for image; do
+        : >"$notes/$(echo "${image#sha256:}" | tr / +)"
+    done
+    # a machine gets all that is built, also one on which no container ever starts
+    exec systemd-run --quiet --collect --no-block "$0"
+fi
+
+# Prints each text that units of the cluster have.
+units() {
+    listed=$(fleetctl list-unit-files --no-legend --full --fields=hash,unit) || return
+    for unit in $(echo "$listed" | awk '!seen[$1]++ { print $2 }'); do
+        fleetctl cat "$unit" || return
+    done
+}
+
+cd "$notes" 2>/dev/null || exit 0
+for note in *; do
+    [ -e "$note" ] || continue
+    image=sha256:$note named=
+    case $note in *:*)
+        # Nobody can pull it, and its unit may move here. While fleet does not answer, nobody knows.
+        image=$(echo "$note" | tr + /)
+        texts=${texts-$(units)} || { unset texts; continue; }
+        case $texts in *"$image"*) named=yes ;; esac
+        ;;
+    esac
+    if [ -n "$named$(docker ps --all --quiet --filter "ancestor=${image#sha256:}")" ]; then
+        : >"$note"
+    elif [ ! -s "$note" ]; then
+        echo "unused since this was written" >"$note"
+    elif [ -n "$(find "$note" -mmin +10080)" ]; then
+        if said=$(docker image rm "$image" 2>&1) || [ -z "${said##*No such image*}" ] || [ -z "${said##*image not known*}" ]; then
+            rm "$note"
         else
-            : >"$image"
+            : >"$note"
         fi
     fi
 done

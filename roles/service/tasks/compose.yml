@@ -6,6 +6,17 @@
   register: __service_compose_first
   run_once: true
 
+# First, so that none is removed as unused between the look for it and its unit.
+- name: compose | Have machines remove built images when no unit needs them any more
+  ansible.builtin.command:
+    argv: "{{ ['/usr/lib/flotilla/docker-images'] + __service_compose_first.builds | map(attribute='name') }}"
+  changed_when: false
+  failed_when: false
+  ignore_unreachable: true
+  when:
+    - service_state == 'present'
+    - __service_compose_first.builds | length > 0
+
 - name: compose | Have images built
   ansible.builtin.include_tasks: build.yml
   loop: "{{ __service_compose_first.builds }}"
