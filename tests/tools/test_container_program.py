@@ -21,6 +21,8 @@ from typing import Any
 
 import pytest
 
+from flotilla_fleet.unit.records import STOPPED_FOR_IT
+
 PROGRAM = Path(__file__).resolve().parents[2] / "roles/docker/files/container.py"
 AWAY = "away"
 GONE = "gone"
@@ -471,6 +473,16 @@ def test_what_cannot_run_side_by_side_has_its_image_before_the_old_one_stops(eng
         "STATUS=container runs its new version",
         "STATUS=the new version ended with 1",
     ]
+    assert engine.ready() == f"STATUS=the new version ended with 1; {STOPPED_FOR_IT}, and was started again"
+
+
+def test_an_old_version_that_does_not_start_again_is_not_said_to_run(engine: Engine) -> None:
+    played_unit(engine, "db-1", "started", "image:2")
+    engine.answers("start", "1 no space left on device")
+    status, _out, said = engine.run("--update", "instead", "7")
+    assert status == 1
+    assert "still runs" not in said
+    assert engine.ready() == f"STATUS=docker did not start the new version; {STOPPED_FOR_IT}, and did not start again"
 
 
 def test_an_image_that_cannot_be_had_stops_nothing(engine: Engine) -> None:

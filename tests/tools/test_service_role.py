@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +26,7 @@ from memory_store import MACHINES, Behaviour, Cluster, MemoryStore
 from support import docker_compose
 
 from flotilla_fleet.remote_exec import Answer
+from flotilla_fleet.unit.records import STOPPED_FOR_IT
 
 ROOT = Path(__file__).resolve().parents[2]
 Host = dict[str, Any]
@@ -153,6 +154,15 @@ def test_a_new_name_that_does_not_come_up_leaves_the_old_one_alone(fleet: Fleet)
     # who looks for the reason finds no unit any more whose journal could be read
     assert "pull access denied" in told
     assert "The units are what they were before." in told
+
+
+def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(fleet: Fleet) -> None:
+    assert fleet.deploy({"name": "db"})[0] == 0
+    store = fleet.cluster.store
+    (state,) = store.published.values()
+    fleet.server.run(lambda: store.publish(replace(state, hash="0" * 40, error=f"it ended; {STOPPED_FOR_IT}")))
+    code, output = fleet.deploy({"name": "db"})
+    assert code == 0, output
 
 
 def test_a_deployment_has_a_name_of_its_own(fleet: Fleet) -> None:

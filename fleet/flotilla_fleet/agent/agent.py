@@ -28,6 +28,7 @@ from ..systemd import ActiveState, Ended, Systemd, SystemdError
 from ..unit.file import parse_unit, requirements, runs_once, serialize
 from ..unit.option import UnitOption
 from ..unit.quadlet import pod_of
+from ..unit.records import STOPPED_FOR_IT
 from .assignments import Assignments
 from .fencing import Fence, stop_in_time
 from .files import UnitFiles
@@ -96,6 +97,8 @@ class Agent:
         """Units that systemd did not start, each with the unit whose failure was the reason, or ""."""
         self._halts: dict[str, tuple[float, float]] = {}
         """When each unit was last stopped by somebody else, and how many seconds later it was started again."""
+        self._given_up: dict[str, tuple[Assignment, str]] = {}
+        """Updates that are not tried again, as each try stops what runs, with what people are told of them."""
         self._workers: dict[str, asyncio.Task[None]] = {}
         self._changed: dict[str, asyncio.Event] = {}
         """Set when a worker has to look at its unit again."""
@@ -204,7 +207,7 @@ class Agent:
 
     def _complain(self, name: str, text: str) -> None:
         if self.errors.get(name) != text:
-            log.warning("unit %s: %s; trying again", name, text)
+            log.warning("unit %s: %s%s", name, text, "" if name in self._given_up else "; trying again")
             self.errors[name] = text
             self.publisher.changed(name)
 
@@ -222,6 +225,7 @@ class Agent:
             want, have = self.wanted(name), self.local.get(name)
             if want is None and not self.assignments.known and not self.draining:
                 return
+            self._check_given_up(name, want, have)
             way = self._way(want, have)
             step = next_step(want, have, way)
             if step is Step.NOTHING:
@@ -240,6 +244,16 @@ class Agent:
                 await self._stop(name, have, want)
             elif step is Step.REMOVE:
                 await self._remove(name)
+
+    def _check_given_up(self, name: str, want: Assignment | None, have: Local | None) -> None:
+        """The old version stays until the unit is deployed again, or stopped."""
+        if name not in self._given_up:
+            return
+        failed, text = self._given_up[name]
+        if want == failed and have is not None and have.job == LAUNCHED:
+            raise NotUpError(text)
+        del self._given_up[name]
+        self._content(name)  # who waits for the next try would take it for that one's end
 
     async def _check(self, want: Assignment | None, have: Local | None) -> None:
         """Nothing is stopped for new content that podman refuses."""
@@ -332,6 +346,10 @@ class Agent:
             await self._write(replace(want, options=tuple(parse_unit(before))), reload=True)
             self.files.release(want.name, before)
             told = await self.systemd.status(service)
+            if STOPPED_FOR_IT in told:
+                text = f"its new version did not come up: {told}; deploy again for another try"
+                self._given_up[want.name] = (want, text)
+                raise NotUpError(text)
             why = f": {told}" if told != status else ""
             raise NotUpError(f"its new version did not come up, and the old one still runs{why}")
         self.files.release(want.name, serialize(want.options))

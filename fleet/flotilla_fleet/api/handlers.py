@@ -17,6 +17,7 @@ from ..registry import Registry, UnitView
 from ..remote_exec import Request, RequestError, command
 from ..unit.file import unit_hash
 from ..unit.name import is_machine_id, quote
+from ..unit.records import STOPPED_FOR_IT
 from . import schema
 from .answers import ApiError, has_reason, json_answer, machine_json, page_answer, state_json, unit_json
 from .connections import CONNECTION
@@ -112,7 +113,9 @@ class Handlers:
             step = decide_put(name, wanted, stored)
             options = stored.options if step.options is None and stored else step.options or ()
             connection.what = f"unit={quote(name)} desired={step.desired} hash={unit_hash(options)}"
-            if not step.write or await self.registry.put_unit(name, step.options, step.desired, stored):
+            # another revision has a machine try again what it has given up
+            write = step.write or (view is not None and any(STOPPED_FOR_IT in state.error for state in view.states))
+            if not write or await self.registry.put_unit(name, step.options, step.desired, stored):
                 if _is_upstreams(request) and step.desired == LOADED:
                     self._halted.add(name)
                 else:

@@ -58,6 +58,22 @@ def test_a_version_that_does_not_come_up_touches_nothing(shop: Cluster, tmp_path
     assert shop.play("shop", "-e", "password=first-word", "-e", "version=2").changed == 0
 
 
+def test_a_database_is_stopped_once_for_a_version_that_fails(shop: Cluster, tmp_path: Path) -> None:
+    bad = tmp_path / "bad.yml"
+    bad.write_text((EXAMPLES / "shop.yml").read_text().replace("echo apples", "[ -e /www/stock/ok ] || exit 3; :"))
+    words = ["-e", "password=first-word", "-e", "version=2", "-e", '{"service_rollback": false}']
+    said = " ".join(shop.play(str(bad.with_suffix("")), *words, "fails").output.split())
+    assert "the new version ended with 3; the old one was stopped for it, and was started again" in said
+    (machine,) = shop.active("goods@1.service")
+    started = "docker inspect --format '{{.State.Running}} {{.State.StartedAt}}' goods-1"
+    before = machine.host.check_output(started)
+    time.sleep(35)  # what has stopped nothing is tried again after 30 s
+    assert machine.host.check_output(started) == before
+    machine.host.check_output("docker exec goods-1 touch /www/stock/ok")
+    shop.play(str(bad.with_suffix("")), *words)
+    shop.play("shop", *words)
+
+
 def test_a_password_is_seen_by_its_containers_alone(shop: Cluster) -> None:
     told = shop.play("shop", "--check", "--diff", "-vvv", "-e", "password=second-word").output
     assert "second-word" not in told.replace('"password=second-word"', "").replace("password=second-word", "")

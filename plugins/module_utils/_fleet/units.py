@@ -33,7 +33,7 @@ from .._unit.name import UnitNameError, append_suffix, is_part, is_template, tem
 from .._unit.option import UnitOption
 from .._unit.progress import DONE, ENDED, IN_ORDER, UNPLACED, WAITING, Goal, Patience, Progress, everywhere, progress
 from .._unit.quadlet import quadlet_options
-from .._unit.records import Machine, Unit, UnitState
+from .._unit.records import STOPPED_FOR_IT, Machine, Unit, UnitState
 from .client import FleetClient, describe, fleet_client
 
 if t.TYPE_CHECKING:
@@ -337,11 +337,19 @@ def wait(client: FleetClient, actions: t.Sequence[Action], seconds: float) -> Ob
         if deadline.passed:
             raise WaitError(_too_late(client, {action.name: steps[action.name] for action in pending}, seconds))
         if events is None:
+            _try_again(client, pending, steps)
             # what changes between this look and the stream's beginning is seen by the next look, at once
             events = Events(client.events(), first_look=0)
             if events.open:
                 patience = Patience({UNPLACED: _UNPLACED_SECONDS, **IN_ORDER})
         events.pause({*left, "machine"}, min([deadline.left(), *(end for end in left.values() if end)]))
+
+
+def _try_again(client: FleetClient, actions: t.Iterable[Action], steps: t.Mapping[str, Progress]) -> None:
+    """A version that is stored already, and that its machine has given up, is tried when somebody asks for it again."""
+    for action in actions:
+        if action.kind == "none" and STOPPED_FOR_IT in steps[action.name].text:
+            client.put_unit(action.name, action.state)
 
 
 def _get_on(steps: t.Mapping[str, Progress], furthest: dict[str, int]) -> bool:

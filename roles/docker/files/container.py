@@ -56,6 +56,8 @@ LATE = 60.0
 TOLD = 5
 # What "docker stop" makes of programs is no failure.
 STOPPED = (0, 137, 143)
+# fleet looks for these words in the unit's status, and does not try such an update again by itself.
+STOPPED_FOR_IT = "the old one was stopped for it"
 
 
 class Away(OSError):
@@ -148,6 +150,7 @@ class Container:
 
     def __init__(self, name: str) -> None:
         self.name = name
+        self.status = ""
         own = "DOCKER_HOST" not in os.environ and os.path.exists(SOCKET) and "podman" not in os.path.realpath(SOCKET)
         self.engine: Docker | Podman = Docker() if own else Podman()
 
@@ -250,7 +253,8 @@ class Container:
                     words = "has no /bin/sh for its health check: remove the check, or make it HEALTHCHECK of the image"
                 self.say(words)
                 subject = "the container" if patient else "the new version"
-                notify(f"ERRNO={5 if again else 0}\nSTATUS={subject} {' '.join(words.split())}")
+                self.status = f"{subject} {' '.join(words.split())}"
+                notify(f"ERRNO={5 if again else 0}\nSTATUS={self.status}")
                 if not patient:
                     break
                 again = time.monotonic() + LATE
@@ -478,12 +482,13 @@ def is_up(container: Container) -> bool:
         time.sleep(SETTLE)
     state = state_of(container.await_health(patient=False))
     if state["Status"] != "running":
-        notify(f"STATUS=the new version ended with {state['ExitCode']}")
+        container.status = f"the new version ended with {state['ExitCode']}"
+        notify(f"STATUS={container.status}")
     return bool(state["Status"] == "running" and health_of(state) != "unhealthy")
 
 
 def update(way: str, grace: str) -> int:
-    """Puts a container with the unit's new command in place of the one that runs; 1 when that still runs."""
+    """Puts a container with the unit's new command in place of the one that runs; 1 when it does not come up."""
     import signal
 
     signal.signal(signal.SIGTERM, lambda *_args: sys.exit(1))
@@ -507,10 +512,14 @@ def update(way: str, grace: str) -> int:
         if not replaced:
             docker("logs", "--tail=20", new.name, to=2)
             docker("rm", "--force", "--volumes", new.name)
-            docker("start", name)
+            old_one = "the old one still runs"
+            again = "did not start again" if docker("start", name) else "was started again"
+            if way == "instead":
+                old_one = f"{STOPPED_FOR_IT}, and {again}"
+                notify(f"STATUS={new.status[:300] or 'docker did not start the new version'}; {old_one}")
+            new.say(f"this version did not come up, and {old_one}")
         os.close(lock)
     if not replaced:
-        new.say("this version did not come up, and the old one still runs")
         return 1
     notify("STATUS=container runs its new version")
     # by a unit of its own, as nobody has to wait for that

@@ -29,6 +29,7 @@ from flotilla_fleet.systemd import (
     Systemd,
 )
 from flotilla_fleet.unit.file import parse_unit, serialize
+from flotilla_fleet.unit.records import STOPPED_FOR_IT
 
 TEXT = "[Service]\nExecStart=/bin/true\n"
 
@@ -362,6 +363,35 @@ async def test_a_version_that_does_not_come_up_leaves_the_one_before(tmp_path: P
     await rig.list(one)
     assert rig.agent.errors == {}
     assert rig.systemd.calls["reload_unit"] == 1
+
+
+@pytest.mark.parametrize(("status", "again"), [("docker: no such image", True), (f"ended; {STOPPED_FOR_IT}", False)])
+async def test_what_runs_is_stopped_once_for_each_deployment_of_a_version(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, status: str, again: bool
+) -> None:
+    rig = Rig(tmp_path)
+    await rig.list(want(BY_ITSELF))
+    errors = []
+
+    async def reload_unit(name: str) -> Ended:
+        errors.append(rig.agent.errors.get(name))
+        rig.systemd.statuses[name] = status
+        return Ended("failed")
+
+    monkeypatch.setattr(rig.systemd, "reload_unit", reload_unit)
+    monkeypatch.setattr(agents, "RETRY_MOST", 0.01)
+    await rig.list(want(BAD))
+    assert (len(errors) > 1) is again
+    if not again:
+        assert rig.agent.errors["u.service"].startswith(f"its new version did not come up: {status}")
+        rig.agent.on_state("u.service", ActiveState("", "activating", "auto-restart"))
+        await rig.list(want(BAD))
+        assert rig.systemd.stops == [], "the old version's restart is no way in for the new one"
+        rig.agent.on_state("u.service", ActiveState("", "active", "running"))
+        await rig.list(replace(want(BAD), revision=2))
+        assert errors == [None, None], "who deploys again would be told of the try before"
+    await rig.list(want(BY_ITSELF))
+    assert rig.agent.errors == {}
 
 
 async def test_an_update_that_was_cut_off_is_done_again(tmp_path: Path) -> None:
