@@ -50,7 +50,7 @@ from .sd_notify import notify
 from .services import LEASE_SECONDS, ServiceRegistry
 from .state_files import StateFiles
 from .systemd import ActiveState, Ended, Systemd, SystemdError
-from .upgrade_turn import give_turn, take_turn
+from .upgrade_turn import give_turn, prepare
 
 log = logging.getLogger("flotilla_fleet.daemon")
 
@@ -538,10 +538,7 @@ async def _upgrade_turn(config: Config, what: str) -> None:
     connect = api_clients(config)
     client = connect(config.etcd_servers)
     try:
-        if what == "take":
-            await take_turn(client, machine)
-        else:
-            await give_turn(client, machine, Members(config.etcd_servers, connect))
+        await (prepare if what == "take" else give_turn)(client, machine, Members(config.etcd_servers, connect))
     finally:
         await client.close()
 

@@ -19,6 +19,7 @@ from .certificate import read_certificate
 from .config import Config
 from .etcd_versions import floor_warning
 from .limits import SERVED, Certificate, Limits, certificate_findings, disk_findings, quota_findings, read_disk
+from .upgrade_turn import held_warnings
 
 log = logging.getLogger(__name__)
 
@@ -43,7 +44,7 @@ def first_end(certificates: Iterable[Certificate]) -> int:
 def machine_warnings(certificates: Iterable[Certificate], folders: Iterable[str] = DISKS) -> list[str]:
     """Blocks; each disk is judged once, by the first of the folders on it."""
     now = datetime.datetime.now(datetime.UTC)
-    warnings = certificate_findings(certificates, LIMITS, now)
+    warnings = certificate_findings(certificates, LIMITS, now) + held_warnings()
     disks = {os.stat(folder).st_dev: folder for folder in reversed(list(folders)) if os.path.isdir(folder)}
     return warnings + [text for folder in sorted(disks.values()) for text in disk_findings(read_disk(folder), LIMITS)]
 

@@ -4,18 +4,22 @@
 """Has machines install their updates one after the other, as packages restart members of etcd.
 
 systemd runs this before and after its ``apt-daily-upgrade.service``. Updates come first: a cluster that is down, or a
-turn that never ends, only delays them.
+turn that never ends, only delays them. Those of etcd alone are left out while its restart could cost the majority.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import time
+from pathlib import Path
+from urllib.parse import urlsplit
 
 from . import etcd as e
 from .model import Machine
 from .presence import now
 from .reboot import LOCK, Members, holder_name, is_name
+from .state_files import write_atomic
 
 log = logging.getLogger(__name__)
 
@@ -24,6 +28,9 @@ LOOK_SECONDS = 5.0
 PATIENCE = 1800.0  # then a machine installs its updates without its turn
 LONGEST = 3600  # seconds after which the turn of a machine that died with it ends
 SETTLES = 60  # how many seconds a member of etcd may take to be back
+HELD = Path("/etc/apt/apt.conf.d/52flotilla-etcd-waits")  # its first line says why, its time since when
+PROGRAMS = (Path("/usr/bin/etcd"), Path("/usr/bin/unattended-upgrade"))  # without both, nothing waits
+TOLD_AFTER_DAYS = 2  # one morning without a turn heals by itself
 
 
 async def take_turn(client: e.Etcd, machine: Machine, patience: float = PATIENCE) -> bool:
@@ -46,6 +53,38 @@ async def take_turn(client: e.Etcd, machine: Machine, patience: float = PATIENCE
         await asyncio.sleep(LOOK_SECONDS)
     log.warning("updates are installed without a turn: %s", problem)
     return False
+
+
+async def prepare(client: e.Etcd, machine: Machine, members: Members, patience: float = PATIENCE) -> None:
+    """Take the turn, and have unattended-upgrades leave etcd alone unless all other members are well then.
+
+    So a package that breaks one member reaches no second one, and the one that mends it reaches the first.
+    """
+    others = Members([url for url in members.urls if urlsplit(url).hostname != machine.ip], members.connect)
+    problems = await others.problems() if await take_turn(client, machine, patience) else ["this machine got no turn"]
+    _hold(problems)
+
+
+def _hold(problems: list[str]) -> None:
+    if not problems:
+        HELD.unlink(missing_ok=True)
+        return
+    reason = " ".join(problems[0].split())
+    log.warning("updates of etcd wait: %s", reason)
+    if not HELD.exists():
+        write_atomic(HELD, f'// {reason}\nUnattended-Upgrade::Package-Blacklist {{ "etcd-"; }};\n')
+
+
+def held_warnings() -> list[str]:
+    """What people are told when updates of etcd have waited for long."""
+    try:
+        days, reason = int(time.time() - HELD.stat().st_mtime) // 86400, HELD.read_text().partition("\n")[0][3:]
+    except OSError:
+        return []
+    if days < TOLD_AFTER_DAYS or not all(path.exists() for path in PROGRAMS):
+        return []
+    cure = "see that all members are well, then run 'systemctl start apt-daily-upgrade' on this machine"
+    return [f"updates of etcd have waited for {days} days ({reason}): {cure}"]
 
 
 async def give_turn(client: e.Etcd, machine: Machine, members: Members, patience: int = SETTLES) -> None:

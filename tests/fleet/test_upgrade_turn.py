@@ -5,16 +5,20 @@
 
 from __future__ import annotations
 
+import asyncio
+import os
+import time
+from pathlib import Path
 from typing import Any, cast
 
 import pytest
 from memory_etcd import MemoryEtcd, Server
 
-from flotilla_fleet import upgrade_turn
+from flotilla_fleet import health, upgrade_turn
 from flotilla_fleet.etcd import Unreachable, op_delete, op_put
 from flotilla_fleet.model import Machine
 from flotilla_fleet.reboot import LOCK, Members
-from flotilla_fleet.upgrade_turn import LONGEST, give_turn, take_turn
+from flotilla_fleet.upgrade_turn import LONGEST, give_turn, prepare, take_turn
 
 A, B = Machine("a", "10.0.0.1"), Machine("b", "10.0.0.2")
 
@@ -71,3 +75,37 @@ async def test_updates_are_installed_while_the_cluster_is_down(client: Any) -> N
     client.down = True
     assert not await take_turn(client, A, patience=0.05)
     await give_turn(client, A, members(client))
+
+
+@pytest.fixture
+def held(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setattr(upgrade_turn, "HELD", tmp_path / "held")
+    monkeypatch.setattr(upgrade_turn, "PROGRAMS", (tmp_path,))
+    return tmp_path / "held"
+
+
+def without(dead: str) -> Members:
+    def connect(urls: Any) -> Any:
+        member = Client(Server())
+        member.ill = dead in urls[0]
+        return member
+
+    return Members([f"https://10.0.0.{number}:2379" for number in (1, 2, 3)], connect)
+
+
+def test_etcd_is_updated_only_in_turn_and_while_the_other_members_are_well(client: Any, held: Path) -> None:
+    asyncio.run(prepare(client, A, without(B.ip)))
+    assert 'Unattended-Upgrade::Package-Blacklist { "etcd-"; };' in held.read_text()
+    asyncio.run(prepare(client, A, without(A.ip)))
+    assert not held.exists(), "a member that is down costs nothing, and the update may mend it"
+    asyncio.run(prepare(client, B, without("nobody"), patience=0.05))
+    assert held.exists(), "a has the turn"
+
+
+def test_people_are_told_when_updates_of_etcd_wait_for_days(client: Any, held: Path) -> None:
+    asyncio.run(prepare(client, A, without(B.ip)))
+    assert health.machine_warnings((), ()) == []
+    os.utime(held, (0, time.time() - 3 * 86400))
+    asyncio.run(prepare(client, A, without(B.ip)))
+    (warning,) = health.machine_warnings((), ())
+    assert warning.startswith("updates of etcd have waited for 3 days (etcd is not whole: no answer): ")

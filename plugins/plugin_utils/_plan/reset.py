@@ -43,7 +43,7 @@ def _paths(values: Values, present: Values) -> list[str]:
         *(f"{pki}/{name}{suffix}" for name in names for suffix in (".crt", ".key")),
         *("/etc/flotilla", "/opt/flotilla", "/usr/lib/flotilla", "/var/lib/flotilla/images"),
         *("/var/cache/flotilla/restic", "/var/lib/flotilla/volumes"),
-        *(("/etc/fleet", "/run/fleet") if present["fleet"] else ()),
+        *(("/etc/fleet", "/run/fleet", "/etc/apt/apt.conf.d/52flotilla-etcd-waits") if present["fleet"] else ()),
     ]
 
 
