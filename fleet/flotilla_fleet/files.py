@@ -138,16 +138,22 @@ class FileStore:
             await self.remove_unused(file.name.partition("@")[0] + "@", keep=file.name)
         return file.name, True
 
-    async def remove_unused(self, beginning: str, keep: str = "", dry_run: bool = False) -> list[str]:
-        """Remove the files whose names begin so, but for those that a unit names, now or on a machine that is late."""
+    async def remove_unused(
+        self, beginning: str, keep: str = "", dry_run: bool = False, alone: bool = False
+    ) -> list[str]:
+        """Remove the files whose names begin so, but for those that a unit names, now or on a machine that is late.
+
+        ``alone``: the one of just this name, also when a unit names its group.
+        """
         names = [name for name in await self.names() if name.startswith(beginning) and name != keep]
+        names = [name for name in names if name == beginning] if alone else names
         if not names:
             return []
         used: set[str] = set()
         for kind in ("unit", "assign"):
             for kv in (await self.etcd.prefix(self.keys.all(kind))).kvs:
                 used |= references(kv.value.decode("utf-8", "replace"))
-        gone = [name for name in names if name not in used and f"{name.partition('/')[0]}/" not in used]
+        gone = [name for name in names if name not in used and (alone or f"{name.partition('/')[0]}/" not in used)]
         if not dry_run:
             await e.write(self.etcd, [e.op_delete(self.keys.file(name)) for name in gone])
         return gone

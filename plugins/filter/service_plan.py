@@ -86,6 +86,11 @@ _value:
     with_files:
       description: Whether there are such files.
       type: bool
+    certificates:
+      description:
+        - Names of the files above that are certificates, C(new) or C(replaced), and of C(old) ones that are not
+          served any more.
+      type: dict
     file_groups:
       description: Groups of files that the deployment has already, each with a slash behind it.
       type: list
@@ -131,6 +136,7 @@ def service_plan(
 ) -> dict[str, t.Any]:
     """Return the decision that RETURN describes."""
     # Ansible imports all filters of a collection for the first of them: what only this one needs waits until it runs.
+    from ..plugin_utils._service import https as _https
     from ..plugin_utils._service import problems as _service_problems
     from ..plugin_utils._service import proxy as _proxy
     from ..plugin_utils._service import units as _service_units
@@ -150,10 +156,11 @@ def service_plan(
             "answers",
         )
         nothing: dict[str, t.Any] = {key: [] for key in lists}
-        return {**nothing, "with_files": False, "problems": problems}
+        return {**nothing, "with_files": False, "certificates": {}, "problems": problems}
     return {
         **_service_units.plan(services, stored, group, proxies, paths, machines, new_volumes),
         "answers": _proxy.answers(proxies, machine),
+        "certificates": _https.changes(proxies, stored, group),
     }
 
 

@@ -42,6 +42,11 @@ options:
             programs read anew, such as certificates.
         type: bool
         default: true
+  remove:
+    description: Files to remove, also from a group that a unit names. One that a unit names itself stays.
+    type: list
+    elements: str
+    default: []
   remove_unused:
     description: Removes files whose names begin like this, such as C(shop/), and that no unit names.
     type: str
@@ -91,7 +96,7 @@ files:
       type: str
       sample: /run/fleet/files/report/smtp@0f343b0931126a20
 removed:
-  description: Names of files that were removed, or would be, by O(remove_unused).
+  description: Names of files that were removed, or would be, by O(remove) and O(remove_unused).
   returned: success
   type: list
   elements: str
@@ -120,6 +125,8 @@ def run(module: SecretModule) -> dict[str, t.Any]:
         stored = [store(client, file, module.check_mode) for file in module.params["files"]]
         beginning = module.params["remove_unused"]
         removed = client.remove_unused_files(beginning, module.check_mode) if beginning else []
+        for name in module.params["remove"]:
+            removed += client.remove_unused_files(name, module.check_mode, alone=True)
     return {
         "changed": any(changed for _file, changed in stored) or bool(removed),
         "files": [file for file, _changed in stored],
@@ -142,6 +149,7 @@ def main() -> None:
                     "versioned": {"type": "bool", "default": True},
                 },
             },
+            "remove": {"type": "list", "elements": "str", "default": []},
             "remove_unused": {"type": "str"},
         },
         supports_check_mode=True,

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import base64
 import datetime
 from pathlib import Path
 
@@ -70,6 +71,8 @@ def test_a_host_that_gets_no_certificate_keeps_no_other_from_its_renewal(
         "old.example": Certificate("x", since=NOW - 80 * DAY, until=NOW + 10 * DAY),
         "gone.example": Certificate("x", since=NOW - 91 * DAY, until=NOW - DAY),
     }
+    for host in known:
+        (tmp_path / f"{host}.pem").write_text(pem(b"any"))
     asked: list[str] = []
 
     def obtain(_issuer: acme.Issuer, hosts: list[str]) -> dict[str, Certificate]:
@@ -83,3 +86,40 @@ def test_a_host_that_gets_no_certificate_keeps_no_other_from_its_renewal(
     with pytest.raises(CtlError, match="gone"):
         acme.acme(Session(options), ["front-acme", str(tmp_path), *known])
     assert asked == ["old.example", "gone.example"]
+
+
+def pem(issuer: bytes) -> str:
+    return f"-----BEGIN CERTIFICATE-----\n{base64.encodebytes(b'x' * 50 + issuer).decode()}-----END CERTIFICATE-----\n"
+
+
+TESTS = "https://acme-staging-v02.api.letsencrypt.org/directory"
+
+
+@pytest.mark.parametrize(
+    ("text", "directory", "is_kept"),
+    [
+        (f"# from {acme.LETS_ENCRYPT}\n", "", True),
+        (f"# from {TESTS}\n", TESTS, True),
+        (f"# from {TESTS}\n", "", False),
+        ("# from role service\n", "", False),
+        # of earlier releases
+        (pem(b"Let's Encrypt"), "", True),
+        (pem(b"(STAGING) Let's Encrypt"), TESTS, True),
+        (pem(b"(STAGING) Let's Encrypt"), "", False),
+    ],
+)
+def test_a_certificate_from_elsewhere_is_replaced_before_the_unit_is_up(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, text: str, directory: str, is_kept: bool
+) -> None:
+    def ready(_text: str) -> None:
+        raise CtlError("is up")
+
+    (tmp_path / "a.pem").write_text(text)
+    monkeypatch.setattr(acme, "read_certificate", lambda _path: Certificate("x", since=NOW, until=NOW + 90 * DAY))
+    monkeypatch.setattr(acme.Issuer, "obtain", lambda _self, _hosts: {"a": Certificate("a", problem="was asked")})
+    monkeypatch.setattr(acme, "notify", ready)
+    options = Options([*GLOBAL_FLAGS, *COMMANDS["acme"].flags])
+    options.put("email", "ops@shop.example")
+    options.put("directory", directory)
+    with pytest.raises(CtlError, match="is up" if is_kept else "was asked"):
+        acme.acme(Session(options), ["front-acme", str(tmp_path), "a"])

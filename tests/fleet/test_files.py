@@ -79,6 +79,16 @@ async def test_a_version_stays_while_a_unit_names_it(store: FileStore) -> None:
     assert await store.names() == [first]
 
 
+async def test_one_file_goes_from_a_group_that_a_unit_names(store: FileStore) -> None:
+    for name in ("tls/a", "tls/ab", "tls/named"):
+        await store.put(File(name, b"1"), versioned=False)
+    await store.etcd.txn([], [op_put("/t/unit/proxy.service", f"{path_of('tls/')} {path_of('tls/named')}")])
+    assert await store.remove_unused("tls/a") == []
+    assert await store.remove_unused("tls/named", alone=True) == []
+    assert await store.remove_unused("tls/a", alone=True) == ["tls/a"]
+    assert await store.names() == ["tls/ab", "tls/named"]
+
+
 async def test_a_file_of_another_key_or_name_is_not_taken(store: FileStore, tmp_path: Path) -> None:
     name, _changed = await store.put(SECRET)
     (tmp_path / "other.key").write_text("another key")

@@ -59,5 +59,5 @@ class Files:
         CONNECTION.get().what = f"file={quote(name)}"
         if "/" not in name:
             raise ApiError(400, f"name is {quote(name)}: give GROUP/ or the beginning of a file's name")
-        dry_run = request.query.get("dryRun", "") in ("1", "true")
-        return json_answer({"files": await self.store.remove_unused(name, dry_run=dry_run)})
+        dry_run, alone = (request.query.get(flag, "") in ("1", "true") for flag in ("dryRun", "alone"))
+        return json_answer({"files": await self.store.remove_unused(name, dry_run=dry_run, alone=alone)})

@@ -35,6 +35,8 @@ CHALLENGES = ".well-known/acme-challenge"
 REACHED = 30.0  # seconds in which all proxies have heard where this answers
 LOOK = 3600.0  # seconds between two tries, and that are slept at most, as the clock may be set meanwhile
 COMMAND_TIMEOUT = 300.0
+LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
+FROM = "# from "  # begins the first line of a certificate's file, which readers of PEM pass over
 _STAMP = re.compile(r"^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d ", re.MULTILINE)
 _BEFORE = re.compile(r"^.*?urn:ietf:params:acme:error:")
 _CURES = {
@@ -80,6 +82,28 @@ def renewal(certificate: Certificate) -> float:
 
 def is_valid(certificate: Certificate) -> bool:
     return certificate.until is not None and certificate.until.timestamp() > time.time()
+
+
+def is_from(directory: str, text: str) -> bool:
+    """Whether the authority of this directory has given the certificate with this text.
+
+    Earlier releases did not note it. Theirs are kept, but for those that Let's Encrypt gives for tests.
+    """
+    if text.startswith(FROM):
+        return text.startswith(f"{FROM}{directory}\n")
+    return "staging" in directory or b"(STAGING)" not in base64.b64decode(text.split("-----")[2])
+
+
+def _directory(session: Session) -> str:
+    return session.options.text("directory") or LETS_ENCRYPT
+
+
+def _held(path: Path, directory: str) -> Certificate:
+    """The certificate that is there; one from elsewhere counts as none, and is served until it is replaced."""
+    certificate = read_certificate(path)
+    if certificate.problem or is_from(directory, path.read_text("utf-8", "replace")):
+        return certificate
+    return Certificate(str(path))
 
 
 def _addresses(host: str) -> list[str]:
@@ -161,7 +185,7 @@ class Issuer:
     def _obtain(self, host: str) -> Certificate:
         options = self._session.options
         words = ["lego", "--accept-tos", f"--email={options.text('email')}", f"--path={self._directory}", "--pem"]
-        words += [f"--server={options.text('directory')}"] if options.text("directory") else []
+        words += [f"--server={_directory(self._session)}"]
         words += [f"--domains={host}", "--http", f"--http.webroot={self._directory / 'www'}", "run"]
         authority = options.text("authority")
         environment = {**os.environ, **({"LEGO_CA_CERTIFICATES": authority} if authority else {})}
@@ -176,7 +200,7 @@ class Issuer:
         if done.returncode != 0:
             return Certificate(host, problem=refusal(host, done.stderr))
         path = self._directory / "certificates" / f"{host}.pem"
-        content = base64.b64encode(path.read_bytes()).decode()
+        content = base64.b64encode(f"{FROM}{_directory(self._session)}\n".encode() + path.read_bytes()).decode()
         name = f"{self._group}/{host}.pem"
         self._session.client.put_file({"name": name, "content": content, "mode": "0400", "versioned": False})
         tell(f"{host} has a new certificate")
@@ -189,7 +213,7 @@ def acme(session: Session, arguments: list[str]) -> int:
     service, folder, hosts = arguments[0], Path(arguments[1]), arguments[2:]
     while not folder.is_dir():  # it comes with the proxy of this machine
         time.sleep(0.2)
-    certificates = {host: read_certificate(folder / f"{host}.pem") for host in hosts}
+    certificates = {host: _held(folder / f"{host}.pem", _directory(session)) for host in hosts}
     issuer = Issuer(session, service, folder.name, Path(os.environ.get("RUNTIME_DIRECTORY", ".")))
     if missing := [host for host, certificate in certificates.items() if not is_valid(certificate)]:
         # a host that gets none keeps no other from being renewed

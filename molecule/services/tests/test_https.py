@@ -8,11 +8,12 @@ from __future__ import annotations
 import json
 import subprocess
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from support.cluster_access import Machine
-from support.deployed import Cluster, wait
+from support.deployed import EXAMPLES, Cluster, wait
 from support.pebble import BLOCKED, Authority, authority
 
 LIFE = 150  # seconds: a certificate is renewed after 100
@@ -116,19 +117,57 @@ def test_certificates_outlive_the_machine_that_obtained_them(cluster: Cluster, p
     wait("the certificate on the machine that is back", 60, lambda: serial(lost) == serial(left[0]))
 
 
+def test_another_authority_is_asked_at_once(cluster: Cluster, pebble: Authority) -> None:
+    """Continues with what the tests before have left. The same one under another URL stands for it."""
+    machine = cluster.machines[0]
+    cluster.play("https", *words(replace(pebble, url=f"{pebble.url}?other")))
+    first_lines = "head -qn1 /run/fleet/files/https-tls/*"
+    wait("new ones", 5, lambda: machine.host.check_output(first_lines).count(f"{pebble.url}?other") == len(SITES))
+    wait("both sites on all machines", 10, lambda: is_served(cluster.machines, pebble.roots))
+
+
+def own(folder: Path) -> dict[str, str]:
+    """A certificate for all sites, which is in the folder, too."""
+    key, certificate = folder / "key", folder / "certificate"
+    make = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop -keyout {key} -out {certificate}".split()
+    names = ",".join(f"DNS:{host}" for host in (*SITES, "new.shop.example"))
+    subprocess.run([*make, "-addext", f"subjectAltName={names}"], check=True, capture_output=True)
+    return {"certificate": certificate.read_text(), "key": key.read_text()}
+
+
+def test_a_deployment_that_fails_leaves_the_certificates(cluster: Cluster, pebble: Authority, tmp_path: Path) -> None:
+    """Continues with what the tests before have left."""
+    broken, files = tmp_path / "broken.yml", cluster.ctl("list-files")
+    text = (EXAMPLES / "https.yml").read_text().replace("trap 'exit 0' TERM", "exit 1", 1)
+    broken.write_text(text.replace('"docs.{{ domain }}"', "new.shop.example"))
+    tls = own(tmp_path)
+    failed = cluster.play(str(broken.with_suffix("")), *words(pebble, tls=tls), "fails")
+    assert "The units are what they were before." in failed.output
+    assert "role service" not in cluster.machines[0].host.check_output("head -qn1 /run/fleet/files/https-tls/*")
+    assert cluster.ctl("list-files") == files
+    wait("both sites on all machines", 10, lambda: is_served(cluster.machines, pebble.roots))
+
+
 def test_a_certificate_of_ones_own_replaces_them_without_a_restart(
     cluster: Cluster, pebble: Authority, tmp_path: Path
 ) -> None:
     """Continues with what the tests before have left."""
-    key, certificate = tmp_path / "key", tmp_path / "certificate"
-    make = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop -keyout {key} -out {certificate}".split()
-    names = ",".join(f"DNS:{host}" for host in SITES)
-    subprocess.run([*make, "-addext", f"subjectAltName={names}"], check=True, capture_output=True)
-    processes = main_processes(cluster)
-    tls = {"certificate": certificate.read_text(), "key": key.read_text()}
+    tls, certificate, processes = own(tmp_path), tmp_path / "certificate", main_processes(cluster)
     played = cluster.play("https", *words(pebble, tls=tls), "-vvv")
     assert tls["key"].splitlines()[1] not in played.output
     wait("both sites on all machines", 10, lambda: is_served(cluster.machines, certificate))
     assert main_processes(cluster) == processes
+
+
+def test_the_authority_takes_over_again_and_a_host_that_goes_takes_its_key_along(
+    cluster: Cluster, pebble: Authority, tmp_path: Path
+) -> None:
+    """Continues with what the tests before have left."""
+    fewer = tmp_path / "fewer.yml"
+    fewer.write_text((EXAMPLES / "https.yml").read_text().partition("              - {service: docs")[0])
+    cluster.play(str(fewer.with_suffix("")), *words(pebble))
+    for one in cluster.machines:
+        wait("the authority's", 10, lambda one=one: curl(one, "https://shop.example/", pebble.roots) == "Shop")
+        assert one.host.check_output("ls /run/fleet/files/https-tls") == "shop.example.pem"
     cluster.play("https", *words(pebble, gone=True))
     assert "https-tls" not in cluster.ctl("list-files")

@@ -105,9 +105,12 @@ class FleetApi:
         """Stores a file of units; its whole C(name), and whether it C(changed)."""
         return self._only_ours("PUT", "/files", "keep files", file)
 
-    def remove_unused_files(self, beginning: str, dry_run: bool = False) -> list[str]:
-        """Removes files whose names begin so, and that no unit names; their names."""
-        query = urlencode({"name": beginning, "dryRun": int(dry_run)})
+    def remove_unused_files(self, beginning: str, dry_run: bool = False, alone: bool = False) -> list[str]:
+        """Removes files whose names begin so, and that no unit names; their names.
+
+        :param alone: the one of just this name, also when a unit names its group
+        """
+        query = urlencode({"name": beginning, "dryRun": int(dry_run), **({"alone": 1} if alone else {})})
         return [str(name) for name in self._only_ours("DELETE", f"/files?{query}", "keep files").get("files") or []]
 
     def _only_ours(self, method: str, path: str, what: str, body: object = None) -> Json:

@@ -19,6 +19,7 @@ HTTP, HTTPS = 80, 443
 HOST = re.compile(r"(?=.{1,120}$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*")
 # one word of a command line in a unit file that means nothing else there
 _PLAIN = re.compile(r"[^\s\"'%$\\-][^\s\"'%$\\]{0,500}")
+_SERVED = re.compile(r"^Line=use_backend \S+ if { req\.hdr\(host\),host_only -i (\S+) }$", re.MULTILINE)
 
 
 def group_of(deployment: str) -> str:
@@ -62,12 +63,37 @@ def files(proxies: t.Iterable[Description], deployment: str) -> list[dict[str, t
     return [
         {
             "name": f"{group_of(deployment)}/{host}.pem",
-            "content": f"{str(tls['certificate']).rstrip()}\n{str(tls['key']).strip()}\n",
+            # by its first line "fleetctl acme" knows that it is not from the authority
+            "content": f"# from role service\n{str(tls['certificate']).rstrip()}\n{str(tls['key']).strip()}\n",
             "mode": "0400",
             "versioned": False,
         }
         for host, tls in own.items()
     ]
+
+
+def changes(proxies: t.Sequence[Description], stored: t.Iterable[Description], deployment: str) -> dict[str, list[str]]:
+    """Names of the user's certificates for hosts that come (``new``) and stay (``replaced``), and of all that go.
+
+    What an authority has given for a host that comes is kept for the next try, as it gives few.
+    """
+    group = group_of(deployment)
+    before = {
+        f"{group}/{host}.pem"
+        for unit in stored
+        for frontend in unit["content"].split("\nLine=frontend ")[1:]
+        if f"/{group}/ " in frontend
+        for host in _SERVED.findall(frontend)
+    }
+    entries = [entry for proxy in proxies for entry in proxy.get("listen") or []]
+    after = {f"{group}/{host_of(entry)}.pem" for entry in entries if entry.get("tls")}
+    own = {file["name"] for file in files(proxies, deployment)}
+    return {
+        "new": sorted(own - before),
+        "replaced": sorted(own & before),
+        # a template may serve any host
+        "old": [] if any(proxy.get("template") for proxy in proxies) else sorted(before - after),
+    }
 
 
 def problems(proxy: Description) -> list[str]:

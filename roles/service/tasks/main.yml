@@ -58,7 +58,7 @@
 
 - name: Store passwords and other files
   flotilla.cluster.fleet_file:
-    files: "{{ __service_plan.files }}"
+    files: "{{ __service_plan.files | rejectattr('name', 'in', __service_needs.certificates.replaced) }}"
   register: __service_files
   run_once: true
   delegate_to: "{{ __service_speaker | default(omit) }}"
@@ -89,6 +89,14 @@
         - ansible_failed_task.action == 'flotilla.cluster.fleet_unit'
         - __service_plan.back | length > 0
 
+    - name: Remove the certificates of hosts that were taken back
+      flotilla.cluster.fleet_file:
+        remove: "{{ __service_needs.certificates.new }}"
+      failed_when: false
+      when:
+        - __service_returned.units is defined
+        - __service_needs.certificates.new | length > 0
+
     - name: Tell why
       ansible.builtin.fail:
         msg: |-
@@ -111,6 +119,15 @@
         remove_unused: "{{ item }}"
       loop: "{{ __service_needs.file_groups | union([__service_group ~ '/'] if __service_needs.with_files else []) }}"
       changed_when: false
+
+# Last, as a certificate has no versions: it is served at once, and the one before is gone.
+- name: Replace certificates, and remove those of hosts that are gone
+  flotilla.cluster.fleet_file:
+    files: "{{ __service_plan.files | selectattr('name', 'in', __service_needs.certificates.replaced) }}"
+    remove: "{{ __service_needs.certificates.old }}"
+  run_once: true
+  delegate_to: "{{ __service_speaker | default(omit) }}"
+  when: (__service_needs.certificates.replaced + __service_needs.certificates.old) | length > 0
 
 - name: Have new environment files read
   ansible.builtin.include_tasks: environment.yml

@@ -103,13 +103,31 @@ def test_a_certificate_of_ones_own_is_a_file_of_the_cluster() -> None:
     (file,) = plan["files"]
     assert file == {
         "name": "shop-tls/shop.example.pem",
-        "content": tls["certificate"] + tls["key"],
+        "content": "# from role service\n" + tls["certificate"] + tls["key"],
         "mode": "0400",
         "versioned": False,
     }
     assert [unit["name"] for unit in plan["units"]] == ["front.service", "front-follow.service"]
     assert plan["packages"] == ["haproxy"]
     assert not any("acme" in line for line in frontends(plan)["port-80"] if line.startswith("use_backend"))
+
+
+def test_certificates_of_hosts_that_come_stay_and_go() -> None:
+    def hosts(*names: str) -> list[dict[str, t.Any]]:
+        return [{**SHOP, "host": name} for name in names]
+
+    plain = {"service": "web", "host": "plain"}
+    before = planned(*hosts("stays", "goes", "plain"), {"service": "web", "host": "never"})
+    stored = [{**unit, "desired_state": unit["state"]} for unit in before["units"]]
+    mine = [{**SHOP, "host": name, "tls": own(name)} for name in ("stays", "comes")]
+    proxy = {"name": "front", "listen": [*mine, *hosts("obtained"), plain]}
+    assert service_plan([], stored, "shop", [{**proxy, "acme": ACME}])["certificates"] == {
+        "new": ["shop-tls/comes.pem"],
+        "replaced": ["shop-tls/stays.pem"],
+        "old": ["shop-tls/goes.pem", "shop-tls/plain.pem"],
+    }
+    # nobody knows which hosts it serves
+    assert service_plan([], stored, "shop", [{"name": "front", "template": "global"}])["certificates"]["old"] == []
 
 
 @pytest.mark.parametrize(
