@@ -213,8 +213,14 @@ def test_a_container_that_somebody_else_has_made_is_never_removed(
     assert len(engine.calls()) == 1
 
 
+def test_the_end_of_a_unit_removes_what_a_killed_update_has_left(engine: Engine) -> None:
+    engine.looks(state("running"), state("exited"))
+    assert engine.run("--remove", "web-1") == (0, "", "")
+    assert engine.calls() == ["rm --force --volumes web-1.new", "rm --force --volumes web-1"]
+
+
 def test_the_end_of_a_unit_removes_its_container(engine: Engine) -> None:
-    engine.looks(state("exited"), GONE)
+    engine.looks(GONE, state("exited"), GONE)
     assert engine.run("--remove", "web-1") == engine.run("--remove", "web-1") == (0, "", "")
     assert engine.calls() == ["rm --force --volumes web-1"]
 

@@ -233,7 +233,7 @@ def test_a_compose_file_is_deployed_and_removed(fleet: Fleet, monkeypatch: pytes
     given = {"service_compose": ["compose.yaml"], "service_group": None}
     code, output = fleet.deploy({"name": "more"}, **given)
     assert code == 0, output
-    assert 'services.job.environment.A: 1.10 becomes "1.1"' in " ".join(output.split())
+    assert "services.job.environment.A: the value of A is read as a number" in " ".join(output.split())
     names = ("more", "shop-job", "shop-web")
     assert fleet.units() == {
         f"{name}{unit}": state

@@ -561,6 +561,8 @@ if __name__ == "__main__":
     if sys.argv[1] == "--update":
         sys.exit(update(*sys.argv[2:]))
     if sys.argv[1] == "--remove":
+        # systemd kills an update that takes too long: its container would have the volumes beside the next one
+        Container(f"{sys.argv[2]}.new").remove()
         Container(sys.argv[2]).remove()
         sys.exit(0)
     sys.exit(main(sys.argv[1], sys.argv[2], sys.argv[3:]))
