@@ -1,5 +1,7 @@
 ---
 bugfixes:
+  - role service - a backup that is restarted waits for its ``before``, which went on in the container beside the next one.
+  - role service - a new version that ``start_timeout`` has ended no longer runs on beside the next container.
   - role service - a replica that has started with old data, as its repository was away, no longer saves them as the newest backup.
   - role service - a removed volume is restored also when the replica's other volumes are still there.
   - role fleet - units that depend on the service of a Quadlet (``After=db.service``, timers) run on its machine.

@@ -23,7 +23,7 @@
               times: "{{ times | default('*:0/10') }}"
               # the files of a database that runs change while they are read
               before: >-
-                rm -rf /copy/data && chown postgres /copy &&
+                {{ before | default("") }}rm -rf /copy/data && chown postgres /copy &&
                 su postgres -c 'pg_basebackup --pgdata=/copy/data --checkpoint=fast'
               copies: {/var/lib/postgresql/data: /copy/data}
               keep: 3

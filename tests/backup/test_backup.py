@@ -51,9 +51,12 @@ class Machines(Lab):
     def __init__(self, folder: Path) -> None:
         super().__init__(folder, CLUSTER, "b-")
 
+    @property
+    def server(self) -> str:
+        return f"{self.addresses[0].rpartition('.')[0]}.1:{PORT}"
+
     def deploy(self, **variables: str) -> str:
-        gateway = self.addresses[0].rpartition(".")[0] + ".1"
-        target = f"rest:http://{gateway}:{PORT}/shop"
+        target = f"rest:http://{self.server}/shop"
         return self.play(str(HERE / "ledger.yml"), target=target, password="first-word", **variables)
 
     def place(self, *asked: str) -> str:
@@ -78,7 +81,8 @@ class Machines(Lab):
         return int(self.sql(host, "SELECT count(*) FROM entries"))
 
     def save(self, host: str) -> None:
-        self.on(host, "systemctl start ledger-backup@1.service")
+        """A start would join the one that the timer has begun."""
+        self.on(host, "systemctl restart ledger-backup@1.service")
 
     def status(self, host: str) -> str:
         return self.on(host, f"fleetctl status {UNIT} || true")
@@ -90,7 +94,12 @@ def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
     programs = go_programs.build("github.com/restic/rest-server", "0.14.0", ["rest-server"])
     cluster = Machines(folder)
     cluster.up()
-    command = [str(programs / "rest-server"), "--no-auth", f"--path={folder}/repositories", f"--listen=:{PORT}"]
+    command = [
+        str(programs / "rest-server"),
+        "--no-auth",
+        f"--path={folder}/repositories",
+        f"--listen={cluster.server}",
+    ]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
         cluster.play("site.yml")
         cluster.play(str(HERE.parent / "compose/images.yml"), archive=str(images.archive()))
@@ -174,6 +183,15 @@ def test_a_backup_is_restored_by_hand(machines: Machines) -> None:
     machines.sql(place, "INSERT INTO entries (text) VALUES ('new')")
     assert unchanged(machines.play("volume_restore.yml", **asked))
     assert machines.rows(place) == rows + 1
+
+
+def test_a_backup_that_is_restarted_makes_one_copy_at_a_time(machines: Machines) -> None:
+    machines.deploy(before="echo begins >>/tmp/log; sleep 5; echo ends >>/tmp/log; ")
+    place = machines.place()
+    machines.on(place, "systemctl restart --no-block ledger-backup@1.service")
+    wait("the first copy", 60, lambda: machines.on(place, "docker exec ledger-1 cat /tmp/log || :"))
+    machines.save(place)
+    assert machines.on(place, "docker exec ledger-1 cat /tmp/log").split()[:4] == ["begins", "ends"] * 2
 
 
 def test_secrets_are_in_no_unit_log_or_answer(machines: Machines) -> None:

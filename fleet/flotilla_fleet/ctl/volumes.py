@@ -448,6 +448,15 @@ def _check_age(replica: Replica) -> None:
         )
 
 
+def _before(replica: Replica) -> None:
+    """A stop waits for it: the command would go on in the container, and spoil the copy of the next backup."""
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    try:
+        _output(["docker", "exec", replica.container, "sh", "-c", replica.settings["before"]])
+    finally:
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
+
+
 def _save(session: Session, replica: Replica, at_rest: bool = False) -> None:
     settings = replica.settings
     with replica.alone():
@@ -455,7 +464,7 @@ def _save(session: Session, replica: Replica, at_rest: bool = False) -> None:
         if not _has_to_save(replica):
             return
         if settings["before"] and not at_rest:
-            _output(["docker", "exec", replica.container, "sh", "-c", settings["before"]])
+            _before(replica)
         if not at_rest:  # the next machine waits for a last backup, and for no other
             replica.guard = lambda: _check_place(session, replica)
             replica.guard()

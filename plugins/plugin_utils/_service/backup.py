@@ -93,6 +93,9 @@ def sidekicks(service: Description) -> dict[str, _proxy.Sections]:
                 ("Type", "oneshot"),
                 ("ExecStart", _command("save", service)),
                 ("TimeoutStartSec", "infinity"),
+                # a stop waits for the command "before"
+                ("KillMode", "mixed"),
+                ("TimeoutStopSec", str(LEAVING)),
                 # the repository may be away, or locked by a machine that died
                 ("Restart", "on-failure"),
                 ("RestartSec", "300"),
