@@ -92,6 +92,11 @@ class Source:
                     # without the value, which may be a password
                     sentence = f"the value of {variable} is read as a number, which changes it: put it in quotes"
                     yield f"{key}.{variable}", sentence
+        for key in ("configs", "secrets"):
+            modes = {_inner(entry, ["mode"]) for entry in self.value("services", name, key) or ()}
+            for entry in service.get(key) or ():
+                if isinstance(mode := entry.get("mode"), int) and f"0{mode}" in modes:  # docker compose 2.26
+                    yield key, f'mode "0{mode}" is read as a decimal number, which is {mode:04o}: leave out the quotes'
 
 
 def _pairs(value: t.Any) -> dict[str, t.Any]:

@@ -401,3 +401,9 @@ def test_services_that_are_built_from_the_same_have_one_image(tmp_path: pathlib.
     web, work, named = (service["image"] for service in imported.services)
     assert (web, named.partition(":")[0]) == (work, "mine")
     assert [built.image for built in imported.builds] == [web, named]
+
+
+@pytest.mark.parametrize(("given", "told"), [(400, ["secrets"]), (0o400, []), ("0400", [])])
+def test_a_mode_that_an_old_docker_compose_has_read_as_decimal_is_told(given: t.Any, told: list[str]) -> None:
+    source = Source({"c.yaml": 'services: {a: {secrets: [other, {source: word, mode: "0400"}]}}'})
+    assert [key for key, _sentence in source.changes("a", {"secrets": [{"source": "word", "mode": given}]})] == told
