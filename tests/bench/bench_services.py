@@ -5,7 +5,7 @@
 
 Three hosts as playbooks/site.yml leaves them. A client asks one replica every 50 ms while it gets an image that takes
 20 s to pull. Ten replicas get another password, and another image tag beside it. Requests go to a container through the
-machine's proxy and to its own port, in turns.
+machine's proxy and to its own port, in turns. A service moves, and is asked for by its name.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ import json
 import math
 import statistics
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -79,12 +80,28 @@ for _ in range(int(sys.argv[3])):
     print(ask(*direct), ask(*proxied))
 """
 
+# When a place answers again that has stopped to, by the monotonic clock, which all hosts share.
+_BACK = r"""
+import sys, time, urllib.request
+end, was_away = time.monotonic() + 120, False
+while time.monotonic() < end:
+    try:
+        urllib.request.urlopen(f"http://{sys.argv[1]}/", timeout=0.2).read()
+        if was_away:
+            sys.exit(print(time.monotonic()))
+    except OSError:
+        was_away = True
+    time.sleep(0.02)
+sys.exit("it never went away, or never came back")
+"""
+
 #: What is measured: text, and the most that it may be. A ratio is to what is beside it.
 GOALS: dict[str, tuple[str, float]] = {
     "failed": (f"failed answers of one replica while its new image is pulled for {PULL} s", 0),
     "answers": ("answers meanwhile", math.inf),
     "secret": ("ten replicas with another password, beside another image tag", 2.0),
     "proxy": ("a request through the machine's proxy, more than to the container's port, ms", 0.3),
+    "moved": ("a service that has moved answers by its name after it is up, s", 1.0),
 }
 
 
@@ -140,15 +157,39 @@ def passwords(lab: Lab, log: Path, tries: int) -> tuple[list[float], list[float]
     return secrets, tags
 
 
+def by_name(lab: Lab) -> str:
+    """Where containers reach the page."""
+    return lab.on(lab.names[0], "fleetctl cat bench-names.service").split("{ dst ")[1].split()[0] + ":8080"
+
+
+def moved(lab: Lab, log: Path, tries: int) -> list[float]:
+    """Seconds from when a service with a volume is up on another machine until it is reached by its name."""
+    page = service("page", volumes=["page:/data"], constraints={"sticky": False})
+    deploy(lab, log, page, service("user", uses=["page"]))
+
+    def place() -> str:
+        return lab.on(lab.names[0], "fleetctl list-units --no-legend --fields=unit,host | grep '^page@1'").split()[1]
+
+    seconds = []
+    for _ in range(tries):
+        before = place()
+        asker = next(name for name in lab.names if name != before)
+        with ThreadPoolExecutor() as pool:
+            back = pool.submit(lab.on, asker, f"python3 - {by_name(lab)}", _BACK, timeout=150)
+            lab.on(before, f"sleep 3 && fleetctl drain {before}", timeout=150)
+        up = int(lab.on(place(), "systemctl show -P ActiveEnterTimestampMonotonic page@1.service")) / 1e6
+        seconds.append(float(back.result()) - up)
+        lab.on(before, f"fleetctl undrain {before}")
+    return seconds
+
+
 def latency(lab: Lab, log: Path, requests: int) -> list[float]:
     """How much longer each request takes through the proxy on the same machine, in milliseconds."""
     deploy(lab, log, service("page"), service("user", uses=["page"]))
     where = json.loads(lab.on(lab.names[0], "fleetctl list-announced --format=json"))
     direct = next(str(one["address"]) for one in where if one["service"] == "page")
     host = next(name for name in lab.names if lab.address(name) == direct.partition(":")[0])
-    configuration = lab.on(host, "cat /run/fleet/units/bench-names.service")
-    proxied = next(word for word in configuration.split("{ dst ")[1].split())
-    told = lab.on(host, f"python3 - {direct} {proxied}:8080 {requests}", _LATENCY, timeout=300)
+    told = lab.on(host, f"python3 - {direct} {by_name(lab)} {requests}", _LATENCY, timeout=300)
     pairs = [list(map(float, line.split())) for line in told.splitlines()]
     return [statistics.median(through for _direct, through in pairs) - statistics.median(d for d, _through in pairs)]
 
@@ -175,6 +216,7 @@ def bench(options: argparse.Namespace) -> None:
         progress.say(f"{found['failed'][0]} of {found['failed'][0] + found['answers'][0]} requests failed")
         found["secret"], tags = passwords(lab, log, options.tries)
         found["proxy"] = latency(lab, log, options.requests)
+        found["moved"] = moved(lab, log, options.tries)
     path = write_results("services", {"found": found, "tags": tags})
     print(f"\n{report(found, {'secret': tags})}\n\nresults: {path}", flush=True)
 

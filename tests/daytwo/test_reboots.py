@@ -15,18 +15,21 @@ from collections.abc import Iterator
 from itertools import pairwise
 
 import pytest
-from daytwo.lab import Lab
+from daytwo.lab import ROOT, Lab
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
 
 HOSTS = ["dr-01", "dr-02", "dr-03"]
 UNITS = [f"stays@{number}.service" for number in range(1, 7)]
+STATEFUL = str(ROOT / "examples/services/stateful.yml")
+"""A container that stops when its machine hears nothing of etcd."""
 REBOOT_SECONDS = 900
 # What unattended-upgrades may do on any morning.
 UPGRADE = """cat > /etc/systemd/system/apt-daily-upgrade.service.d/test.conf <<END
 [Service]
 ExecStart=
-ExecStart=/usr/bin/apt-get -y install --reinstall etcd-server containerd docker.io
+ExecStart=/usr/bin/apt-get -y install --reinstall etcd-server containerd docker.io systemd openssl
+ExecStart=/usr/bin/apt-get -y install --reinstall ~i~n^libssl3 ~i~n^python3.*-minimal python3-aiohttp
 END
 systemctl daemon-reload
 systemctl start --no-block apt-daily-upgrade.service"""
@@ -41,6 +44,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
         text = "[Service]\\nExecStart=/bin/sleep infinity\\n"
         made.on(HOSTS[0], f"printf '{text}' > /root/stays@.service; fleetctl submit /root/stays@.service")
         made.on(HOSTS[0], f"fleetctl start {' '.join(UNITS)}")
+        made.play(STATEFUL)
         yield made
     finally:
         made.down()
@@ -61,7 +65,7 @@ def have_rebooted(lab: Lab) -> bool:
 
 
 def test_updates_stop_no_unit_and_take_turns(lab: Lab) -> None:
-    running = "systemctl show --property InvocationID 'stays@*' docker.service fleet.service"
+    running = "systemctl show --property InvocationID 'stays@*' 'counter@*' docker.service fleet.service; docker ps -q"
     before = {host: lab.on(host, running) for host in HOSTS}
     member = {host: lab.on(host, "systemctl show --property InvocationID etcd.service") for host in HOSTS}
     begun = time.time()
@@ -77,6 +81,7 @@ def test_updates_stop_no_unit_and_take_turns(lab: Lab) -> None:
         said = lab.on(host, f"journalctl --since @{int(begun)} --output short-unix --identifier apt-get").splitlines()
         spans.append((float(said[0].split()[0]), float(said[-1].split()[0])))
     assert in_turn(spans)
+    lab.play(STATEFUL, gone=True)
 
 
 def test_machines_reboot_one_after_the_other(lab: Lab) -> None:

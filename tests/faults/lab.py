@@ -775,8 +775,8 @@ def make(variables: Mapping[str, Any] | None = None) -> Lab:
     return lab
 
 
-def play(hosts: Path, log: Path) -> None:
-    """Run playbooks/site.yml. Raises HostsError when it fails."""
+def play(hosts: Path, log: Path, playbook: str = "playbooks/site.yml", *more: str) -> None:
+    """Run a playbook. Raises HostsError when it fails."""
     OUTPUT.mkdir(parents=True, exist_ok=True)
     program = Path(sys.executable).parent / "ansible-playbook"
     environment = {
@@ -786,7 +786,7 @@ def play(hosts: Path, log: Path) -> None:
     }
     with log.open("wb") as stream:
         done = subprocess.run(
-            [str(program), "-i", str(hosts), "playbooks/site.yml"],
+            [str(program), "-i", str(hosts), playbook, *more],
             cwd=ROOT,
             env=environment,
             stdin=subprocess.DEVNULL,
@@ -797,7 +797,7 @@ def play(hosts: Path, log: Path) -> None:
         )
     if done.returncode:
         tail = "\n".join(log.read_text(errors="replace").splitlines()[-30:])
-        raise HostsError(f"playbooks/site.yml failed with exit code {done.returncode}; the end of {log}:\n{tail}")
+        raise HostsError(f"{playbook} failed with exit code {done.returncode}; the end of {log}:\n{tail}")
 
 
 def remove() -> None:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Nothing grows for ever: units change and crash all the while, and fleetd and etcd need no more than before.
+"""Nothing grows for ever: units change and crash all the while, a shop is updated, and no part needs more than before.
 
 ``SOAK_MINUTES`` (5) is how long it takes, without the making of the hosts.
 """
@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Event
 
-from faults.lab import Host, Lab, names, wait
+from faults.lab import OUTPUT, Host, Lab, inventory, names, play, wait
 from soak.growth import Sample, judge
 
 from flotilla_fleet.etcd import Etcd, op_put
@@ -30,6 +30,11 @@ ENTRIES, AT_ONCE = 7000, 20
 PLACES = {
     "etcd": ["var/lib/etcd"],
     "fleet": ["run/fleet", "run/flotilla", "run/systemd/system", "var/lib/flotilla"],
+    "docker": ["var/lib/docker"],
+    "containerd": ["var/lib/containerd", "run/containerd"],
+    # the shop's proxy, and what keeps its configuration in step
+    "counter": ["run/flotilla-proxy-counter"],
+    "counter-follow": [],
 }
 """What each service writes, but for the journal, which has a bound of its own."""
 CRASHING = "[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStart=/bin/false\nRestart=always\nRestartSec=500ms\n"
@@ -62,7 +67,25 @@ def crash_units(_lab: Lab, host: Host, over: Event) -> int:
     return sum(int(host.run(f"systemctl show --property=NRestarts --value {name}").strip() or 0) for name in units)
 
 
-WORKS: dict[str, Callable[[Lab, Host, Event], int]] = {"changes of units": change_units, "crashes": crash_units}
+def deploy_shop(version: int) -> None:
+    variables = f"version={version} password=word-{version}"
+    play(inventory(), OUTPUT / "soak-shop.log", "examples/services/shop.yml", "-e", variables)
+
+
+def update_shop(lab: Lab, host: Host, over: Event) -> int:
+    """Gives its containers new versions and passwords, for all hosts at once; returns how often."""
+    version = 0
+    while not over.wait(0 if host is lab[0] else None):
+        version += 1
+        deploy_shop(version)
+    return version
+
+
+WORKS: dict[str, Callable[[Lab, Host, Event], int]] = {
+    "changes of units": change_units,
+    "crashes": crash_units,
+    "updates of containers": update_shop,
+}
 """What repeats for as long as a cluster lives. Whatever else does so, such as renewing certificates, belongs here."""
 
 
@@ -118,6 +141,7 @@ def _sample(host: Host, service: str, pid: int) -> Sample:
 def test_nothing_grows_for_ever(lab: Lab) -> None:
     lab.whole()
     fill_log(lab)
+    deploy_shop(0)
     processes = {(host, service): host.main_pid(service) for host in lab.hosts for service in PLACES}
     measured: dict[str, list[Sample]] = {f"{host} {service}": [] for host, service in processes}
     over = Event()
@@ -141,6 +165,7 @@ def test_nothing_grows_for_ever(lab: Lab) -> None:
 
 def _check_that_nothing_is_left(lab: Lab) -> None:
     """Of units that are gone etcd and the hosts keep nothing."""
+    play(inventory(), OUTPUT / "soak-shop.log", "examples/services/shop.yml", "-e", "gone=true")
     for key in lab.keys("unit"):
         assert _ask(lab[0], "DELETE", key.removeprefix("unit/")) == 204
     kinds = {"leader", "presence"}
