@@ -306,7 +306,12 @@ class Systemd:
 
     async def disable(self, names: list[str]) -> None:
         """Remove the links that ``link`` and ``enable`` made."""
-        await self._manager("DisableUnitFiles", "asb", [names, True])
+        try:
+            await self._manager("DisableUnitFiles", "asb", [names, True])
+        except SystemdError as exc:
+            # A fleetd that was killed may have got that far. Of several, systemd does not say what it has done.
+            if exc.name != NO_SUCH_UNIT or len(names) > 1:
+                raise
 
     async def kill(self, name: str) -> None:
         """Send SIGKILL to all processes of a unit; one that is not there is dead already."""

@@ -72,6 +72,16 @@ def test_f2_a_restarted_agent_touches_nothing(lab: Lab) -> None:
     _restarts(lab, kills=2, restarts=1)
 
 
+def test_f2_a_removal_that_was_cut_off_is_finished(lab: Lab) -> None:
+    """Seed 11 of make chaos killed fleetd when systemd had forgotten the file already."""
+    (name,) = names(1)
+    lab.submit({name: witness()})
+    (host,) = lab.until_active([name])[name]
+    host.run(f"systemctl disable --runtime {name}")
+    lab.destroy(name)
+    require(lab.check_converged({}))
+
+
 def test_f2_thirty_restarts_on_each_host(lab: Lab) -> None:
     _restarts(lab, kills=20, restarts=10)
 
