@@ -11,5 +11,9 @@ bugfixes:
   - fleetctl - ``web@2`` is no longer short for ``web@20``.
   - playbook from_git.yml - a version is taken back after a push by force, too. A play that matches no host fails.
   - playbook reset.yml - stops Quadlets that a dead fleetd has left.
+  - role fleet - a Quadlet that has run to its end no longer keeps its group from moving. Timers wait for their service.
+  - fleetctl - ``start`` waits for containers that a changed part restarts, and ``exec`` finds the container of a ``.kube``.
+  - role fleet - a unit whose removal a crash of fleetd has cut off is removed. It stayed on its machine, and started nowhere else.
 minor_changes:
+  - fleetctl - ``start`` of a folder only loads a unit without ``[Install]`` that a timer, path or socket of it starts.
   - fleetctl - ``drain`` and the page name volumes that have no backup.

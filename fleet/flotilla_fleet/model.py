@@ -158,6 +158,8 @@ class UnitState:
     """The revision of the Type=oneshot unit that has run to completion, or 0."""
     error: str = ""
     """What keeps the machine from doing what is wanted of the unit, or ""."""
+    digest: str = ""
+    """That of a Quadlet with its parts; "" for other units."""
 
 
 def _dump(record: dict[str, object], **optional: object) -> str:
@@ -265,6 +267,7 @@ def encode_state(state: UnitState) -> str:
         {"active": state.active, "hash": state.hash, "job": state.job, "load": state.load, "sub": state.sub},
         done=state.done,
         error=state.error,
+        digest=state.digest,
     )
 
 
@@ -280,6 +283,7 @@ def decode_state(key: str, machine: str, name: str, text: bytes | str) -> UnitSt
         job=_job(key, record, "job", JOB_STATES),
         done=int(_number(key, record, "done")),
         error=_text(key, record, "error"),
+        digest=_text(key, record, "digest"),
     )
 
 

@@ -18,7 +18,7 @@ from flotilla_fleet.unit.option import UnitOption
 # An engine that knows one container, by one filter, and says what it is asked to run.
 ENGINE = """#!/bin/sh
 [ "$1" = exec ] && {{ shift; echo "{name}" "$@"; exit; }}
-[ "$4" = "{filter}" ] && echo 4f1c || true
+[ "$4" = "{filter}" ] && echo 0123456789ab 0123456789ab-infra && echo 4f1c web || true
 """
 BY_HAND = "/usr/bin/docker run --rm --name %p-%i image --name inner"
 

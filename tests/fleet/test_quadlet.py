@@ -237,6 +237,17 @@ def test_quadlets_in_folders_below_come_along(ctl: Ctl) -> None:
     assert "shop/web.container and shop/more/web.container would be one unit" in err
 
 
+def test_what_a_timer_of_the_folder_starts_waits_for_it(ctl: Ctl) -> None:
+    Path("shop/jobs").mkdir()
+    for name, more in {"dump": "", "also": "[Install]\nWantedBy=default.target\n"}.items():
+        Path(f"shop/jobs/{name}.container").write_text(f"[Container]\nImage=db\n{more}")
+        Path(f"shop/jobs/{name}.timer").write_text("[Timer]\nOnCalendar=daily\n")
+    assert ctl("start", "shop/")[0] == 0
+    names = ("dump.container", "dump.timer", "also.container")
+    assert [states(ctl)[name] for name in names] == ["loaded", "launched", "launched"]
+    assert ctl("start", "--replace", "shop/") == (0, "", "")
+
+
 def test_an_instance_has_drop_ins_of_its_own(ctl: Ctl) -> None:
     Path("shop/worker@1.container.d").mkdir()
     Path("shop/worker@1.container.d/own.conf").write_text("[Container]\nEnvironment=FIRST=1\n")

@@ -205,9 +205,13 @@ def test_kube_image_and_build_become_services(podman: Podman) -> None:
 
 
 @pytest.mark.parametrize(
-    ("line", "path"), [("Mount=type=bind,source=./pages,target=/srv", "./pages"), ("Image=web.build", "./")]
+    ("line", "told"),
+    [
+        ("Mount=type=bind,source=./pages,target=/srv", "web.container needs ./pages"),
+        ("Image=web.build", "web.build needs ./"),
+    ],
 )
-def test_what_lies_beside_a_quadlet_and_cannot_come_along_is_refused(podman: Podman, line: str, path: str) -> None:
+def test_what_lies_beside_a_quadlet_and_cannot_come_along_is_refused(podman: Podman, line: str, told: str) -> None:
     build = "[Build]\nImageTag=localhost/web:2\nFile=Containerfile\nSetWorkingDirectory=unit\n"
-    with pytest.raises(NotUpError, match=f"it needs {path} beside its file"):
+    with pytest.raises(NotUpError, match=f"{told} beside its file"):
         agent_makes(podman, "web.container", f"{WEB}{line}\n", web_build=build)

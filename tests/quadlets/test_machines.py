@@ -50,6 +50,27 @@ Exec=sleep infinity
 END
 fleetctl start ./
 """
+CONTAINER = "[Container]\nImage=localhost/flotilla/busybox:1\nRunInit=true\nVolume=rows.volume:/rows\n"
+ONCE = "[Service]\nType=oneshot\n"
+BUILD = "[Build]\nImageTag=localhost/tool:1\nSetWorkingDirectory=/srv/tool\nFile=/srv/tool/%s\n"
+BLOG = {
+    "rows.volume": "[Volume]\n",
+    "db.container": f"{CONTAINER}Exec=sleep infinity\n",
+    "a-migration.container": f"[Unit]\nAfter=db.service\n{CONTAINER}Exec=touch /rows/migrated\n{ONCE}",
+    "jobs/dump.container": f"{CONTAINER}Exec=touch /rows/dumped\n{ONCE}",
+    "jobs/dump.timer": "[Timer]\nOnActiveSec=1d\n",
+    "tool.build": BUILD % "first",
+    "tool.container": "[Container]\nImage=tool.build\nRunInit=true\nExec=sleep infinity\n",
+    "app.kube": "[Kube]\nYaml=app.yml\n",
+    "app.yml": """\
+apiVersion: v1
+kind: Pod
+metadata: {name: app}
+spec:
+  terminationGracePeriodSeconds: 1
+  containers: [{name: main, image: "localhost/flotilla/busybox:1", command: [sleep, infinity]}]
+""",
+}
 NEWER_KEY = r"""
 mkdir -p new && cd new
 fleetctl cat photos-server.container | sed 's/^Image=/Memory=64m\n&/' > photos-server.container
@@ -139,6 +160,39 @@ def test_the_only_container_of_a_pod_is_restarted(machines: Machines) -> None:
     machines.on(host, "fleetctl restart only.container")
     assert {"one.pod", "only.container"} <= set(machines.where(host))
     machines.on(host, "fleetctl destroy one/")
+
+
+def test_jobs_builds_and_pods_of_kubernetes(machines: Machines, tmp_path: Path) -> None:
+    host = machines.hosts[0]
+    (tmp_path / "jobs").mkdir()
+    for name, text in BLOG.items():
+        (tmp_path / name).write_text(text)
+    for one in machines.hosts:
+        recipe = "printf 'FROM localhost/flotilla/busybox:1\\nRUN sleep 5\\nENV V=%s\\n' $v >/srv/tool/$v"
+        machines.on(one, f"mkdir /srv/tool; for v in first second; do {recipe}; done")
+
+    def place(unit: str) -> str:
+        return machines.hosts[machines.addresses.index(machines.where(host)[unit])]
+
+    def inside(unit: str, command: str) -> str:
+        return machines.on(place(unit), f"fleetctl exec {unit} -- {command}").strip()
+
+    machines.play("quadlets.yml", quadlets=str(tmp_path))
+    assert inside("db.container", "ls /rows") == "migrated"
+    assert inside("app.kube", "hostname") == "app"
+
+    before = place("db.container")
+    machines.on(host, f"timeout 120 fleetctl drain {before} && fleetctl undrain {before}")
+    assert place("db.container") != before
+    machines.on(place("db.container"), "systemctl is-active dump.timer && systemctl start dump.service")
+    assert inside("db.container", "ls /rows") == "dumped"
+
+    (tmp_path / "tool.build").write_text(BUILD % "second")
+    machines.play("quadlets.yml", quadlets=str(tmp_path))
+    assert "V=second" in inside("tool.container", "env")
+    (tmp_path / "tool.build").write_text(BUILD % "none")
+    assert "tool-build.service" in machines.play("quadlets.yml", quadlets=str(tmp_path), fails=True)
+    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
 
 
 def test_role_service_deploys_to_machines_with_podman(machines: Machines) -> None:

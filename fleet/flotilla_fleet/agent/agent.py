@@ -27,7 +27,7 @@ from ..state_files import StateFiles, write_atomic
 from ..systemd import ActiveState, Ended, Systemd, SystemdError
 from ..unit.file import parse_unit, requirements, runs_once, serialize
 from ..unit.option import UnitOption
-from ..unit.quadlet import pod_of
+from ..unit.quadlet import pod_of, service_of, triggered
 from ..unit.records import STOPPED_FOR_IT
 from .assignments import Assignments
 from .fencing import Fence, stop_in_time
@@ -117,6 +117,9 @@ class Agent:
             self.states.forget(name)
             self._halts.pop(name, None)
         else:
+            if name not in self.local:
+                for other in filter(lambda other: triggered(other, ()), self.local):
+                    self._kick(other)
             self.local.keep(name, local)
         self.publisher.changed(name)
 
@@ -265,6 +268,10 @@ class Agent:
         if step is Step.START and want is not None and self._waits_for_pod(want):
             self._tell_of_pod(want)
             return True
+        if step is Step.START and want is not None and (service := triggered(want.name, want.options)):
+            # systemd refuses a timer whose service it does not have yet
+            coming = (one for one in self.assignments.wanted.values() if one.name not in self.local)
+            return any(service_of(one.name, one.options) == service for one in coming)
         # Not registered, perhaps because another machine has this id: on_lease comes back to it.
         return step is Step.INSTALL and have is None and self.publisher.lease is None
 
@@ -440,6 +447,8 @@ class Agent:
         if not have.is_copy_of(want):
             for part in self.local.alone(name, running=True):  # they are run again with the next version
                 await self.systemd.stop(part)
+            if have.services:  # how the old one ended would be told of the new one while its image is built
+                await self.systemd.reset_failed(service)
         self._blocked.pop(name, None)
         self._set_local(name, replace(have, job=LOADED, stopped=not have.is_copy_of(want), done=False))
 
@@ -563,4 +572,5 @@ class Agent:
         elif name in self._starts and self.states.is_at_rest(name):
             job = LOADED
         done = local.revision if local.done else 0
-        return UnitState(name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error)
+        digest = local.digest if local.services else ""
+        return UnitState(name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest)

@@ -120,11 +120,11 @@ class Quadlets:
             told = refusals(errors, files) or errors.strip().splitlines()[-1:]
             raise NotUpError(f"podman {self.release} refuses it: {'; '.join(told) or 'it does not say why'}")
         parts = [made[name] for name in files if name in made and is_part(name) and name != want.name]
-        texts = dict([made[want.name], *parts])
         # podman takes a relative path for one in the folder from which it has read the file
-        if path := re.search(rf"{re.escape(folder)}([^\s,:\"]*)", "".join(texts.values())):
-            raise NotUpError(
-                f"it needs .{path[1] or '/'} beside its file, which no machine has: give a path that machines have,"
-                " or for a build the URL of a git repository"
-            )
-        return texts
+        for name, (_service, text) in made.items():
+            if path := re.search(rf"{re.escape(folder)}([^\s,:\"]*)", text):
+                raise NotUpError(
+                    f"{name} needs .{path[1] or '/'} beside its file, which no machine has: give a path that machines"
+                    " have, or for a build the URL of a git repository"
+                )
+        return dict([made[want.name], *parts])

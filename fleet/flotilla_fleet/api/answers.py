@@ -68,6 +68,7 @@ def has_reason(view: UnitView) -> bool:
 def state_json(state: UnitState) -> Json:
     return filled(
         {
+            "digest": state.digest,
             "error": state.error,
             "hash": state.hash,
             "machineID": state.machine,

@@ -19,6 +19,7 @@ from ..unit.file import (
     check_requirements,
     parse_unit,
     requirements,
+    serialize,
     unit_hash,
 )
 from ..unit.name import (
@@ -34,7 +35,16 @@ from ..unit.name import (
 )
 from ..unit.option import UnitOption
 from ..unit.progress import DONE, ENDED, FAILED, Goal
-from ..unit.quadlet import dependencies, local_files, quadlet_options, references, service_of, with_files
+from ..unit.quadlet import (
+    dependencies,
+    local_files,
+    quadlet_options,
+    references,
+    service_of,
+    triggered,
+    with_files,
+    with_parts,
+)
 from ..unit.records import FILE_MAX, FILES, Unit
 from .errors import CtlError, UsageError
 from .session import Session, err, mangle, out
@@ -58,7 +68,7 @@ class Plan(NamedTuple):
 
 
 def files_of(arguments: Iterable[str]) -> list[str]:
-    """The arguments, with the unit files of a folder (``shop/``) in its place, parts of Quadlets first."""
+    """The arguments, with the unit files of a folder (``shop/``) in its place, parts first and timers last."""
     paths: list[str] = []
     for argument in arguments:
         if argument.endswith(".d") and is_quadlet(argument.removesuffix(".d")):
@@ -66,15 +76,17 @@ def files_of(arguments: Iterable[str]) -> list[str]:
         if not argument.endswith("/"):
             paths.append(argument)
         else:
-            paths += sorted(_in_folder(argument), key=lambda path: (not is_part(path), path))
+            paths += sorted(_in_folder(argument), key=lambda path: (not is_part(path), bool(triggered(path, ())), path))
     return paths
 
 
 def _in_folder(folder: str) -> Iterable[str]:
-    """Its unit files, and Quadlets in folders below it, which podman reads as well."""
+    """Its unit files, and those of folders below it that have Quadlets, which podman reads as well."""
     top = glob.escape(folder)
-    paths = [path for path in glob.glob(f"{top}*.*") if path.rpartition(".")[2] in ALL_TYPES]
-    paths += sorted(filter(is_quadlet, glob.glob(f"{top}*/**/*.*", recursive=True)))
+    below = sorted(glob.glob(f"{top}*/**/*.*", recursive=True))
+    folders = {os.path.dirname(path) for path in below if is_quadlet(path)}
+    paths = [*glob.glob(f"{top}*.*"), *(path for path in below if os.path.dirname(path) in folders)]
+    paths = [path for path in paths if path.rpartition(".")[2] in ALL_TYPES]
     files: dict[str, str] = {}
     for path in filter(os.path.isfile, paths):
         if (first := files.setdefault(os.path.basename(path), path)) != path:
@@ -335,15 +347,39 @@ def submit(session: Session, arguments: list[str]) -> int:
     return _prune(session, arguments)
 
 
-def _raise_to(session: Session, arguments: list[str], state: str, verb: str) -> int:
+def _started_by_others(plans: Sequence[Plan], arguments: list[str]) -> set[str]:
+    """Units of a folder that a timer, path or socket starts, and that one host would not start at its boot."""
+    services = {triggered(plan.name, plan.options) for plan in plans}
+    return {
+        plan.name
+        for plan in plans
+        if service_of(plan.name, plan.options) in services and all(one.section != "Install" for one in plan.options)
+    }.difference(map(mangle, arguments))
+
+
+def _digests(session: Session, plans: Sequence[Plan]) -> dict[str, str]:
+    """What machines will have of Quadlets that get a new version of a part, by which alone they may restart."""
+    if not any(plan.write is not None and plan.stored is not None and is_part(plan.name) for plan in plans):
+        return {}
+    from ..model import digest_of  # takes long to load
+
+    contents = {unit.name: unit.options for unit in session.client.units()}
+    contents.update((plan.name, tuple(plan.options)) for plan in plans)
+    quadlets = (plan.name for plan in plans if is_quadlet(plan.name))
+    return {name: digest_of(serialize(with_parts(name, contents[name], contents.get)[0])) for name in quadlets}
+
+
+def _raise_to(session: Session, arguments: list[str], level: str, verb: str) -> int:
     _need_units(arguments)
     goals, spread = [], []
-    plans = _plans(session, arguments, state)
+    plans = _plans(session, arguments, level)
     _make_way(session, arguments, plans)
+    waiting, digests = _started_by_others(plans, arguments), _digests(session, plans)
     for plan in plans:
         if not _runs(plan.name):
             _store(session, plan)
             continue
+        state = "loaded" if plan.name in waiting else level
         before = "inactive" if plan.stored is None else plan.stored.desired_state
         changes = plan.write is not None or before != state
         if changes:
@@ -353,7 +389,8 @@ def _raise_to(session: Session, arguments: list[str], state: str, verb: str) -> 
                 out(f"Triggered global unit {plan.name} {verb}")
                 spread.append(Goal(plan.name, SOMEWHERE))
         else:
-            goals.append((Goal(plan.name, state, unit_hash(plan.options), before == "launched"), changes))
+            goal = Goal(plan.name, state, unit_hash(plan.options), before == "launched", digests.get(plan.name, ""))
+            goals.append((goal, changes))
     if session.options.on("no-block"):
         return finish(session, [goal for goal, changes in goals if changes], verb)
     # A global unit is not waited for until it is up, only until it is clear that there is a machine for it.

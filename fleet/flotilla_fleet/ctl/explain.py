@@ -12,6 +12,7 @@ from typing import Any
 
 from .. import model
 from ..engine.host import Host
+from ..unit.name import is_part, is_quadlet
 from ..unit.progress import DONE, WAITING, Goal, progress
 from ..unit.records import Machine, Unit, UnitState
 from .errors import CtlError, UsageError
@@ -68,6 +69,8 @@ def _place(unit: Unit, states: Sequence[UnitState], machines: Sequence[Machine])
     if needs:
         text = _joined(needs, "and")
         yield f"{text[0].upper()}{text[1:]}. By themselves {fitting} will do."
+    elif is_quadlet(unit.name) and not unit.needs.is_global:
+        yield "It goes with the units that it names or shares a volume, network or pod with; else to any machine."
     elif not unit.needs.is_global:
         yield "It may be on any machine: fleet takes the one with the fewest units, and leaves it there."
     if unit.moved:
@@ -98,6 +101,8 @@ def explain(
     unit: Unit, states: Sequence[UnitState], machines: Sequence[Machine], figures: Mapping[str, Figures]
 ) -> list[str]:
     """Sentences about a unit. ``figures`` are what its machines know of it, by machine."""
+    if is_part(unit.name):
+        return [f"{unit.name} does not run by itself: it goes to each machine that has a unit which names it."]
     if unit.desired_state == "inactive":
         return [f"{unit.name} is stored, and nobody wants it to run: 'fleetctl start {unit.name}' starts it."]
     sentences = list(_place(unit, states, machines))

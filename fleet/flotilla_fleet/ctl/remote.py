@@ -273,7 +273,8 @@ unit=$1 name=$2 how=$3; shift 3
 for engine in docker podman; do
   command -v $engine >/dev/null || continue
   for filter in "label=flotilla.unit=$unit" "label=PODMAN_SYSTEMD_UNIT=$unit" ${name:+"name=^/?$name\\$"}; do
-    id=$($engine ps --quiet --filter "$filter" | head -n 1)
+    all=$($engine ps --format='{{.ID}} {{.Names}}' --filter "$filter")
+    id=$(echo "$all" | grep -Ev ' [0-9a-f]{12}-(infra|service)$' | sed 's/ .*//; q')  # a pod's own have no programs
     [ -z "$id" ] || exec $engine exec $how "$id" "$@"
   done
 done
@@ -300,7 +301,8 @@ def execute(session: Session, arguments: list[str]) -> int:
     machine, words = placed.machines[0], arguments[1:]
     words = words[1:] if words[:1] == ["--"] else words
     terminal = os.isatty(0) and os.isatty(1)
-    script = ["sh", "-c", _IN_CONTAINER, "sh", placed.name, container_name(placed.unit), "-it" if terminal else "-i"]
+    service = service_of(placed.name, placed.unit.options)
+    script = ["sh", "-c", _IN_CONTAINER, "sh", service, container_name(placed.unit), "-it" if terminal else "-i"]
     script = [*(["sudo"] if session.options.on("sudo") else []), *script, *(words or ["sh"])]
     if machine.id == local_machine_id():
         return call(script, keep_input=True)

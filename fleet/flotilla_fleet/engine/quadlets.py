@@ -60,10 +60,14 @@ _KEYS = {
 
 @dataclass(frozen=True)
 class Quadlets:
-    """Units by name with all that their machine has to know, and why some are ``incomplete``."""
+    """Units by name with all that their machine has to know, and why some are ``incomplete``: those get no
+    machine and no new content.
+    """
 
     units: Mapping[str, Unit]
     incomplete: Mapping[str, str]
+    grouped: frozenset[str] = frozenset()
+    """Those that go to one machine with others."""
 
 
 def resolve(units: Mapping[str, Unit], targets: Mapping[str, Target], machines: Mapping[str, Machine]) -> Quadlets:
@@ -94,9 +98,10 @@ def resolve(units: Mapping[str, Unit], targets: Mapping[str, Target], machines: 
         else:
             shared.setdefault(unit.name, {unit.name}).add(other.name)
             shared.setdefault(other.name, {other.name})
-    for group in _groups(shared):
+    groups = list(_groups(shared))
+    for group in groups:
         units.update((unit.name, unit) for unit in _bound([units[name] for name in group], targets, machines))
-    return Quadlets(units, incomplete)
+    return Quadlets(units, incomplete, frozenset(chain.from_iterable(groups)))
 
 
 def _orders(units: Mapping[str, Unit]) -> Iterator[tuple[Unit, Unit]]:

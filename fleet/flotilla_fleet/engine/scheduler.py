@@ -69,8 +69,7 @@ class Planner:
     def __init__(self, snapshot: Snapshot) -> None:
         quadlets = resolve(snapshot.units, snapshot.targets, snapshot.machines)
         self.snap = replace(snapshot, units=quadlets.units)
-        self.incomplete = quadlets.incomplete
-        """Why units get no machine and no new content: they name others that are not there."""
+        self.incomplete, self.grouped = quadlets.incomplete, quadlets.grouped
         self.hosts = {machine_id: Host(machine) for machine_id, machine in snapshot.machines.items()}
         self.placed: dict[str, str] = {}
         self.fixed: dict[str, str] = {}
@@ -97,6 +96,7 @@ class Planner:
         self._drop_unfit(lambda: sorted(self.placed))
         self._move_on_request()
         self._place(singles)
+        self.reasons.update((name, HAS_RUN) for name in self.done)
         return tuple(change for change in map(self._change, self._names()) if change is not None)
 
     def _names(self) -> list[str]:
@@ -139,7 +139,8 @@ class Planner:
         target = self.snap.targets.get(unit.name, Target())
         if self._is_done(unit, target):
             self.done[unit.name] = unit.revision
-            self.reasons[unit.name] = HAS_RUN
+        # among Quadlets it moves with the others, which need its service
+        if unit.name in self.done and unit.name not in self.grouped:
             # those that share its data follow it there, also when the machine comes back
             if target.machine in self.hosts or (target.machine and unit.needs.sticky):
                 self._fix(unit, target.machine)
@@ -568,7 +569,7 @@ class Planner:
         if name in self.fixed:
             new = Target(self.fixed[name], reason, done)
         elif name in self.placed:
-            new = Target(self.placed[name], reason)
+            new = Target(self.placed[name], reason, done)
         elif unit.is_global and not reason:
             return None, known is not None
         else:

@@ -207,6 +207,7 @@ def _state(data: Json) -> UnitState:
         active=_text(data, "systemdActiveState"),
         sub=_text(data, "systemdSubState"),
         error=_text(data, "error"),
+        digest=_text(data, "digest"),
     )
 
 

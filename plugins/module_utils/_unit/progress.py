@@ -46,13 +46,15 @@ def standing(active: str, sub: str, error: str) -> str:
 class Goal(NamedTuple):
     """What one unit shall become: ``state`` inactive, loaded or launched, with the content ``hash`` ("": any).
 
-    ``stops``: it was launched, so that loaded means to stop it, whatever its file is like.
+    ``stops``: it was launched, so that loaded means to stop it, whatever its file is like. ``digest``: that of a
+    Quadlet with its parts ("": any).
     """
 
     name: str
     state: str
     hash: str = ""
     stops: bool = False
+    digest: str = ""
 
 
 class Progress(NamedTuple):
@@ -138,7 +140,7 @@ def not_up(units: Iterable[Unit], states: Sequence[UnitState]) -> dict[str, Prog
     """
     steps = {}
     for unit in units:
-        if unit.desired_state != "launched" or not (unit.machine_id or unit.reason):
+        if unit.desired_state != "launched" or not (unit.machine_id or unit.reason) or unit.reason == HAS_RUN:
             continue  # among them global units, which go nowhere else
         step = progress(Goal(unit.name, "launched"), unit, [state for state in states if state.name == unit.name])
         if step.kind == UNPLACED:
@@ -156,7 +158,8 @@ def _on_machine(goal: Goal, unit: Unit, state: UnitState | None) -> Progress:
     name, current = goal.name, unit.current_state or "inactive"
     if state is None:
         return Progress(WAITING, f"unit {name} is {current} on its machine")
-    is_old = bool(goal.hash and state.hash) and state.hash != goal.hash
+    pairs = ((goal.hash, state.hash), (goal.digest, state.digest))
+    is_old = any(wanted and there and wanted != there for wanted, there in pairs)
     is_stop = goal.state == "loaded" and goal.stops
     if state.error and not is_stop and (is_old or _standing(state) == REFUSED):
         done = "loaded" if goal.state == "loaded" else "started"

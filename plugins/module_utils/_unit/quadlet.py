@@ -152,13 +152,19 @@ def _references(name: str, options: Options) -> tuple[str, ...]:
     return tuple(dict.fromkeys(_meant(name, word) for word in words))
 
 
+def triggered(name: str, options: Iterable[UnitOption]) -> str:
+    """What a timer, path or socket starts; "" for other units."""
+    stem, _dot, kind = name.rpartition(".")
+    if kind not in ("path", "socket", "timer"):
+        return ""
+    named = [option.value for option in options if option.name in ("Unit", "Service")]
+    return _meant(name, named[-1]) if named else f"{stem}.service"
+
+
 def dependencies(name: str, options: Iterable[UnitOption]) -> set[str]:
     """The units that a unit has an order with, needs or starts, as its file calls them."""
     options = tuple(options)
-    values = [option.value for option in options if _pattern(option) is _WORD]
-    stem, _dot, kind = name.rpartition(".")
-    if kind in ("path", "socket", "timer"):
-        values += [option.value for option in options if option.name in ("Unit", "Service")] or [f"{stem}.service"]
+    values = [triggered(name, options), *(option.value for option in options if _pattern(option) is _WORD)]
     return {_meant(name, word) for value in values for word in value.split()}
 
 

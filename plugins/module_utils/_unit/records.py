@@ -76,7 +76,8 @@ class Unit(NamedTuple):
 class UnitState(NamedTuple):
     """What the systemd of one machine says of a unit; ``hash`` is that of the content it runs.
 
-    ``error`` is what keeps the machine from doing what is wanted of the unit.
+    ``error`` is what keeps the machine from doing what is wanted of the unit. ``digest`` is that of a Quadlet with
+    its parts.
     """
 
     name: str
@@ -86,6 +87,7 @@ class UnitState(NamedTuple):
     active: str
     sub: str
     error: str = ""
+    digest: str = ""
 
 
 class Machine(NamedTuple):

@@ -95,7 +95,7 @@ KEYS: dict[str, Key] = {
     "services.*.cgroup": _option("--cgroupns"),
     "services.*.cgroup_parent": _option("--cgroup-parent"),
     "services.*.command": Key("`command`. One text is cut at an unquoted `&`, `;`, `|`, `<` or `>`, with a warning"),
-    "services.*.configs": Key("`files`; `uid` and `gid` have no effect"),
+    "services.*.configs": Key("`files`, which are root's; with `uid` or `gid` every user of the container may read it"),
     "services.*.container_name": Key(
         "a further name for other services. The container is called as docker compose would without it"
     ),
@@ -200,7 +200,7 @@ KEYS: dict[str, Key] = {
     ),
     "services.*.runtime": _option("--runtime"),
     "services.*.scale": Key("`replicas`"),
-    "services.*.secrets": Key("`files`; `uid` and `gid` have no effect"),
+    "services.*.secrets": Key("`files`, which are root's; with `uid` or `gid` every user of the container may read it"),
     "services.*.security_opt": _option("--security-opt"),
     "services.*.shm_size": _option("--shm-size"),
     "services.*.stdin_open": _option("--interactive"),

@@ -186,6 +186,23 @@ def test_a_global_unit_cannot_wait_for_what_one_machine_has() -> None:
     assert len(w.machines_with("a.container")) == 3
 
 
+@pytest.mark.parametrize("name", ["a.container", "z.container"])
+@pytest.mark.parametrize("drains", [True, False])
+def test_what_has_run_moves_with_the_others_and_does_not_run_again(name: str, drains: bool) -> None:
+    w = world(DATA, NET, DB, quadlet(name, "Volume=data.volume:/data", "[Service]", "Type=oneshot"))
+    home = w.where(name)
+    w.states[home, name] = replace(w.states[home, name], done=w.units[name].revision)
+    w.settle()
+    if drains:
+        w.machines[home] = replace(w.machines[home], draining=True)
+    else:
+        w.lose(home)
+    w.settle()
+    assert w.where("db.container") == w.where(name) not in ("", home)
+    assert w.assigns[w.where(name), name].done
+    assert w.why(name) == "has run to completion"
+
+
 def test_those_that_go_together_need_the_newest_podman_that_one_needs() -> None:
     first, second = replace(WEB, name="a.container"), quadlet("b.container", "Memory=64m", "Network=app.network")
     w = world(NET)
