@@ -52,7 +52,8 @@ fleetctl start ./
 """
 CONTAINER = "[Container]\nImage=localhost/flotilla/busybox:1\nRunInit=true\nVolume=rows.volume:/rows\n"
 ONCE = "[Service]\nType=oneshot\n"
-BUILD = "[Build]\nImageTag=localhost/tool:1\nSetWorkingDirectory=/srv/tool\nFile=/srv/tool/%s\n"
+SLOW = "[Service]\nExecStartPre=sleep 5\n"
+BUILD = f"{SLOW}[Build]\nImageTag=localhost/tool:1\nSetWorkingDirectory=/srv/tool\nFile=/srv/tool/%s\n"
 BLOG = {
     "rows.volume": "[Volume]\n",
     "db.container": f"{CONTAINER}Exec=sleep infinity\n",
@@ -168,7 +169,7 @@ def test_jobs_builds_and_pods_of_kubernetes(machines: Machines, tmp_path: Path) 
     for name, text in BLOG.items():
         (tmp_path / name).write_text(text)
     for one in machines.hosts:
-        recipe = "printf 'FROM localhost/flotilla/busybox:1\\nRUN sleep 5\\nENV V=%s\\n' $v >/srv/tool/$v"
+        recipe = "printf 'FROM localhost/flotilla/busybox:1\\nENV V=%s\\n' $v >/srv/tool/$v"
         machines.on(one, f"mkdir /srv/tool; for v in first second; do {recipe}; done")
 
     def place(unit: str) -> str:
