@@ -40,7 +40,9 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     made = Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "reboots"), "dr-")
     try:
         made.up()
-        made.play("site.yml", fleet_reboot_window="00:00-00:00")
+        # one that has booted within the window waits for the next, and hosts have booted when this machine has
+        opens = made.on(HOSTS[0], "date +%H:%M").strip()
+        made.play("site.yml", fleet_reboot_window=f"{opens}-{opens}")
         text = "[Service]\\nExecStart=/bin/sleep infinity\\n"
         made.on(HOSTS[0], f"printf '{text}' > /root/stays@.service; fleetctl submit /root/stays@.service")
         made.on(HOSTS[0], f"fleetctl start {' '.join(UNITS)}")
@@ -65,7 +67,8 @@ def have_rebooted(lab: Lab) -> bool:
 
 
 def test_updates_stop_no_unit_and_take_turns(lab: Lab) -> None:
-    running = "systemctl show --property InvocationID 'stays@*' 'counter@*' docker.service fleet.service; docker ps -q"
+    # a systemd that was upgraded lists them in another order
+    running = "systemctl show -P InvocationID 'stays@*' 'counter@*' docker.service fleet.service | sort; docker ps -q"
     before = {host: lab.on(host, running) for host in HOSTS}
     member = {host: lab.on(host, "systemctl show --property InvocationID etcd.service") for host in HOSTS}
     begun = time.time()

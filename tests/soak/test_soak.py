@@ -168,6 +168,6 @@ def _check_that_nothing_is_left(lab: Lab) -> None:
     play(inventory(), OUTPUT / "soak-shop.log", "examples/services/shop.yml", "-e", "gone=true")
     for key in lab.keys("unit"):
         assert _ask(lab[0], "DELETE", key.removeprefix("unit/")) == 204
-    kinds = {"leader", "presence"}
+    kinds = {"leader", "notices", "presence"}
     wait("fleet's keys are gone", PATIENCE, lambda: {key.split("/")[0] for key in [*lab.keys()]} <= kinds, 0.5)
     wait("the units' files are gone", PATIENCE, lambda: not any(lab.each(lambda host: host.files()).values()), 0.5)
