@@ -163,6 +163,7 @@ def _expected_discovery(answer: Answer, recorded: dict[str, Any]) -> None:
     fields["Machine"].remove("name")
     fields["Unit"].remove("moved")
     fields["Unit"].remove("reason")
+    fields["UnitState"].remove("digest")
     fields["UnitState"].remove("error")
     assert fields == recorded["schemas"]
     methods = {

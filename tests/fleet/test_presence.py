@@ -66,14 +66,20 @@ async def test_a_restart_moves_nothing_however_long_it_takes(pair: list[FakeMach
 
 
 async def test_trouble_is_told_at_once_and_taken_back(pair: list[FakeMachine]) -> None:
-    pair[0].presence.tell_trouble("is not well")
+    async def tell(trouble: str) -> None:
+        def seen() -> list[str]:
+            machines = (one.engine.image.presence.get(pair[0].id) for one in pair if one.engine.leading)
+            return [machine.trouble for machine in machines if machine]
+
+        pair[0].presence.tell_trouble(trouble)
+        await until(lambda: seen() == [trouble], "the engine has heard of it")
+
     before = await pair[1].etcd.get(pair[0].keys.presence(pair[0].id))
+    await tell("is not well")
     for number in range(3):
         await put(pair[1], f"u{number}.service")
-        await asyncio.sleep(0.3)
     await until(lambda: len(pair[1].systemd.active) == 3, "all on the other machine")
-    pair[0].presence.tell_trouble("")
-    await asyncio.sleep(0.5)
+    await tell("")
     await put(pair[1], "v.service")
     await until(lambda: "v.service" in pair[0].systemd.active, "used again")
     after = await pair[1].etcd.get(pair[0].keys.presence(pair[0].id))
