@@ -11,6 +11,7 @@ import os
 import subprocess
 import sys
 import time
+import urllib.error
 import urllib.request
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -60,6 +61,8 @@ class Lab:
                 with urllib.request.urlopen(f"http://{address}:{port}{path}", timeout=seconds) as answer:
                     return str(answer.read().decode())
             except OSError as error:
+                if isinstance(error, urllib.error.HTTPError):
+                    error.close()
                 problem = error
         raise problem
 
