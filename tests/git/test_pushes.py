@@ -133,8 +133,7 @@ def test_what_is_pushed_is_deployed(machines: Machines) -> None:
 def test_a_version_that_fails_is_taken_back_and_the_reason_is_told(machines: Machines) -> None:
     commit = machines.push("three", checked=9)
     # the first words of it come while the version before is deployed again
-    ended = wait("the reason", 300, lambda: (job := machines.job()).get("reason", "").endswith("runs again") and job)
-    reason = ended["reason"]
+    reason = wait("why", 300, lambda: (told := machines.job().get("reason") or "").endswith("runs again") and told)
     assert reason.startswith(f"commit {commit} (Say three) failed: Unit shop-web@1.service")
     assert machines.says("two")
     assert reason in machines.on(machines.hosts[1], "fleetctl list-units")
