@@ -18,7 +18,7 @@ from ..plugin_utils._plan.hosts import Cluster, Host
 #: Files of functions, in plugin_utils/_plan
 ABOUT = [
     *("cloud_config", "compose", "discovery", "etcd_scale", "etcd_token", "etcd_upgrade"),
-    *("from_git", "netboot", "reset"),
+    *("from_git", "netboot", "packages", "reset"),
 ]
 
 

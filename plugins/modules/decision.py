@@ -29,7 +29,8 @@ options:
   about:
     description: What to decide about.
     type: str
-    choices: [cloud_config, compose, discovery, etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, reset]
+    choices:
+      [cloud_config, compose, discovery, etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages, reset]
     required: true
   given:
     description: What the function has to know beside variables, by the names of its arguments.

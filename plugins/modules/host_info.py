@@ -18,7 +18,7 @@ extends_documentation_fragment:
   - flotilla.cluster._attributes
 options:
   packages:
-    description: Names of Debian packages whose installed versions to return; V(*) stands for all that are installed.
+    description: Names of packages whose installed versions to return; V(*) stands for all that are installed.
     type: list
     elements: str
     default: []
@@ -93,6 +93,9 @@ host:
         pretty_name:
           description: Name for people.
           type: str
+    package_format:
+      description: V(deb) on Debian and what derives from it, else V(rpm).
+      type: str
     arch:
       description: Architecture as the kernel names it, for example V(x86_64) or V(aarch64).
       type: str

@@ -4,8 +4,8 @@
 
 """What C(host_info) reads: parsers that take text, and one function that reads the host.
 
-Nearly all comes from /proc, /etc and one netlink question; only dpkg and systemd-detect-virt are started, at the same
-time as the rest is read. The parsers are pure, so that tests can feed them files of other machines.
+Nearly all comes from /proc, /etc and one netlink question; only dpkg or rpm and systemd-detect-virt are started, while
+the rest is read. The parsers are pure, so that tests can feed them files of other machines.
 """
 
 from __future__ import annotations
@@ -25,7 +25,11 @@ from . import docker as _host_docker
 PACKAGE_NAME = re.compile(r"^[a-z0-9][a-z0-9+.-]+$")
 ALL_PACKAGES = "*"
 TEXT_LIMIT = 4096  # characters of a file that is looked at
-DPKG_QUERY = ("dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package} ${Version}\n")
+# By the format of packages. Without names they show all.
+PACKAGE_QUERY = {
+    "deb": ("dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package} ${Version}\n"),
+    "rpm": ("rpm", "--query", "--all", "--queryformat=installed %{NAME} %{VERSION}-%{RELEASE}\n"),
+}
 TCP_LISTEN, UDP_UNCONNECTED = "0A", "07"
 # Documentation prefixes (RFC 5737, RFC 3849): "connecting" a UDP socket sends nothing, it only asks the routing table.
 ROUTE_PROBES = ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"))
@@ -56,6 +60,11 @@ def parse_os_release(text: str) -> dict[str, str]:
         "codename": values.get("VERSION_CODENAME", ""),
         "pretty_name": values.get("PRETTY_NAME", ""),
     }
+
+
+def package_format(release: str) -> str:
+    """Of a system's own packages, by its os-release: each kind of system can have the other's tools as well."""
+    return "deb" if re.search(r"^ID(_LIKE)?=.*\b(debian|ubuntu)\b", release, re.MULTILINE) else "rpm"
 
 
 def _address(text: str) -> str:
@@ -146,7 +155,7 @@ def parse_routes(ipv4: str, ipv6: str) -> list[dict[str, str]]:
 
 
 def parse_packages(text: str) -> dict[str, str]:
-    """Installed packages from dpkg-query's "status name version" lines."""
+    """Installed packages from lines of "status name version"."""
     packages = {}
     for line in text.splitlines():
         fields = line.split(" ")
@@ -430,15 +439,17 @@ def read_host(
             raise ValueError(
                 f"packages: {name!r} cannot be the name of a package; use lower-case letters, digits, '+', '.' and '-'."
             )
-    names = [] if ALL_PACKAGES in packages else packages  # without names dpkg-query shows all
-    dpkg = _start([*DPKG_QUERY, *names]) if packages else None
+    names = [] if ALL_PACKAGES in packages else packages
+    release = _read("/etc/os-release") or _read("/usr/lib/os-release")
+    installed = _start([*PACKAGE_QUERY[package_format(release)], *names]) if packages else None
     detect = _start(["systemd-detect-virt"])
     now = time.time()
     booted = os.path.isdir("/run/systemd/system")
     memory = re.search(r"^MemTotal:\s+(\d+)", _read("/proc/meminfo"), re.MULTILINE)
     interfaces = read_interfaces()
     host: dict[str, t.Any] = {
-        "os": parse_os_release(_read("/etc/os-release") or _read("/usr/lib/os-release")),
+        "os": parse_os_release(release),
+        "package_format": package_format(release),
         "arch": os.uname().machine,
         "python": ".".join(str(part) for part in sys.version_info[:3]),
         "machine_id": _read("/etc/machine-id").strip(),
@@ -465,7 +476,7 @@ def read_host(
     if ports:
         host["listening"] = read_listening()
         host["other_etcd"] = read_other_etcd(host["listening"])
-    host["packages"] = parse_packages(_finish(dpkg))
+    host["packages"] = parse_packages(_finish(installed))
     host["virtualization"] = _finish(detect).strip() or "none"
     # Last, so that it is as close as possible to the time at which the controller gets it.
     host["time"] = time.time()

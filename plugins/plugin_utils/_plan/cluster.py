@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from . import docker, etcd, firewall, fleet, pki, preflight, settings
+from . import distributions, docker, etcd, firewall, fleet, pki, preflight, settings
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host, address
@@ -112,7 +112,7 @@ def _preflight(
         etcd_group=group,
         etcd_members=cluster.group(group),
         etcd_allow_even=hosts[0].values["etcd_allow_even"] or "etcd" in roles,
-        systems=asked.systems,
+        systems=distributions.ACCEPTED if asked.systems is None else asked.systems,
         clock_tolerance=asked.clock_tolerance,
     )
 
@@ -210,9 +210,8 @@ def _host_plan(
 ) -> HostPlan:
     asked = Bootstrap.of(host.values)
     wanted = asked.packages + asked.extra_packages if base else []
-    wanted = [*wanted, *(name for part in parts.present for name in part.packages)]
-    packages = [name for name in dict.fromkeys(wanted) if name not in host.packages]
-    of_services = sorted(cluster.service_packages.difference(host.packages)) if parts.fleet else []
+    packages = host.missing([*wanted, *(name for part in parts.present for name in part.packages)])
+    of_services = [name for name in sorted(cluster.service_packages) if parts.fleet and host.missing([name])]
     hostname = asked.hostname if base and asked.hostname != host.facts.get("hostname") else ""
     due = parts.pki is not None and parts.pki.due
     return HostPlan(

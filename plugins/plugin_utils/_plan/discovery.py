@@ -44,7 +44,7 @@ def problems_of(settings: Discovery, host: Host, reached: str) -> t.Iterator[str
             f"two of discovery_port, discovery_store_port and discovery_peer_port are {settings.port}: give three"
             " different ones"
         )
-    version = host.packages.get("etcd-server", "")
+    version = host.version("etcd-server")
     if settings.protocol == "v2" and (parse(version) or ())[:2] >= (3, 6):
         yield (
             f"discovery_protocol is v2, but etcd {version} of this host has no v2 API, which only etcd up to 3.5 has:"
@@ -70,7 +70,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
     url = f"{'https' if v3 else 'http'}://{in_url(reached)}:{settings.port}"
     store_url = url if v3 else f"http://127.0.0.1:{settings.store_port}"
     known = {**host.values, "host": in_url(reached), "url": url, "store_url": store_url}
-    packages = [name for name in settings.packages if name not in host.packages]
+    packages = [name for name in settings.packages if host.missing([name])]
 
     def unit(name: str) -> dict[str, str]:
         return {"path": f"/etc/systemd/system/{name}", "content": controller.render("discovery", f"{name}.j2", known)}

@@ -69,7 +69,6 @@ class Machine:
         self.controller = controller
         self.asked = asked = Docker.of(host.values)
         self.podman = asked.engine == "podman"
-        self.os = host.facts.get("os") or {"id": "", "version_id": "", "codename": ""}
         #: The docker that the machine has, {} where another one would be configured.
         self.present = {} if self.podman or asked.rootless_user else host.facts.get("docker") or {}
         self.in_use = bool(self.present.get("in_use"))
@@ -211,6 +210,8 @@ class Machine:
                     " set docker_repository_url"
                 )
             return
+        if not self.host.has_apt:
+            yield "docker_repository_url is for apt, which this system does not use: unset it, and install docker-ce"
         if not re.match(r"^https?://[^/ ]+(/[^ ]*)?$", asked.repository_url):
             yield (
                 f"docker_repository_url is {asked.repository_url}: give a URL such as"
@@ -243,16 +244,11 @@ class Machine:
             return asked.packages
         if self.podman:
             # Of these podman only recommends those for its rules, for names in networks, and for pods.
-            names = ["podman", "podman-docker", "iptables", "nftables", "catatonit"]
-            old = self.os["id"] == "ubuntu" and str(self.os["version_id"]) == "22.04"
-            names += [] if old else ["aardvark-dns"]
+            names = ["podman", "podman-docker", "iptables", "nftables", "catatonit", "aardvark-dns"]
         elif self.engine_package == "docker-ce":
             names = ["iptables"]
         else:
-            # Debian 13 has made the command a package of its own, which docker.io only recommends.
-            version = str(self.os["version_id"] or 13)
-            own = self.os["id"] == "debian" and int(version.partition(".")[0]) >= 13
-            names = ["docker.io", "iptables", *(["docker-cli"] if own else [])]
+            names = ["docker.io", "iptables"]
         if asked.rootless_user:
             # docker-ce-rootless-extras has a rootlesskit of its own
             names += ["dbus-user-session", "slirp4netns", "uidmap", *([] if asked.repository_url else ["rootlesskit"])]
@@ -270,7 +266,8 @@ class Machine:
             names += ["docker-ce-rootless-extras"] if asked.rootless_user else []
         versions = {name: asked.version for name in names if name != "containerd.io"}
         versions |= {"containerd.io": asked.containerd_version} if "containerd.io" in names else {}
-        suite = self.os.get("codename", "") if asked.repository_suite is None else asked.repository_suite
+        codename = self.host.facts.get("os", {}).get("codename", "")
+        suite = codename if asked.repository_suite is None else asked.repository_suite
         values = {
             **self.host.values,
             "suite": suite,

@@ -411,7 +411,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, reach: Access, op
     wanted = etcd_programs.release(asked, host.facts.get("arch", "x86_64"), installed)
     release = wanted if (origin or ("release" if options.obtainable else "")) == "release" else None
     settings = complete(asked, release)
-    version = release.version if release else host.packages.get("etcd-server", "")
+    version = release.version if release else host.version("etcd-server")
     programs = f"{etcd_programs.ROOT}/current" if release else "/usr/bin"
 
     watched = list(options.only) if options.only else [one.name for one in group if one.name in cluster.playing]

@@ -82,4 +82,4 @@ def origin(settings: Etcd, members: t.Sequence[Host]) -> str:
         return settings.source
     if settings.release_version or settings.release_url or any(map(release_of, members)):
         return "release"
-    return "distribution" if settings.enable_v2 or any("etcd-server" in host.packages for host in members) else ""
+    return "distribution" if settings.enable_v2 or any(host.version("etcd-server") for host in members) else ""

@@ -78,6 +78,8 @@ def problems_of(
         problems.append(
             f"fleet_public_ip of {host.name} is {public_ip}, which is none of the host's addresses ({known})"
         )
+    if settings.coreos_compat and not host.has_apt:
+        problems.append("fleet_coreos_compat needs dpkg, which this system does not use: set it to false")
     if host.values.get("fleet_source", "collection") != "collection":
         problems.append(
             f'fleet_source is "{host.values["fleet_source"]}", but upstream\'s fleet is no longer installed: remove'

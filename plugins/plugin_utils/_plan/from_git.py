@@ -131,8 +131,8 @@ def _compose_package(host: Host, version: str) -> tuple[list[str], str]:
         return [], ""
     if "docker-ce" in host.packages:
         return ["docker-compose-plugin"], ""
-    if host.facts["os"]["id"] == "debian" and int(host.facts["os"]["version_id"] or 0) > 12:
-        return ["docker-compose"], ""
+    if package := host.called("docker-compose-v2"):
+        return package, ""
     return [], (
         f"{host.name} has no docker compose 2 or later, and its distribution has none: put the program there as"
         " /usr/local/bin/docker-compose, or have docker from docker's own packages"

@@ -11,6 +11,8 @@ import functools
 import ipaddress
 import typing as t
 
+from . import distributions
+
 Values = t.Mapping[str, t.Any]
 
 
@@ -39,6 +41,25 @@ class Host:
     @property
     def packages(self) -> t.Mapping[str, str]:
         return t.cast("t.Mapping[str, str]", self.facts.get("packages", {}))
+
+    @property
+    def has_apt(self) -> bool:
+        return bool(self.facts.get("package_format", "deb") == "deb")
+
+    def called(self, package: str) -> list[str]:
+        """The packages of this host's distribution that stand for one of Debian 12."""
+        names = {**distributions.names(self.facts.get("os", {})), **self.values.get("bootstrap_package_names", {})}
+        there = names.get(package, [package]) or []
+        return [str(name) for name in (there if isinstance(there, list) else [there])]
+
+    def missing(self, packages: t.Iterable[str]) -> list[str]:
+        """Those of the packages that the host lacks, each once and by the names of its distribution."""
+        wanted = dict.fromkeys(name for package in packages for name in self.called(package))
+        return [name for name in wanted if name not in self.packages]
+
+    def version(self, package: str) -> str:
+        """The version that the host has of a package, "" for none."""
+        return next((self.packages[name] for name in self.called(package) if name in self.packages), "")
 
     def path(self, name: str) -> Values:
         """What the host has at a path that was looked at."""

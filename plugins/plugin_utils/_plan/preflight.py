@@ -39,7 +39,8 @@ def system_problems(host: t.Mapping[str, t.Any], systems: t.Mapping[str, t.Any])
         yield (
             f"the operating system is {shown} ({release['id']} {release['version_id'] or 'without version'});"
             f" supported are: {supported} (bootstrap_systems)."
-            + (" To try this one at your own risk, set bootstrap_systems: {}." if versions else "")
+            " To try this one at your own risk, set bootstrap_systems: {}"
+            + ("." if versions else ", and bootstrap_package_names for packages that Debian calls otherwise.")
         )
     if host["init"] != "systemd":
         yield f"process 1 is {host['init']}, not systemd; fleet and the roles need a host booted with systemd."

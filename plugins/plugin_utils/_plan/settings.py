@@ -234,7 +234,7 @@ class Bootstrap(Settings):
     ports: list[dict[str, t.Any]] | None
     etcd_group: str | None
     check_roles: list[str]
-    systems: dict[str, list[str]]
+    systems: dict[str, list[str]] | None
     clock_tolerance: float
 
 

@@ -5,6 +5,9 @@ bootstrap_packages: [ca-certificates, python3-requests]
 # Packages that later roles need, to be fetched in the same go.
 bootstrap_extra_packages: []
 
+# What packages of Debian 12 are called on the host, as {etcd-server: [etcd]}, for a distribution that roles do not know.
+bootstrap_package_names: {}
+
 # Seconds after which apt's package lists are too old to install from.
 bootstrap_apt_cache_valid: 86400
 
@@ -23,10 +26,8 @@ bootstrap_etcd_group:
 # Roles whose variables are checked before anything is changed; those of this collection that are not there are passed over.
 bootstrap_check_roles: [pki, etcd, docker, fleet]
 
-# Operating systems to accept: the ID in os-release and its versions. An empty one accepts all.
+# Operating systems to accept: the ID in os-release and its versions. An empty one accepts all. The default is those of docs/support.md.
 bootstrap_systems:
-  debian: ["12", "13"]
-  ubuntu: ["22.04", "24.04"]
 
 # Seconds that a host's clock may differ from the controller's.
 bootstrap_clock_tolerance: 5

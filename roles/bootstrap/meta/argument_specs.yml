@@ -18,6 +18,11 @@ argument_specs:
         type: list
         elements: str
         default: []
+      bootstrap_package_names: &package_names
+        description: For a distribution that roles do not know, what packages of Debian 12 are called there. Each name has a
+          list of names, which is empty where no package is needed.
+        type: dict
+        default: {}
       bootstrap_apt_cache_valid: &apt_cache_valid
         description: Seconds after which apt's package lists are too old to install from.
         type: int
@@ -65,11 +70,9 @@ argument_specs:
         elements: str
         default: [pki, etcd, docker, fleet]
       bootstrap_systems: &systems
-        description: Operating systems to accept, the ID in os-release and a list of versions. An empty one accepts all.
+        description: Operating systems to accept, the ID in os-release and a list of versions. An empty one accepts all. The
+          default is those of docs/support.md.
         type: dict
-        default:
-          debian: ["12", "13"]
-          ubuntu: ["22.04", "24.04"]
       bootstrap_clock_tolerance: &clock_tolerance
         description:
           - Seconds that a host's clock may differ from the controller's. Certificates and logs need clocks that agree.
@@ -92,6 +95,7 @@ argument_specs:
     options:
       bootstrap_packages: *packages
       bootstrap_extra_packages: *extra_packages
+      bootstrap_package_names: *package_names
       bootstrap_apt_cache_valid: *apt_cache_valid
   look:
     short_description: Look at the host only

@@ -1,6 +1,19 @@
 ---
-- name: install | Install what is missing
-  when: not __bootstrap_blind
+- name: install | Install what is missing, with dnf or whatever the system has
+  when: not __bootstrap_deb
+  block:
+    - name: install | Install
+      ansible.builtin.package:
+        name: "{{ __bootstrap_missing }}"
+
+    - name: install | Look at what is installed now
+      flotilla.cluster.host_info:
+        packages: ["*"]
+        ports: false
+      register: __bootstrap_now
+
+- name: install | Install what is missing, with apt
+  when: __bootstrap_deb and not __bootstrap_blind
   block:
     - name: install | Get new package lists in place of old ones
       ansible.builtin.include_tasks: update.yml

@@ -4,6 +4,13 @@
   ansible.builtin.include_tasks: look.yml
   when: __flotilla_look is not defined
 
+- name: packages | Decide which are missing
+  flotilla.cluster.decision:
+    about: packages
+  register: __bootstrap_packages
+
 - name: packages | Install them
   ansible.builtin.include_tasks: install.yml
+  vars:
+    __bootstrap_missing: "{{ __bootstrap_packages.missing }}"
   when: __bootstrap_missing | length > 0

@@ -94,7 +94,8 @@ def test_the_etcd_of_something_else_is_left_alone() -> None:
         (
             {"os": {"id": "fedora", "version_id": "41", "pretty_name": "Fedora Linux 41"}},
             "the operating system is Fedora Linux 41 (fedora 41); supported are: debian 12, 13; ubuntu 22.04, 24.04"
-            " (bootstrap_systems).",
+            " (bootstrap_systems). To try this one at your own risk, set bootstrap_systems: {}, and"
+            " bootstrap_package_names for packages that Debian calls otherwise.",
         ),
         (
             {"os": {"id": "debian", "version_id": "", "pretty_name": ""}},

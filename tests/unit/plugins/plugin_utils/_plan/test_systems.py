@@ -14,8 +14,8 @@ import typing as t
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.action.python_push import choose, read_probe
-from ansible_collections.flotilla.cluster.plugins.module_utils._host.facts import parse_os_release
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import docker, preflight
+from ansible_collections.flotilla.cluster.plugins.module_utils._host.facts import package_format, parse_os_release
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import distributions, docker, preflight
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.cluster import plan
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.docker_values import engine_problems
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Host
@@ -116,7 +116,7 @@ def problems(name: str, **given: t.Any) -> list[str]:
         "listening": [],
     }
     entry = {"host": found, "addresses": {"etcd_address": "192.0.2.11"}, "asked_at": NOW, "answered_at": NOW}
-    systems = machine(name, **given).values["bootstrap_systems"]
+    systems = given.get("bootstrap_systems", distributions.ACCEPTED)
     return preflight.problems({"core-01": entry}, etcd_members=["core-01"], systems=systems)
 
 
@@ -141,11 +141,11 @@ def test_it_is_accepted(name: str) -> None:
 def test_it_is_refused_in_one_sentence(name: str, shown: str) -> None:
     assert problems(name) == [
         f"core-01: the operating system is {shown}; supported are: debian 12, 13; ubuntu 22.04, 24.04"
-        " (bootstrap_systems)."
+        " (bootstrap_systems). To try this one at your own risk, set bootstrap_systems: {}"
         + (
-            " To try this one at your own risk, set bootstrap_systems: {}."
+            "."
             if name.startswith(("debian", "ubuntu"))
-            else ""
+            else ", and bootstrap_package_names for packages that Debian calls otherwise."
         )
     ]
     assert problems(name, bootstrap_systems={}) == []
@@ -172,7 +172,8 @@ def test_modules_run_by_the_systems_own_python_and_only_flatcar_needs_another(na
     ],
 )
 def test_the_command_of_docker_is_asked_for_where_it_is_a_package(name: str, cli: list[str]) -> None:
-    assert of_docker(machine(name)).packages == ["docker.io", "iptables", *cli, "busybox-static"]
+    one = machine(name)
+    assert one.missing(of_docker(one).packages) == ["docker.io", *cli, "iptables", "busybox-static"]
     own = of_docker(machine(name, docker_repository_url="https://mirror.example/docker/debian"))
     assert own.packages == ["iptables", "busybox-static"]
     assert own.repository
@@ -181,7 +182,8 @@ def test_the_command_of_docker_is_asked_for_where_it_is_a_package(name: str, cli
 
 @pytest.mark.parametrize(("name", "has_names"), [("debian-13", True), ("ubuntu-24.04", True), ("ubuntu-22.04", False)])
 def test_podman_comes_with_what_its_networks_and_pods_need(name: str, has_names: bool) -> None:
-    packages = of_docker(machine(name, docker_engine="podman")).packages
+    one = machine(name, docker_engine="podman")
+    packages = one.missing(of_docker(one).packages)
     assert {"podman", "nftables", "catatonit"} <= set(packages)
     assert ("aardvark-dns" in packages) is has_names
 
@@ -229,3 +231,33 @@ def test_the_archive_of_each_recorded_system_that_is_accepted_has_all_packages()
 def test_debian_11_is_refused_for_what_its_archive_lacks() -> None:
     assert asked_for("debian-11") - set(SYSTEMS["debian-11"].archive) == {"python3-dbus-fast"}
     assert SYSTEMS["debian-11"].archive["etcd-server"].startswith("3.3.")
+
+
+@pytest.mark.parametrize("given", [False, True])
+def test_another_distribution_takes_one_entry(given: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    names = {"etcd-server": ["etcd"], "etcd-client": ["etcd"], "docker.io": ["moby-engine"], "iptables": []}
+    if not given:
+        monkeypatch.setitem(distributions.NAMES, r"fedora \d+", names)
+    variables = {"etcd_source": "distribution", "bootstrap_package_names": names if given else {}}
+
+    def decided(installed: dict[str, str]) -> t.Any:
+        one = machine("fedora-42", installed, **variables)
+        return plan(cluster(one), Memory(), ["pki", "etcd", "docker", "fleet"]).hosts["core-01"]
+
+    missing = decided({}).packages
+    assert missing.count("etcd") == missing.count("moby-engine") == 1
+    assert not set(names) & set(missing)
+    assert decided(dict.fromkeys(missing, "3.5.13-1.fc42")).packages == []
+    assert machine("fedora-42", {"etcd": "3.5.13-1.fc42"}, **variables).version("etcd-server") == "3.5.13-1.fc42"
+
+
+def test_what_needs_apt_is_refused_without_it() -> None:
+    one = host(1, {"package_format": "rpm"}, fleet_coreos_compat=True, docker_repository_url="https://mirror.example/d")
+    said = " ".join(plan(cluster(one), Memory(), ["docker", "fleet"]).problems)
+    assert "docker_repository_url is for apt" in said
+    assert "fleet_coreos_compat needs dpkg" in said
+
+
+@pytest.mark.parametrize("name", SYSTEMS)
+def test_a_system_is_asked_for_packages_in_its_own_way(name: str) -> None:
+    assert package_format(SYSTEMS[name].release) == ("deb" if name.startswith(("debian", "ubuntu")) else "rpm")
