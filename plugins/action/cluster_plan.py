@@ -10,7 +10,6 @@ import dataclasses
 import os
 import typing as t
 
-from ansible.module_utils.urls import open_url
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight
@@ -61,6 +60,9 @@ def obtainable(plan: cluster.Plan) -> tuple[bool, str]:
     wanted = next(host.etcd.wanted for host in plan.hosts.values() if host.etcd)
     if os.path.exists(wanted.archive):
         return True, ""
+    # only a new cluster gets here, and this takes as long to load as all decisions together
+    from ansible.module_utils.urls import open_url
+
     try:
         with open_url(wanted.url, method="HEAD", timeout=5):
             return True, ""
