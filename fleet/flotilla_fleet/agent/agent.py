@@ -118,8 +118,8 @@ class Agent:
             self._halts.pop(name, None)
         else:
             if name not in self.local:
-                for other in filter(lambda other: triggered(other, ()), self.local):
-                    self._kick(other)
+                for trigger in self.local.triggers:
+                    self._kick(trigger)
             self.local.keep(name, local)
         self.publisher.changed(name)
 

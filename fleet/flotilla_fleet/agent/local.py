@@ -17,7 +17,7 @@ from ..state_files import StateFiles
 from ..unit.file import UnitFileError, parse_unit, requirements, unit_hash
 from ..unit.name import UnitNameError, is_part, is_quadlet, is_template, validate_unit_name
 from ..unit.option import UnitOption
-from ..unit.quadlet import own_options, service_of
+from ..unit.quadlet import own_options, service_of, triggered
 
 log = logging.getLogger(__name__)
 
@@ -137,6 +137,8 @@ class LocalUnits(dict[str, Local]):
         self._state_files = state_files
         self._units: dict[str, str] = {}
         """Quadlets by the name of their service."""
+        self.triggers: set[str] = set()
+        """Timers, paths and sockets, which may wait for their service to come."""
         directory.mkdir(mode=0o755, parents=True, exist_ok=True)
         for record_name in state_files.names("unit-"):
             self._recall(state_files.read(record_name))
@@ -150,6 +152,8 @@ class LocalUnits(dict[str, Local]):
 
     def _enter(self, name: str, local: Local) -> None:
         self[name] = local
+        if triggered(name, ()):
+            self.triggers.add(name)
         if local.services:
             self._units[local.services[0]] = name
 
@@ -174,6 +178,7 @@ class LocalUnits(dict[str, Local]):
 
     def forget(self, name: str) -> None:
         self._units.pop(self.service_of(name), None)
+        self.triggers.discard(name)
         self.pop(name, None)
         self._state_files.remove(_record_name(name))
 
@@ -213,7 +218,7 @@ class LocalUnits(dict[str, Local]):
             self._enter(path.name, Local(digest_of(text), own, services=services))
         except (OSError, UnitFileError) as exc:
             log.warning("%s is no unit file of ours: %s", path, exc)
-            self[path.name] = Local("", "")
+            self._enter(path.name, Local("", ""))
 
 
 def _record_name(name: str) -> str:

@@ -212,3 +212,13 @@ async def test_containers_that_were_stopped_with_their_pod_come_back_with_it(rig
 async def by_hand(rig: Rig, stop: Callable[[str], Awaitable[None]], name: str) -> None:
     await stop(name)
     rig.agent.on_job(name, Ended("done"))
+
+
+async def test_a_timer_is_started_once_its_service_is_there(rig: Rig) -> None:
+    timer = want("web.timer", "[Timer]\nOnCalendar=daily\n")
+    await rig.list(timer, want("web.container", f"{WEB}Bad=1\n"))
+    assert not rig.systemd.active
+    await rig.list(timer, want("web.container", WEB, "loaded"))
+    assert list(rig.systemd.active) == ["web.timer"]
+    await rig.list()
+    assert not rig.agent.local.triggers
