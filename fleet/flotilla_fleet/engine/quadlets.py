@@ -11,7 +11,7 @@ bind to each other.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from itertools import chain
@@ -92,7 +92,7 @@ def resolve(units: Mapping[str, Unit], targets: Mapping[str, Target], machines: 
         resolved[name] = replace(resolved[name], shared=replace(needs, conflicts=(*needs.conflicts, *others)))
     units = {**units, **resolved}
     shared = {name: _shared(unit) for name, unit in resolved.items() if not unit.is_global}
-    for unit, other in _orders(units):
+    for unit, other in _orders(units, resolved.values()):
         if unit.is_global:
             incomplete[unit.name] = f"depends on {other.name}, which one machine has: make that global, too"
         else:
@@ -104,9 +104,16 @@ def resolve(units: Mapping[str, Unit], targets: Mapping[str, Target], machines: 
     return Quadlets(units, incomplete, frozenset(chain.from_iterable(groups)))
 
 
-def _orders(units: Mapping[str, Unit]) -> Iterator[tuple[Unit, Unit]]:
+def _orders(units: Mapping[str, Unit], quadlets: Collection[Unit]) -> Iterator[tuple[Unit, Unit]]:
     """Units that are to run, each with one that it depends on and that is not global; one of the two is a Quadlet."""
-    wanted = [unit for unit in units.values() if unit.desired != INACTIVE]
+    names = {name for unit in quadlets for name in (unit.name, service_of(unit.name, unit.options))}
+    named = names.union(*(unit.dependencies for unit in quadlets))
+    # of thousands of units few may have to do with a Quadlet
+    wanted = [
+        unit
+        for unit in units.values()
+        if unit.desired != INACTIVE and (unit.name in named or not names.isdisjoint(unit.dependencies))
+    ]
     known = {
         name: unit for unit in wanted if not unit.is_global for name in (unit.name, service_of(unit.name, unit.options))
     }
