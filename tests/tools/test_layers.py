@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The product's Python files import one another without a circle, also inside of functions."""
+"""The product's Python files import one another without a circle, also inside of functions, and stay short."""
 
 from __future__ import annotations
 
@@ -39,6 +39,12 @@ def circle(folder: Path) -> list[str]:
 @pytest.mark.parametrize("folder", ["plugins", "fleet/flotilla_fleet"])
 def test_no_circle(folder: str) -> None:
     assert circle(ROOT / folder) == []
+
+
+@pytest.mark.parametrize("folder", ["plugins", "fleet", "roles", "tools"])
+def test_no_file_is_longer_than_600_lines(folder: str) -> None:
+    lengths = {str(path): len(path.read_text().splitlines()) for path in (ROOT / folder).rglob("*.py")}
+    assert {path: length for path, length in lengths.items() if length > 600} == {}, "split it where its jobs part"
 
 
 def test_an_import_in_a_function_closes_a_circle(tmp_path: Path) -> None:
