@@ -295,9 +295,9 @@ def options_env(variables: t.Iterable[tuple[str, str]]) -> str:
     return "\n".join(f"{name}={value}" for name, value in variables)
 
 
-def update_conf(update: t.Mapping[str, str], existing: str = "") -> str:
-    """update.conf with these settings in place of what it has of them, new ones at the end in order."""
-    return environment_file(dict(sorted((schema.UPDATE[key].env, value) for key, value in update.items())), existing)
+def update_conf(update: t.Mapping[str, str]) -> str:
+    """The lines of update.conf for these settings, in order."""
+    return environment_file(dict(sorted((schema.UPDATE[key].env, value) for key, value in update.items())))
 
 
 def environment_lines(addresses: t.Mapping[str, str]) -> dict[str, str]:

@@ -210,11 +210,12 @@ def mount_units(model: Model) -> list[Unit]:
     return units
 
 
-def ignition(model: Model, update_path: str = "/etc/flatcar/update.conf") -> str:
+def ignition(model: Model) -> str:
     """An Ignition 3.3 configuration as JSON."""
     units = [*models.merged_units(model), *mount_units(model)]
     networks = [unit for unit in units if unit.is_network]
-    ours = [*models.system_files(model, update_path), *(file for unit in networks for file in unit_paths(unit))]
+    system = models.system_files(model, "/etc/flatcar/update.conf")
+    ours = [*system, *(file for unit in networks for file in unit_paths(unit))]
     if model.hostname:
         ours.append(File("/etc/hostname", f"{model.hostname}\n".encode()))
     files = models.settled(model, ours)

@@ -282,7 +282,7 @@ class EtcdClient:
         )
         return _range_result(self.call("/kv/range", body))
 
-    def read_prefix(self, prefix: bytes, *, keys_only: bool = False, revision: int = 0, limit: int = 0) -> RangeResult:
+    def read_prefix(self, prefix: bytes, *, keys_only: bool = False, limit: int = 0) -> RangeResult:
         """Reads all keys below a prefix at one revision, page by page.
 
         :param limit: greatest number of keys to return, 0 for all
@@ -290,7 +290,7 @@ class EtcdClient:
         end = prefix_end(prefix)
         start = prefix
         kvs: list[KeyValue] = []
-        total = 0
+        total = revision = 0
         while True:
             room = limit - len(kvs) if limit else PAGE_KEYS
             page = self.range(start, end, limit=min(PAGE_KEYS, room), revision=revision, keys_only=keys_only)

@@ -73,15 +73,7 @@ def text_or_base64(data: bytes) -> str:
         return "base64:" + base64.b64encode(data).decode("ascii")
 
 
-def _read_file(path: str) -> bytes:
-    with open(path, "rb") as file:
-        return file.read()
-
-
-ReadFile = t.Callable[[str], bytes]
-
-
-def parse_wanted(raw: t.Any, default_state: str, read_file: ReadFile = _read_file) -> list[Wanted]:
+def parse_wanted(raw: t.Any, default_state: str) -> list[Wanted]:
     """The entries of option C(keys), whichever form they have.
 
     :param raw: a mapping of key to value, or a list of entries; for C(absent) an entry may be the key alone
@@ -99,7 +91,7 @@ def parse_wanted(raw: t.Any, default_state: str, read_file: ReadFile = _read_fil
             f"keys is {_kind(raw)}; give a mapping of keys to values, or a list of entries with key and value"
         )
     for number, entry in enumerate(entries, 1):
-        wanted.append(_parse_entry(entry, number, default_state, read_file))
+        wanted.append(_parse_entry(entry, number, default_state))
     _check_distinct(wanted)
     return wanted
 
@@ -124,7 +116,7 @@ def parse_prune(prefixes: t.Sequence[str], wanted: t.Sequence[Wanted]) -> list[b
     return parsed
 
 
-def _parse_entry(entry: t.Any, number: int, default_state: str, read_file: ReadFile) -> Wanted:
+def _parse_entry(entry: t.Any, number: int, default_state: str) -> Wanted:
     if isinstance(entry, str) and default_state == "absent":
         entry = {"key": entry}
     if not isinstance(entry, dict):
@@ -145,7 +137,7 @@ def _parse_entry(entry: t.Any, number: int, default_state: str, read_file: ReadF
         if prefix:
             raise OptionError(f"{name} has prefix=true, which only goes with state=absent; leave it out")
         ttl = _parse_number(name, entry, "ttl", "the seconds that the key is to live, or 0 for no end")
-        return Wanted(encoded(name, "key", key), _parse_value(name, entry, read_file), ttl=ttl, condition=condition)
+        return Wanted(encoded(name, "key", key), _parse_value(name, entry), ttl=ttl, condition=condition)
     given = [field for field in (*_VALUE_FIELDS, "ttl") if entry.get(field) is not None]
     if given:
         raise OptionError(f"{name} has a {given[0]} though its state is absent; leave one of them out")
@@ -167,7 +159,7 @@ def _parse_key(entry: dict[str, t.Any], number: int) -> str:
     return key
 
 
-def _parse_value(name: str, entry: dict[str, t.Any], read_file: ReadFile) -> bytes:
+def _parse_value(name: str, entry: dict[str, t.Any]) -> bytes:
     given = [field for field in _VALUE_FIELDS if entry.get(field) is not None]
     if len(given) != 1:
         seen = " and ".join(given) or "no value"
@@ -180,7 +172,8 @@ def _parse_value(name: str, entry: dict[str, t.Any], read_file: ReadFile) -> byt
     if not isinstance(path, str) or not path:
         raise OptionError(f"{name} has {_kind(path)} as its value_file; give the path of a file")
     try:
-        return read_file(path)
+        with open(path, "rb") as file:
+            return file.read()
     except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or error
         raise OptionError(

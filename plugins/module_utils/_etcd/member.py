@@ -251,7 +251,7 @@ class Members:
             leader = leader_of(view)
             # one that died leads on in what the others say, until they have elected another
             if leader is not None and leader.id == member.id and _answers(view, member):
-                self._move(view, leader, next_leader(view, leader))
+                self._move(leader, next_leader(view, leader))
             self._insist(
                 "/cluster/member/remove",
                 {"ID": str(member.id)},
@@ -271,7 +271,7 @@ class Members:
             what = "is a learner" if member.is_learner else "does not answer"
             raise MemberError(f"{wanted.shown} cannot lead: it {what}")
         if not self._check:
-            self._move(view, leader, member)
+            self._move(leader, member)
         return True
 
     def _follower(self, view: View, wanted: Wanted) -> bool:
@@ -284,10 +284,10 @@ class Members:
             # one member alone leads whatever anyone wishes
             return False
         if not self._check:
-            self._move(view, leader, target)
+            self._move(leader, target)
         return True
 
-    def _move(self, view: View, leader: Member, target: Member | None) -> None:
+    def _move(self, leader: Member, target: Member | None) -> None:
         """Only the leader itself takes the request."""
         if target is None:
             return

@@ -23,14 +23,7 @@ def watch_body(key: bytes, revision: int) -> dict[str, t.Any]:
 class EtcdStreamClient(EtcdClient):
     """A client that can also ask for streams."""
 
-    def stream(
-        self,
-        path: str,
-        body: dict[str, t.Any],
-        *,
-        endpoint: str | None = None,
-        silence: float | None = None,
-    ) -> t.Iterator[Fields]:
+    def stream(self, path: str, body: dict[str, t.Any], *, silence: float) -> t.Iterator[Fields]:
         """The results of a streaming request, one by one; from the first member that sends any.
 
         :param silence: seconds that a member may send nothing
@@ -39,7 +32,7 @@ class EtcdStreamClient(EtcdClient):
         :raises HttpError: when the stream breaks off
         """
         failures: dict[str, ClusterError] = {}
-        for url in [endpoint] if endpoint else list(self._order):
+        for url in list(self._order):
             begun = False
             try:
                 for result in self._results(url, path, body, silence):
@@ -53,7 +46,7 @@ class EtcdStreamClient(EtcdClient):
                 failures[url] = error
         raise unavailable(path, failures)
 
-    def _results(self, url: str, path: str, body: dict[str, t.Any], silence: float | None) -> t.Iterator[Fields]:
+    def _results(self, url: str, path: str, body: dict[str, t.Any], silence: float) -> t.Iterator[Fields]:
         if self._username and not self._authenticated:
             self._authenticate(url)
         headers = {"Authorization": self._token} if self._token else None

@@ -29,7 +29,6 @@ except ImportError:
 
 # A host's clock may be behind the controller's, so certificates become valid before they are made.
 BACKDATED = datetime.timedelta(days=1)
-USAGES = ("clientAuth", "serverAuth")
 COMMON_NAME_LIMIT = 64  # X.520 ub-common-name; OpenSSL refuses longer ones
 _LABEL = re.compile(r"[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?")
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----\n?", re.DOTALL)
@@ -261,7 +260,7 @@ def sans_of(certificate: x509.Certificate) -> frozenset[str]:
 
 
 def usages_of(certificate: x509.Certificate) -> frozenset[str]:
-    """Return the extended key usages among USAGES that a certificate carries."""
+    """Return which of the extended key usages clientAuth and serverAuth a certificate carries."""
     try:
         usage = certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
     except x509.ExtensionNotFound:

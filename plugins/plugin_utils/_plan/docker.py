@@ -292,11 +292,11 @@ class Machine:
     def _render(self, template: str, values: t.Mapping[str, t.Any] | None = None) -> str:
         return self.controller.render("docker", template, values or self.host.values)
 
-    def _script(self, name: str, source: str = "", **more: t.Any) -> File:
+    def _script(self, name: str, **more: t.Any) -> File:
         """A program of the role on the machine. No change of one restarts docker."""
         return {
             "path": f"{LIBRARY}/{name}",
-            "content": self._render(source or f"{name}.sh"),
+            "content": self._render(f"{name}.sh"),
             "mode": "0755",
             "restart": False,
             **more,

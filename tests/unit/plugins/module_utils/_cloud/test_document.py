@@ -483,7 +483,10 @@ def test_zero_false_and_nothing_are_left_out():
 
 def test_update_conf_and_environment_keep_what_they_do_not_know():
     existing = "GROUP=alpha\nX=1\nREBOOT_STRATEGY=reboot\n"
-    assert models.update_conf({"server": "https://u", "reboot_strategy": "off"}, existing) == (
+    assert models.update_conf({"server": "https://u", "reboot_strategy": "off"}) == (
+        "REBOOT_STRATEGY=off\nSERVER=https://u\n"
+    )
+    assert models.environment_file({"REBOOT_STRATEGY": "off", "SERVER": "https://u"}, existing) == (
         "GROUP=alpha\nX=1\nREBOOT_STRATEGY=off\nSERVER=https://u\n"
     )
     assert models.environment_file({"A": "1", "B": "2"}, "B=x\nLANG=C\n") == "B=2\nLANG=C\nA=1\n"
