@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Garbage in etcd: what it concerns stays as it is, and who owns the record writes it again."""
+"""Garbage in etcd: affected units are left alone, and the component that owns the record rewrites it."""
 
 from __future__ import annotations
 

@@ -70,9 +70,9 @@ def choose(session: Session, argument: str) -> Choice:
 def sources(session: Session, choice: Choice) -> set[Source]:
     """Where the units are now: where they are to be, and where a machine still tells of them."""
     units = {unit.name: unit for unit in session.client.units(namePrefix=choice.name) if choice.has(unit.name)}
-    found = {Source(state.name, state.machine_id) for state in session.client.states_named(units.keys())}
-    found |= {Source(unit.name, unit.machine_id) for unit in units.values() if unit.machine_id}
-    return {source for source in found if choice.machine in ("", source.machine)}
+    places = {Source(state.name, state.machine_id) for state in session.client.states_named(units.keys())}
+    places |= {Source(unit.name, unit.machine_id) for unit in units.values() if unit.machine_id}
+    return {source for source in places if choice.machine in ("", source.machine)}
 
 
 # -- lines in order ------------------------------------------------------------

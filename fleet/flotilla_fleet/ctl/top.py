@@ -43,7 +43,7 @@ class Use(NamedTuple):
 
 def uses(before: Answers, now: Answers) -> list[Use]:
     """Machines, then units, the busiest first. What was not there before has no processor time yet."""
-    found = []
+    rows = []
     for machine, answer in now.items():
         earlier = before.get(machine, {"at": 0, "units": {}})
         span = answer["at"] - earlier["at"]
@@ -51,8 +51,8 @@ def uses(before: Answers, now: Answers) -> list[Use]:
             spent = figures.get("cpu", 0) - earlier["units"].get(unit, {}).get("cpu", 0)
             known = unit in earlier["units"] and spent >= 0 and span > 0  # else it, or the machine, has begun anew
             name = "" if unit == MACHINE else unit
-            found.append(Use(name, machine, 100 * spent / span if known else None, figures.get("memory")))
-    return sorted(found, key=lambda use: (bool(use.unit), -(use.cpu or 0), -(use.memory or 0), use.unit, use.machine))
+            rows.append(Use(name, machine, 100 * spent / span if known else None, figures.get("memory")))
+    return sorted(rows, key=lambda use: (bool(use.unit), -(use.cpu or 0), -(use.memory or 0), use.unit, use.machine))
 
 
 def pause(answers: Answers) -> float:

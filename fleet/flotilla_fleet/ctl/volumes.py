@@ -171,19 +171,19 @@ def unsaved(containers: Iterable[str], volumes: Iterable[str], saved: Collection
     :arg volumes: name and folder of each
     :arg saved: folders of which there is a backup
     """
-    found = {place: name for name, place in (volume.split(" ", 1) for volume in volumes) if not _ANONYMOUS.match(name)}
+    named = {place: name for name, place in (volume.split(" ", 1) for volume in volumes) if not _ANONYMOUS.match(name)}
     users = dict[str, str]()
     for text in containers:
         unit, mounts = text.split(" ", 1)
         for mount in json.loads(mounts):
             place = mount["Source"]
             if mount["RW"] and (
-                place in found or (mount["Type"] == "bind" and not re.fullmatch(SYSTEM_FOLDERS, place))
+                place in named or (mount["Type"] == "bind" and not re.fullmatch(SYSTEM_FOLDERS, place))
             ):
                 users[place] = unit
     return sorted(
-        f"{found.get(place, place)} ({users.get(place) or 'nothing uses it now'})"
-        for place in {*found, *users}.difference(saved)
+        f"{named.get(place, place)} ({users.get(place) or 'nothing uses it now'})"
+        for place in {*named, *users}.difference(saved)
     )
 
 
@@ -505,8 +505,8 @@ def _find(replica: Replica, moment: str) -> None:
     if backup is None:
         first = f"the oldest is {described(backups[0], datetime.now(UTC))}" if backups else "there is none at all"
         raise CtlError(f"{replica.unit} has no backup until {until:%Y-%m-%d %H:%M:%S %Z}: {first}")
-    found = {"id": backup.id, "told": described(backup, datetime.now(UTC)), "folders": list(replica.record.folders)}
-    out(json.dumps({**found, "is_there": is_there}))
+    answer = {"id": backup.id, "told": described(backup, datetime.now(UTC)), "folders": list(replica.record.folders)}
+    out(json.dumps({**answer, "is_there": is_there}))
 
 
 def _unsaved() -> None:

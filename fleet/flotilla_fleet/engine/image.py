@@ -93,7 +93,7 @@ class Image:
         try:
             records[index] = _decode(kind, machine, name, kv)
         except RecordError as exc:
-            log.error("%s: what it concerns stays as it is", exc)
+            log.error("%s: affected units are left alone", exc)
             records.pop(index, None)
             self.broken.add(key)
         return True

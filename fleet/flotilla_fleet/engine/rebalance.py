@@ -32,10 +32,10 @@ def rebalance(snapshot: Snapshot, most: int) -> tuple[Move, ...]:
     planner.spread_globals()
     moves: dict[str, Move] = {}
     while len(moves) < most:
-        found = _best_move(planner, moves)
-        if found is None:
+        best = _best_move(planner, moves)
+        if best is None:
             break
-        move, units = found
+        move, units = best
         moves[move.name] = move
         for name in units:
             planner.hosts[move.source].remove(name)

@@ -234,12 +234,12 @@ def metadata(key: str, text: str) -> dict[str, str]:
 
 def _days(text: str) -> frozenset[int]:
     """Days as systemd writes them, "Sat,Sun" or "Mon..Fri"; "" is every day. Raises ValueError for others."""
-    found: set[int] = set()
+    days: set[int] = set()
     for part in text.split(",") if text else ["Mon..Sun"]:
         first, _dots, last = part.partition("..")
         begin, end = (DAYS.index(day.capitalize()) for day in (first, last or first))
-        found.update(day % 7 for day in range(begin, end + 1 if begin <= end else end + 8))
-    return frozenset(found)
+        days.update(day % 7 for day in range(begin, end + 1 if begin <= end else end + 8))
+    return frozenset(days)
 
 
 def window(key: str, text: str) -> Window | None:
