@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -66,6 +67,13 @@ def test_private_variables_begin_with_two_underscores(role: Path) -> None:
     for path in role.glob("vars/*.yml"):
         for name in load(path):
             assert name.startswith((f"__{role.name}_", "__flotilla_host")), f"{path.name}: {name}"
+
+
+def test_private_variables_of_other_roles_are_left_alone(role: Path) -> None:
+    shared = {"__flotilla_host", "__flotilla_look", "__flotilla_plan", "__flotilla_roles", "__flotilla_services"}
+    for path in (*role.rglob("*.yml"), *role.rglob("*.j2")):
+        names = set(re.findall(r"\b__[a-z]\w*[a-z]\b", path.read_text())) - shared
+        assert [name for name in names if not name.startswith(f"__{role.name}_")] == [], path
 
 
 def test_every_default_is_an_option(role: Path) -> None:
