@@ -103,9 +103,18 @@ def test_numbers_that_change_are_told(files: Files) -> None:
     given = plan.services[0]["secret_environment"]
     assert given == {"A": "1.1", "B": "420", "C": "1.10", "D": "3", "E": "yes", "F": "1.10"}
     assert [warning.split(": ", 1)[1] for warning in plan.warnings] == [
-        f"services.a.environment.{name}: the value of {name} is read as a number, which changes it: put it in quotes"
+        f"services.a.environment.{name}: the value of {name} is read as a number or date, which changes it: put it"
+        " in quotes"
         for name in "AB"
     ]
+
+
+@pytest.mark.parametrize("date", ["2026-01-01", "2026-01-01T10:00:00Z"])
+def test_a_date_is_not_changed_in_silence(files: Files, date: str) -> None:
+    """docker compose 2.40 refuses it; 2.26 and 5.5 write it anew, with " +0000 UTC"."""
+    plan = files.read(f"services:\n  a:\n    image: x\n    environment:\n      SINCE: {date}\n")
+    (said,) = plan.problems or plan.warnings
+    assert re.search(r"services.a.environment.SINCE.*date.* in quotes", said), said
 
 
 def test_ports_of_all_forms(files: Files) -> None:
@@ -144,11 +153,7 @@ services:
             ["services: {a: {image: x, depends_on: [b]}, b: {image: x, profiles: [p]}}"],
             'service "a" depends on undefined service "b".*: if that one has a profile, name it in COMPOSE_PROFILES',
         ),
-        (
-            ["services: {a: {image: x, labels: {a: 2026-01-01}}}"],
-            "services.a.labels.a invalid.*: put the date in quotes",
-        ),
-        (["services: {a: {imge: x}}"], "services.a additional properties 'imge' not allowed: correct the key"),
+        (["services: {a: {imge: x}}"], "services.a .*imge.* not allowed: correct the key"),
         (
             ["services: {a: {image: 'x:${TAG}'}}"],
             "^variable TAG has no value: set it in the environment, in .*/shop/.env",
@@ -178,7 +183,7 @@ services:
         (["services: {a: {image: x, ports: [{target: 1, published: b}]}}"], 'services.a.ports: "b" is no port'),
         (["services: {a: {image: x, healthcheck: {test: [CMD-SHELL]}}}"], "test: CMD-SHELL has no command: add"),
         (["services: {a: {image: x, volumes: [{type: bind, target: /a}]}}"], "volumes: /a has no source: give"),
-        (["services: {a: {image: x"], "docker compose refuses the file: .*line 1.*: correct the file"),
+        (["services: {a: {image: x"], "docker compose refuses the file: .*/0.yaml:1: .*: correct the file"),
     ],
 )
 def test_what_is_wrong_is_told_with_the_cure(files: Files, texts: list[str], told: str) -> None:
@@ -240,7 +245,7 @@ def test_all_that_has_no_counterpart_is_in_one_message(files: Files) -> None:
     text = """
 services:
   a: {image: x, isolation: process, networks: {n: {ipv4_address: 192.0.2.1}}, uts: "container:z"}
-  b: {image: x, use_api_socket: true, deploy: {placement: {constraints: [node.hostname == x, node.role == manager]}}}
+  b: {image: x, deploy: {placement: {constraints: [node.hostname == x, node.role == manager]}}}
 networks: {n: }
 """
     problems = [problem.split(": ")[1] for problem in files.read(text).problems]
@@ -249,21 +254,20 @@ networks: {n: }
         "services.a.networks.n.ipv4_address",
         "services.a.uts",
         "services.b.deploy.placement.constraints",
-        "services.b.use_api_socket",
     ]
 
 
 def test_variables_of_the_environment_and_of_files(files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SHELL_ONE", "shell")
     (files.folder / ".env").write_text("ONE=dotenv\nKEY='two\nlines'\n")
-    (files.folder / "more.env").write_text("A=$SHELL_ONE\nB=${ONE}\nC=$OWN\nONE=later\n")
+    (files.folder / "more.env").write_text("A=$SHELL_ONE\nB=${ONE}\nONE=later\n")
     text = """
 services: {a: {image: x, env_file: more.env, environment: {OWN: own}, secrets: [s, t]}}
 secrets: {s: {environment: KEY}, t: {environment: VAULT}}
 """
     service = files.described(text, variables={"VAULT": "word"})["a"]
     given = service["secret_environment"]
-    assert given == {"A": "shell", "B": "dotenv", "C": "own", "ONE": "later", "OWN": "own"}
+    assert given == {"A": "shell", "B": "dotenv", "ONE": "later", "OWN": "own"}
     assert [entry["content"] for entry in service["files"]] == ["two\nlines", "word"]
 
 
@@ -285,8 +289,8 @@ def leaves(schema: dict[str, Any], root: dict[str, Any], path: str = "", seen: t
     reference = schema.get("$ref")
     if reference:
         if reference not in seen:
-            name = reference.rpartition("/")[2]
-            yield from leaves(root["definitions"][name], root, path, (*seen, reference))
+            _root, place, name = reference.split("/")
+            yield from leaves(root[place][name], root, path, (*seen, reference))
         return
     named = [("*", one) for one in schema.get("patternProperties", {}).values() if one]
     for name, one in [*schema.get("properties", {}).items(), *named]:

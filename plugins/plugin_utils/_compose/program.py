@@ -27,12 +27,17 @@ _CURES = {
     "depends on undefined service": "if that one has a profile, name it in COMPOSE_PROFILES",
     "is missing a value": "set the variable in the environment or in .env",
     "dependency cycle detected": "remove one of these from depends_on or links",
-    "additional properties": "correct the key, or remove it; what begins with x- is left alone",
+    "additional propert": "correct the key, or remove it; what begins with x- is left alone",
 }
 
 
 class ComposeError(Exception):
     """Why there is nothing to deploy, in one sentence."""
+
+
+def is_current(version: str) -> bool:
+    """Whether "version --short" is that of docker compose 2 or later. Some builds, as conda-forge's, only say "dev"."""
+    return bool(version) and not re.match(r"v?[01]\.", version)
 
 
 def _program() -> list[str]:
@@ -44,7 +49,7 @@ def _program() -> list[str]:
                 [*command, "version", "--short"], capture_output=True, text=True, check=False, timeout=_SECONDS
             )
             version = done.stdout.strip().lstrip("v")
-            if not done.returncode and int(re.match(r"\d*", version)[0] or 0) > 1:  # type: ignore[index]
+            if not done.returncode and is_current(version):
                 return command
             old = old or version
     raise ComposeError(
@@ -103,9 +108,9 @@ class Compose:
         logged = [match for line in lines if (match := re.match(r'time=\S+ level=\w+ msg=(".*"|\S+)$', line))]
         if done.returncode:
             said = " ".join(line for line in lines if not line.startswith("time="))
-            place = _no_yaml(self._files) if re.search(r"(^|\s)yaml: ", said) else ""
+            place = _no_yaml(self._files) if re.search(r"(^|\s)(yaml: |go-yaml load error)", said) else ""
             said = f"{place} ({said})" if place else said
-            cure = next((cure for words, cure in _CURES.items() if words in said), "correct the file")
+            cure = next((cure for words, cure in _CURES.items() if words.lower() in said.lower()), "correct the file")
             raise ComposeError(f"docker compose refuses the file: {said}: {cure}")
         warnings = [str(json.loads(match[1])) if match[1][0] == '"' else match[1] for match in logged]
         return _single(json.loads(done.stdout)), warnings

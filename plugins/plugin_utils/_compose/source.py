@@ -12,8 +12,8 @@ import typing as t
 
 import yaml
 
-# what has another value once YAML has read it as a number
-_NUMBER = re.compile(r"[-+.]?[0-9][0-9a-zA-Z_.+-]*")
+# what has another value once YAML has read it as a number or a date
+_NUMBER = re.compile(r"[-+.]?[0-9][0-9a-zA-Z_.+: -]*")
 # where docker compose makes texts of numbers
 _TEXTS = ("environment", "labels", "annotations", "sysctls")
 # unquoted, each ends a command that is one text
@@ -90,7 +90,9 @@ class Source:
                 text = written.get(variable)
                 if isinstance(text, str) and text != value and _NUMBER.fullmatch(text):
                     # without the value, which may be a password
-                    sentence = f"the value of {variable} is read as a number, which changes it: put it in quotes"
+                    sentence = (
+                        f"the value of {variable} is read as a number or date, which changes it: put it in quotes"
+                    )
                     yield f"{key}.{variable}", sentence
         for key in ("configs", "secrets"):
             modes = {_inner(entry, ["mode"]) for entry in self.value("services", name, key) or ()}

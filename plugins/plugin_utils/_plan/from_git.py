@@ -13,6 +13,7 @@ import subprocess
 import typing as t
 
 from ...module_utils._unit.records import FILES
+from .._compose.program import is_current
 from .._service import command_line as _command_line
 from .._service import proxy as _proxy
 from .hosts import Cluster, Controller, Host
@@ -127,7 +128,7 @@ def _problems(
 
 def _compose_package(host: Host, version: str) -> tuple[list[str], str]:
     """The package with docker compose that a machine lacks, or why there is none."""
-    if int((re.match(r"v?(\d+)", version) or ["", "0"])[1]) > 1:
+    if is_current(version):
         return [], ""
     if "docker-ce" in host.packages:
         return ["docker-compose-plugin"], ""

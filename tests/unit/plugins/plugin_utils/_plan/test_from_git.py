@@ -80,6 +80,7 @@ def test_what_cannot_work_is_refused(given, problem):
 
 
 def test_docker_compose_comes_from_where_docker_does():
+    assert planned(docker_compose="dev").problems == []
     assert planned(docker_compose="", version="13").packages[-1] == "docker-compose"
     assert planned(docker_compose="", packages=["docker-ce"]).packages[-1] == "docker-compose-plugin"
     assert "docker-compose" not in planned(docker_compose="", version="13", paths={"quadlets": "shop"}).packages
