@@ -226,6 +226,14 @@ def test_parts_of_a_folder_stay_while_others_name_them(ctl: Ctl) -> None:
     assert ctl("destroy", "app.network")[1] == "Destroyed app.network\n"
 
 
+def test_a_part_stays_that_only_a_part_of_others_names(ctl: Ctl) -> None:
+    Path("shop/base.image").write_text("[Image]\nImage=base\n")
+    Path("own.volume").write_text("[Volume]\nDriver=image\nImage=base.image\n")
+    Path("blog.container").write_text("[Container]\nImage=blog\nVolume=own.volume:/data\n")
+    assert ctl("start", "shop/", "own.volume", "blog.container")[0] == 0
+    assert ctl("destroy", "shop/")[2] == "Unit base.image stays, as own.volume names it\n"
+
+
 def test_quadlets_in_folders_below_come_along(ctl: Ctl) -> None:
     Path("shop/more/still").mkdir(parents=True)
     Path("shop/more/still/db.container").write_text("[Container]\nImage=db\n")

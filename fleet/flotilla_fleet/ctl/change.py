@@ -516,13 +516,15 @@ def _without_needed(session: Session, names: list[str], arguments: list[str]) ->
     spare = set(filter(is_part, names)).difference(map(mangle, arguments))
     stored = {unit.name: unit.options for unit in session.client.units()} if spare else {}
     users = [name for name in stored if is_quadlet(name) and _runs(name) and name not in names]
-    stay: dict[str, str] = {}
+    named: dict[str, str] = {}
+    # a part may be named by one that is not of the folder
     for user in users:
         for name in references(user, stored[user]):
             for part in (name, template_of(name)):
-                if part in spare and part in stored and part not in stay:
-                    stay[part] = user
+                if is_part(part) and part in stored and part not in named:
+                    named[part] = user
                     users.append(part)
+    stay = {part: user for part, user in named.items() if part in spare}
     for part, user in stay.items():
         err(f"Unit {part} stays, as {user} names it")
     return [name for name in names if name not in stay]
