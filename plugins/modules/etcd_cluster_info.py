@@ -138,6 +138,13 @@ leader:
   returned: when the cluster was asked
   type: str
   sample: core-01
+restart_order:
+  description: Names of the members in the order in which to restart them. The leader is last, as
+    its restart costs an election.
+  returned: when the cluster was asked
+  type: list
+  elements: str
+  sample: [core-02, core-03, core-01]
 alarms:
   description: Alarms that are on.
   returned: with O(details) or O(limits)
@@ -383,7 +390,8 @@ def more(
         result["findings"] = problems + (_etcd_check.member_findings(view, details, limits, now()) if view else [])
     members = describe(view, details)
     leader = next((member["name"] for member in members if member["leader"]), "")
-    return {**result, "members": members, "leader": leader}
+    order = sorted((member["name"] for member in members if member["joined"]), key=lambda name: name == leader)
+    return {**result, "members": members, "leader": leader, "restart_order": order}
 
 
 def alarms(view: View | None, params: dict[str, t.Any]) -> list[dict[str, str]]:

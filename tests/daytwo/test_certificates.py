@@ -11,6 +11,7 @@ from __future__ import annotations
 import http.client
 import json
 import os
+import re
 import socket
 import ssl
 from collections.abc import Iterator
@@ -171,9 +172,13 @@ def test_an_authority_that_changed_restarts_members_one_at_a_time(lab: Certifica
     """Whoever changed it: what a member was started with decides."""
     peers, clients = (lab.folder / f"pki/etcd-{name}-ca.crt" for name in ("peer", "client"))
     peers.write_text(peers.read_text() + clients.read_text())
+    leader = re.search(r"https://(\S+):2379(, [^,]+){3}, true", lab.etcdctl("endpoint status --cluster"))
     with lab.written("a changed authority"):
         said = lab.play("site.yml")
-    assert said.count("roll_member | Restart]") == len(HOSTS)
+    restarted = re.findall(r"roll_member \| Restart] \**\nchanged: \[(\S+)]", said)
+    assert sorted(restarted) == lab.hosts
+    assert leader
+    assert restarted[-1] == lab.hosts[lab.addresses.index(leader[1])]
     assert unchanged(lab.play("site.yml"))
 
 

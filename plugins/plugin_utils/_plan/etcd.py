@@ -395,6 +395,19 @@ def _packages(settings: Etcd, from_distribution: bool) -> list[str]:
     return [*(["etcd-server", "etcd-client"] if from_distribution else []), "python3-requests"]
 
 
+def _upgrade_problems(asked: Etcd, release: etcd_programs.Release | None) -> t.Iterator[str]:
+    if release is None:
+        yield (
+            f"etcd comes from the distribution (etcd_source is {asked.source}): an upgrade goes to a release, so set"
+            " etcd_source to release in the inventory"
+        )
+    if "snapshot-count" in asked.extra_flags:
+        yield (
+            "etcd_extra_flags sets snapshot-count, which the upgrade itself has to set for a while: leave it out until"
+            " it is done"
+        )
+
+
 def plan(host: Host, cluster: Cluster, controller: Controller, reach: Access, options: Options = DEFAULT) -> Plan:
     """Decide about one host of the group.
 
@@ -422,6 +435,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, reach: Access, op
         members=members,
         by_host={member["host"]: member for member in members},
         problems=_data_problems(host, asked.data_dir)
+        + (list(_upgrade_problems(asked, release)) if options.upgrade else [])
         + etcd_values.problems(
             members,
             host.name,

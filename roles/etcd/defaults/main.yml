@@ -63,7 +63,7 @@ etcd_source: auto
 etcd_packages:
 
 # Version of the release. "" keeps the one that members have; for a new cluster, and for etcd_upgrade.yml, it is the newest
-# etcd 3.6 whose archives this collection knows, 3.6.14.
+# etcd 3.6 whose archives this collection knows.
 etcd_release_version: ""
 
 # URL below which archives lie as v<version>/etcd-v<version>-linux-<architecture>.tar.gz.
@@ -72,7 +72,7 @@ etcd_release_mirror: https://storage.googleapis.com/etcd
 # https:// URL of the release's .tar.gz, or the absolute path of one on the controller, in place of the mirror.
 etcd_release_url: ""
 
-# SHA-256 of that archive, in hexadecimal. "" is the one this collection knows (3.6.14, 3.7.1, and 3.5.33 for amd64).
+# SHA-256 of that archive, in hexadecimal. "" is the one this collection knows.
 etcd_release_sha256: ""
 
 # Folder on the controller that keeps downloaded archives.

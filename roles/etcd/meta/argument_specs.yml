@@ -107,7 +107,7 @@ argument_specs:
         elements: str
       etcd_release_version:
         description: Version of the release. "" keeps the one that members have; for a new cluster, and for etcd_upgrade.yml,
-          it is the newest etcd 3.6 whose archives this collection knows, 3.6.14.
+          it is the newest etcd 3.6 whose archives this collection knows.
         type: str
         default: ''
       etcd_release_mirror:
@@ -120,8 +120,7 @@ argument_specs:
         type: str
         default: ''
       etcd_release_sha256:
-        description: SHA-256 of that archive, in hexadecimal. "" is the one this collection knows (3.6.14, 3.7.1, and
-          3.5.33 for amd64).
+        description: SHA-256 of that archive, in hexadecimal. "" is the one this collection knows.
         type: str
         default: ''
       etcd_release_cache:
@@ -270,7 +269,7 @@ argument_specs:
         default: etcd
       etcd_release_version:
         description: Version of the release. "" keeps the one that members have; for a new cluster, and for etcd_upgrade.yml,
-          it is the newest etcd 3.6 whose archives this collection knows, 3.6.14.
+          it is the newest etcd 3.6 whose archives this collection knows.
         type: str
         default: ''
       etcd_release_mirror:
@@ -283,8 +282,7 @@ argument_specs:
         type: str
         default: ''
       etcd_release_sha256:
-        description: SHA-256 of that archive, in hexadecimal. "" is the one this collection knows (3.6.14, 3.7.1, and
-          3.5.33 for amd64).
+        description: SHA-256 of that archive, in hexadecimal. "" is the one this collection knows.
         type: str
         default: ''
       etcd_release_cache:

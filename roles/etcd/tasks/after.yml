@@ -2,7 +2,7 @@
 # Entry point for a play that runs several services in one go: everything that comes after the unit.
 - name: after | Restart members one at a time
   ansible.builtin.include_tasks: roll.yml
-  when: __etcd_pending | length > 0
+  when: __etcd_pending
 
 - name: after | Have no token left
   ansible.builtin.include_tasks: discovered.yml

@@ -13,4 +13,4 @@
 
 - name: Finish
   ansible.builtin.include_tasks: after.yml
-  when: __etcd_pending | length > 0 or __etcd_plan.token_left
+  when: __etcd_pending or __etcd_plan.token_left

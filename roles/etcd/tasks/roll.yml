@@ -10,9 +10,9 @@
       register: __etcd_whole
       run_once: true
 
-    # The leader comes last: every restart of it costs an election.
+    # All hosts that are due go through the same list, so that each waits for those before it.
     - name: roll | Restart the next member
       ansible.builtin.include_tasks: roll_member.yml
-      loop: "{{ __etcd_pending | reject('in', __etcd_leaders) + __etcd_pending | select('in', __etcd_leaders) }}"
+      loop: "{{ __etcd_whole.restart_order }}"
       loop_control:
         loop_var: __etcd_rolling

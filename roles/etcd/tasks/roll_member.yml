@@ -1,6 +1,6 @@
 ---
 - name: roll_member | Restart one member and see the cluster whole again
-  when: inventory_hostname == __etcd_rolling
+  when: __etcd_plan.by_host[inventory_hostname].name == __etcd_rolling
   any_errors_fatal: true
   block:
     # Others elect a leader only when they miss the old one; asked to, they have a new one at once.

@@ -7,15 +7,6 @@
 - name: upgrade | Look at all members
   ansible.builtin.include_tasks: whole.yml
 
-- name: upgrade | Refuse what is no upgrade
-  ansible.builtin.fail:
-    msg: >-
-      {{ 'etcd comes from the distribution (etcd_source is ' ~ etcd_source ~ '): an upgrade goes to a release, so set'
-      ~ ' etcd_source to release in the inventory' if __etcd_plan.release is none
-      else 'etcd_extra_flags sets snapshot-count, which the upgrade itself has to set for a while: leave it out until it is done' }}
-  when: __etcd_plan.release is none or 'snapshot-count' in etcd_extra_flags
-  run_once: true
-
 - name: upgrade | Go to the version
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __etcd_access.patient }}"
@@ -51,12 +42,11 @@
 
     - name: upgrade | Take the next member there
       ansible.builtin.include_tasks: roll_member.yml
-      loop: "{{ __etcd_due | reject('in', __etcd_leaders) + __etcd_due | select('in', __etcd_leaders) }}"
+      loop: "{{ __etcd_whole.restart_order | select('in', __etcd_step.due) }}"
       loop_control:
         loop_var: __etcd_rolling
       when: not ansible_check_mode
       vars:
-        __etcd_due: "{{ __etcd_plan.members | selectattr('name', 'in', __etcd_step.due) | map(attribute='host') }}"
         __etcd_flush_first: "{{ __etcd_step.flush }}"
 
     - name: upgrade | Say what would be done

@@ -16,6 +16,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster imp
     judge,
     problems_of,
 )
+from ansible_collections.flotilla.cluster.plugins.modules import etcd_cluster_info
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import ANY, Exchange
 
 NAMES = ["core-01", "core-02", "core-03"]
@@ -127,6 +128,11 @@ def test_the_whole_module(serve, run_module):
     (found,) = result["members"]
     assert found["id"] == "5"
     assert (found["joined"], found["leader"], found["version"]) == (True, True, "3.6.14")
+
+
+def test_the_leader_restarts_last():
+    result = etcd_cluster_info.more(view(), [], {"details": False, "hash": False}, None)
+    assert (result["leader"], result["restart_order"]) == ("core-01", ["core-02", "core-03", "core-01"])
 
 
 def test_it_waits_for_a_leader(serve, run_module):

@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import etcd_upgrade
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import etcd, etcd_upgrade
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
 
 
@@ -72,3 +72,16 @@ def test_a_play_without_raft_snapshots_does_not_take_a_step_that_needs_them():
     (problem,) = planned(("3.5.33", "3.5.32"), "3.6.14", flushes=False).problems
     assert problem.startswith("members of etcd 3.5.32, 3.5.33 may hold log entries that 3.6.14 cannot read")
     assert planned(("3.6.14",), "3.6.16", flushes=False).problems == []
+
+
+def test_what_is_no_upgrade_is_refused_in_one_message():
+    def problems(upgrade, **variables):
+        one = host(**variables)
+        hosts = cluster(one)
+        return etcd.plan(one, hosts, Memory(), etcd.access(one, hosts, ""), etcd.Options(upgrade=upgrade)).problems
+
+    given = {"etcd_source": "distribution", "etcd_extra_flags": {"snapshot-count": 10}}
+    source, flag = problems(True, **given)
+    assert "set etcd_source to release" in source
+    assert "etcd_extra_flags sets snapshot-count" in flag
+    assert problems(False, **given) == problems(True, etcd_source="release") == []
