@@ -197,9 +197,9 @@ import typing as t
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils._host import run as runs
 from ..module_utils._host import spec, system
 from ..module_utils._host.command import HostError
+from ..module_utils._host_service import run as runs
 from ..module_utils._secret_module import SecretModule
 
 

@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._host import access as host_access
+from ansible_collections.flotilla.cluster.plugins.module_utils._host_service import access as host_access
 from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import ClusterError
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.fleet import roles as fleet_etcd_roles
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module

@@ -19,8 +19,8 @@ import sys
 import time
 import typing as t
 
-from .._pki import seal as _seal
 from . import docker as _host_docker
+from . import seal as _seal
 
 PACKAGE_NAME = re.compile(r"^[a-z0-9][a-z0-9+.-]+$")
 ALL_PACKAGES = "*"

@@ -113,7 +113,7 @@ SERVICE: dict[str, t.Any] = {
     ),
     "ready_timeout": {"type": "int", "default": 60},
     "wait": {"type": "bool", "default": True},
-    # Its own options are checked by `_host/access`, which takes long to load.
+    # Its own options are checked by `_host_service/access`, which takes long to load.
     "etcd_auth": {"type": "dict", "no_log": False},
     "warnings": {"type": "list", "elements": "str", "default": []},
 }

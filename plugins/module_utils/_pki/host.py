@@ -18,11 +18,11 @@ import typing as t
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
 from .._host import files, system
+from .._host import seal as _seal
 from .._host.diff import difference, of_access
 from .._host.model import Desired, DirectorySpec, FileSpec, Observed, PathState, UserSpec
 from .._host.plan import plan_host, unknown_owners
 from . import certificates as _pki
-from . import seal as _seal
 from .certificates import PkiError
 
 ARGUMENTS: dict[str, t.Any] = {

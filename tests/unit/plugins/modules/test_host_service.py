@@ -932,9 +932,9 @@ ACCESS = {
 
 @pytest.fixture
 def access(monkeypatch: pytest.MonkeyPatch) -> t.Any:
-    """What `_host/access` does, played: it notes how it was called and returns, or raises, what it is told to."""
+    """What `_host_service/access` does, played: it notes each call, and returns or raises what it is told to."""
     pytest.importorskip("requests")
-    from ansible_collections.flotilla.cluster.plugins.module_utils._host import access as _host_access
+    from ansible_collections.flotilla.cluster.plugins.module_utils._host_service import access as _host_access
     from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import ClusterError
 
     class Played:

@@ -13,9 +13,9 @@ import stat
 import pytest
 
 x509 = pytest.importorskip("cryptography.x509")
+from ansible_collections.flotilla.cluster.plugins.module_utils._host import seal as _seal  # noqa: E402
 from ansible_collections.flotilla.cluster.plugins.module_utils._host import system  # noqa: E402
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as _pki  # noqa: E402
-from ansible_collections.flotilla.cluster.plugins.module_utils._pki import seal as _seal  # noqa: E402
 from ansible_collections.flotilla.cluster.tests.unit.plugins.modules import test_host_service as services  # noqa: E402
 from cryptography.hazmat.primitives import hashes, serialization  # noqa: E402
 from cryptography.hazmat.primitives.asymmetric import ec, rsa  # noqa: E402

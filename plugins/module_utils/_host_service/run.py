@@ -14,10 +14,10 @@ import threading
 import time
 import typing as t
 
-from . import before, files, in_use, spec, system, units
-from . import plan as plans
-from .command import HostError
-from .model import Desired, Observed, Plan, Stamp, UnitState
+from .._host import before, files, in_use, spec, system, units
+from .._host import plan as plans
+from .._host.command import HostError
+from .._host.model import Desired, Observed, Plan, Stamp, UnitState
 
 # What a unit said since then belongs to this run.
 BEGIN = time.time()
@@ -114,7 +114,7 @@ class Service:
         checks = [check for check in self.checks if check["restart"]]
         if not checks:
             return ()
-        from . import ready as _host_ready
+        from .._host import ready as _host_ready
 
         return tuple(f"a check failed: {answer}" for answer in map(_host_ready.try_check, checks) if answer)
 
@@ -193,7 +193,7 @@ class Service:
         not_ready: list[str] = []
         has_no_way = False
         if self.checks:
-            from . import ready as _host_ready
+            from .._host import ready as _host_ready
 
             missing = _host_ready.wait_ready(self.checks, deadline, self._alive)
             not_ready = [f"{_host_ready.describe(check)}: {answer}" for check, answer in missing]
@@ -245,7 +245,7 @@ class Service:
         if self.accessed:
             result["etcd_auth"] = self.accessed
         if diff and plan.changed:
-            from .diff import differences
+            from .._host.diff import differences
 
             result["diff"] = differences(self.desired, self.observed, plan)
         if diff and self.changes:

@@ -8,7 +8,7 @@ import os
 from pathlib import Path
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._pki import seal as _seal
+from ansible_collections.flotilla.cluster.plugins.module_utils._host import seal as _seal
 
 
 @pytest.fixture
