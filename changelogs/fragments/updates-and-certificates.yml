@@ -7,3 +7,4 @@ bugfixes:
   - service - an update that had to stop the old version and failed is not tried again until the next deployment.
   - service - another ACME authority, or ``tls=true`` in place of a certificate of your own, gets new certificates at once.
   - service - a deployment that fails replaces no certificate by one of your own, and a host that leaves ``listen`` loses its key.
+  - fleet - a machine reboots in its window also when the certificate has ended with which its fleetd was started.

@@ -128,9 +128,9 @@ def client_tls(config: Config) -> ssl.SSLContext | None:
     return context
 
 
-def api_clients(config: Config) -> Callable[[Sequence[str]], e.Etcd]:
+def api_clients(config: Config, tls: ssl.SSLContext | None) -> Callable[[Sequence[str]], e.Etcd]:
     """What makes clients that know these members of etcd alone, as the API's user."""
-    tls, user = client_tls(config), logins(config)["api"]
+    user = logins(config)["api"]
 
     def connect(servers: Sequence[str]) -> e.Etcd:
         client = e.Etcd(servers, tls, config.etcd_request_timeout, user.name, user.password)
@@ -290,7 +290,7 @@ class Daemon:
             self.machine,
             self.registry.etcd,
             self.keys,
-            Members(self.config.etcd_servers, api_clients(self.config)),
+            Members(self.config.etcd_servers, api_clients(self.config, self.certificates.etcd)),
             self.systemd,
             self.state_files,
             count_units=lambda: len(self.agent.local),
@@ -535,7 +535,7 @@ def arguments(argv: Sequence[str]) -> argparse.Namespace:
 
 async def _upgrade_turn(config: Config, what: str) -> None:
     machine = Machine(read_machine_id(), config.public_ip or default_address())
-    connect = api_clients(config)
+    connect = api_clients(config, client_tls(config))
     client = connect(config.etcd_servers)
     try:
         await (prepare if what == "take" else give_turn)(client, machine, Members(config.etcd_servers, connect))

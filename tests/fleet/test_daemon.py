@@ -18,6 +18,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -193,3 +194,11 @@ def test_new_certificates_are_shown_at_once_and_other_authorities_take_a_restart
     assert shown(certificates.listen, client) not in (first, None)
     write(authority, authority.read_text() + pair[0].read_text())
     assert not certificates.renew()
+
+
+def test_a_reboot_asks_members_with_the_certificate_that_is_renewed(
+    settings: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(daemon, "read_machine_id", lambda: "a" * 32)
+    one = Daemon(replace(load(settings)[0], etcd_servers=("https://192.0.2.1:2379",)), settings)
+    assert one._rebooter().members.connect(one.config.etcd_servers)._tls is one.certificates.etcd
