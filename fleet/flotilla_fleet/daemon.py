@@ -25,7 +25,7 @@ from typing import Any
 
 from aiohttp import web
 
-from . import __version__
+from . import __version__, member
 from . import etcd as e
 from .agent.agent import Agent
 from .agent.fencing import LATER, fence, fence_later, must_fence
@@ -529,18 +529,24 @@ def arguments(argv: Sequence[str]) -> argparse.Namespace:
         choices=("take", "give"),
         help="wait until no other machine installs updates or reboots, or let the next one go on, and exit",
     )
+    parser.add_argument("--member", action="store_true", help="on a member of etcd: reboot and warn, and run no unit")
     parser.add_argument("-version", "--version", action="version", version=f"fleetd version {__version__}")
     return parser.parse_args(argv)
 
 
-async def _upgrade_turn(config: Config, what: str) -> None:
-    machine = Machine(read_machine_id(), config.public_ip or default_address())
-    connect = api_clients(config, client_tls(config))
-    client = connect(config.etcd_servers)
-    try:
-        await (prepare if what == "take" else give_turn)(client, machine, Members(config.etcd_servers, connect))
-    finally:
-        await client.close()
+async def _without_units(config: Config, turn: str | None) -> None:
+    """Take or give the turn for updates; with neither, look after a member of etcd."""
+    machine = Machine(read_machine_id(), config.public_ip or default_address(), name=socket.gethostname())
+    certificates = Certificates(config)
+    members = Members(config.etcd_servers, api_clients(config, certificates.etcd))
+    if turn is None:
+        await member.run(config, machine, members, certificates.renew)
+    else:
+        client = members.connect(members.urls)
+        try:
+            await (prepare if turn == "take" else give_turn)(client, machine, members)
+        finally:
+            await client.close()
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -561,8 +567,8 @@ def main(argv: Sequence[str] | None = None) -> int:
             elif result not in ("", "success", LATER):
                 fence_later(deadline - now(), [sys.argv[0], "-config", options.config, "--fence"])
             return 0
-        if options.upgrade_turn:
-            asyncio.run(_upgrade_turn(config, options.upgrade_turn))
+        if options.upgrade_turn or options.member:
+            asyncio.run(_without_units(config, options.upgrade_turn))
             return 0
         gc.collect()
         gc.freeze()  # what is imported stays: looking through it at each collection is a waste

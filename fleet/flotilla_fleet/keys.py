@@ -41,6 +41,9 @@ class Keys:
     def presence(self, machine: str) -> str:
         return f"{self.prefix}presence/{machine}"
 
+    def member(self, machine: str) -> str:
+        return f"{self.prefix}member/{machine}"
+
     def drain(self, machine: str) -> str:
         return f"{self.prefix}drain/{machine}"
 
@@ -71,6 +74,6 @@ class Keys:
         if kind in OF_MACHINES:
             machine, _slash, name = rest.partition("/")
             return kind, machine, name
-        if kind in ("presence", "drain"):
+        if kind in ("presence", "member", "drain"):
             return kind, rest, ""
         return kind, "", rest

@@ -149,7 +149,7 @@ def missed(known: Mapping[str, str], image: Image) -> dict[str, str]:
 
 
 def of_machines(machines: Mapping[str, str], image: Image) -> Iterator[Notice]:
-    """Machines that are gone, and what those that are there say of themselves."""
+    """Machines that are gone, and what those that are there, and members of etcd, say of themselves."""
     for machine_id, place in machines.items():
         if image.is_gone(machine_id):
             text = (
@@ -157,7 +157,7 @@ def of_machines(machines: Mapping[str, str], image: Image) -> Iterator[Notice]:
                 f"'fleetctl drain {machine_id}', and it is missed no more"
             )
             yield Notice("machine", f"{machine_id} gone", text, lasts=LATER)
-    for machine in image.presence.values():
+    for machine in (*image.presence.values(), *image.members.values()):
         legend = _legend(machine.id, _place(machine))
         if machine.trouble:
             text = f"machine {legend} {machine.trouble}, and gets no new unit: reboot it"

@@ -134,6 +134,8 @@ class Rebooter:
     state_files: StateFiles
     count_units: Callable[[], int]
     tell: Callable[[tuple[str, ...]], None]
+    in_fleet: bool = True
+    """False on a member of etcd that is no machine: it has nothing to drain, and no presence."""
     _said: tuple[Step, str] = "rest", ""
     _waits_since: float = 0.0
 
@@ -177,7 +179,7 @@ class Rebooter:
             up_for=now(),
             holder=holder,
             is_holder=is_name("fleetd", self.machine, holder),
-            drained=drain is not None,
+            drained=drain is not None or not self.in_fleet,
             drained_by_reboot=drain is not None and drain.value == OWN_DRAIN.encode(),
             units=self.count_units(),
         )
@@ -206,7 +208,7 @@ class Rebooter:
         before = self.state_files.read("machines")
         known = {
             **{name: seen for name, seen in before.items() if isinstance(seen, float) and moment - seen < REMEMBERED},
-            **dict.fromkeys({self.machine.id, *present}, moment),
+            **dict.fromkeys({self.machine.id, *present} if self.in_fleet else present, moment),
         }
         self.state_files.keep("machines", known)
         return [f"machine {name} is not there" for name in sorted(known.keys() - present)]

@@ -16,6 +16,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from . import etcd as e
+from .config import ETCD_WAITS
 from .model import Machine
 from .presence import now
 from .reboot import LOCK, Members, holder_name, is_name
@@ -28,7 +29,7 @@ LOOK_SECONDS = 5.0
 PATIENCE = 1800.0  # then a machine installs its updates without its turn
 LONGEST = 3600  # seconds after which the turn of a machine that died with it ends
 SETTLES = 60  # how many seconds a member of etcd may take to be back
-HELD = Path("/etc/apt/apt.conf.d/52flotilla-etcd-waits")  # its first line says why, its time since when
+HELD = Path(ETCD_WAITS)
 PROGRAMS = (Path("/usr/bin/etcd"), Path("/usr/bin/unattended-upgrade"))  # without both, nothing waits
 TOLD_AFTER_DAYS = 2  # one morning without a turn heals by itself
 

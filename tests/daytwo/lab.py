@@ -75,11 +75,11 @@ class Lab:
         lines = self.inventory.read_text().splitlines()
         self.addresses = [line.split('"')[1] for line in lines if "ansible_host:" in line]
 
-    def of_members(self, *hosts: str) -> Path:
-        """An inventory in which these hosts alone are members."""
-        made = self.folder / f"{'-'.join(hosts)}.yml"
-        group = "    etcd:\n      hosts:\n" + "".join(f"        {host}: {{}}\n" for host in hosts) + "    others:\n"
-        made.write_text(self.inventory.read_text().replace("    etcd:\n", group, 1))
+    def of_members(self, *hosts: str, group: str = "etcd") -> Path:
+        """An inventory in which these hosts alone are members of the group."""
+        made = self.folder / f"{'-'.join((group, *hosts))}.yml"
+        only = f"    {group}:\n      hosts:\n" + "".join(f"        {host}: {{}}\n" for host in hosts) + "    others:\n"
+        made.write_text(self.inventory.read_text().replace(f"    {group}:\n", only, 1))
         return made
 
     def use(self, minor: str) -> None:

@@ -60,29 +60,33 @@ def in_turn(spans: list[tuple[float, float]]) -> bool:
 def have_rebooted(lab: Lab) -> bool:
     """Whether no machine asks for a reboot any more, and none has the lock."""
     try:
-        asked = [lab.on(host, "! test -e /run/reboot-required || echo asked") for host in HOSTS]
+        asked = [lab.on(host, "! test -e /run/reboot-required || echo asked") for host in lab.hosts]
         return not any(asked) and not lab.etcdctl("get --prefix --keys-only /flotilla/reboot/").strip()
     except subprocess.CalledProcessError:  # one is away
         return False
+
+
+def upgrades(lab: Lab, script: str) -> list[tuple[float, float]]:
+    """Has all hosts begin an upgrade that restarts etcd at once; from when to when apt ran on each."""
+    member = {host: lab.on(host, "systemctl show --property InvocationID etcd.service") for host in lab.hosts}
+    begun, spans = time.time(), []
+    for host in lab.hosts:
+        lab.on(host, script)
+    for host in lab.hosts:
+        lab.on(host, "while systemctl is-active apt-daily-upgrade | grep -q activating; do sleep 1; done")
+        assert lab.on(host, "systemctl show --property InvocationID etcd.service") != member[host]
+        said = lab.on(host, f"journalctl --since @{int(begun)} --output short-unix --identifier apt-get").splitlines()
+        spans.append((float(said[0].split()[0]), float(said[-1].split()[0])))
+    return spans
 
 
 def test_updates_stop_no_unit_and_take_turns(lab: Lab) -> None:
     # a systemd that was upgraded lists them in another order
     running = "systemctl show -P InvocationID 'stays@*' 'counter@*' docker.service fleet.service | sort; docker ps -q"
     before = {host: lab.on(host, running) for host in HOSTS}
-    member = {host: lab.on(host, "systemctl show --property InvocationID etcd.service") for host in HOSTS}
-    begun = time.time()
     with lab.written("updates"):
-        for host in HOSTS:
-            lab.on(host, UPGRADE)
-        for host in HOSTS:
-            lab.on(host, "while systemctl is-active apt-daily-upgrade | grep -q activating; do sleep 1; done")
+        spans = upgrades(lab, UPGRADE)
     assert {host: lab.on(host, running) for host in HOSTS} == before
-    spans = []
-    for host in HOSTS:
-        assert lab.on(host, "systemctl show --property InvocationID etcd.service") != member[host]
-        said = lab.on(host, f"journalctl --since @{int(begun)} --output short-unix --identifier apt-get").splitlines()
-        spans.append((float(said[0].split()[0]), float(said[-1].split()[0])))
     assert in_turn(spans)
     lab.play(STATEFUL, gone=True)
 

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 from api_server import Server
@@ -17,8 +18,8 @@ from memory_etcd import Server as EtcdServer
 from memory_store import MemoryStore
 from world import A, B, C, unit
 
+from flotilla_fleet import member, notifier
 from flotilla_fleet import notices as n
-from flotilla_fleet import notifier
 from flotilla_fleet.ctl.main import main
 from flotilla_fleet.engine.engine import Engine
 from flotilla_fleet.engine.image import Image
@@ -151,6 +152,19 @@ def test_a_machine_that_is_back_is_not_to_be_drained() -> None:
     seen = n.observe({}, [gone], 0, 0)
     assert [notice.key for notice in n.due(seen, n.LATER, [B])] == [gone.key]
     assert n.due(seen, n.LATER, [A, B]) == ()
+
+
+async def test_a_member_of_etcd_that_is_no_machine_is_heard_and_gets_no_units() -> None:
+    server = EtcdServer()
+    client: Any = MemoryEtcd(server)
+    await member.tell(client, KEYS, Machine(B, "10.0.0.2", name="two"))
+    assert not server.keys
+    await member.tell(client, KEYS, Machine(B, "10.0.0.2", name="two", warnings=(DISK.format(90),)))
+    seen = Image(KEYS, server.keys.values())
+    assert [one.text for one in n.of_machines({}, seen)] == [f"machine two/10.0.0.2: {DISK.format(90)}"]
+    assert not seen.machines()
+    server.tick(member.TOLD_SECONDS)
+    assert not server.keys
 
 
 def test_the_record_in_etcd() -> None:

@@ -188,3 +188,12 @@ async def test_a_machine_that_was_removed_is_forgotten(lab: Lab, monkeypatch: py
     assert await lab.steps("a") == ["wait"]
     monkeypatch.setattr(reboot, "now", lambda: 1e6 + reboot.REMEMBERED)
     assert await lab.steps("a") == ["lock"]
+
+
+async def test_a_member_of_etcd_that_is_no_machine_has_the_same_lock_and_no_drain(lab: Lab) -> None:
+    lab.machines["m"] = replace(lab.machine("m"), in_fleet=False)
+    lab.server.txn([], [op_delete(lab.keys.presence("m"))], [])
+    assert await lab.steps("m", 2) == ["lock", "reboot"]
+    assert await lab.steps("a") == ["wait"]
+    reboot.REQUEST.unlink()
+    assert await lab.steps("m", 2) == ["release", "rest"]

@@ -39,6 +39,7 @@ MOST = {
     "flotilla-discovery.service.j2": 14,
     "flotilla-discovery-store.service.j2": 14,
     "flotilla-issuer@.service.j2": 6,
+    "flotilla-member.service.j2": 22,
     "flotilla-netboot-dhcp.service.j2": 24,
     "flotilla-netboot-http.service.j2": 14,
 }

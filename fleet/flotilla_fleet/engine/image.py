@@ -46,6 +46,8 @@ class Image:
         self.assigns: dict[tuple[str, str], Assignment] = {}
         self.states: dict[tuple[str, str], UnitState] = {}
         self.presence: dict[str, Machine] = {}
+        self.members: dict[str, Machine] = {}
+        """Members of etcd that are no machines, while they have warnings."""
         self.metadata: dict[tuple[str, str], str] = {}
         self.draining: dict[str, str] = {}
         self.moves: dict[str, str] = {}
@@ -60,6 +62,7 @@ class Image:
             "assign": self.assigns,
             "state": self.states,
             "presence": self.presence,
+            "member": self.members,
             "metadata": self.metadata,
             "drain": self.draining,
             "move": self.moves,
@@ -156,7 +159,7 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
         return decode_assignment(kv.key, name, kv.value)
     if kind == "state":
         return decode_state(kv.key, machine, name, kv.value)
-    if kind == "presence":
+    if kind in ("presence", "member"):
         return decode_machine(kv.key, machine, kv.value)
     if kind == "notices":
         return decode_places(kv.key, kv.value)

@@ -19,6 +19,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 DEFAULT_PREFIX = "/_coreos.com/fleet/"
+ETCD_WAITS = "/etc/apt/apt.conf.d/52flotilla-etcd-waits"
+"""There while updates leave etcd alone. Its first line says why, its time since when."""
 _DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|s|m|h)")
 _SECONDS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
 IGNORED = {"verify_units", "authorized_keys_file", "enable_grpc", "disable_watches"}

@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from . import distributions, docker, etcd, firewall, fleet, pki, preflight, settings
+from . import distributions, docker, etcd, firewall, fleet, member, pki, preflight, settings
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host, address
@@ -83,13 +83,13 @@ def _concerned(role: str, host: Host, cluster: Cluster, current: str, report: bo
 def _entry(host: Host, cluster: Cluster, roles: t.Collection[str], errors: t.Sequence[str]) -> dict[str, t.Any]:
     """A host as preflight takes it."""
     asked = Bootstrap.of(host.values)
-    member = host.name in cluster.group(host.values["etcd_group"])
+    is_member = host.name in cluster.group(host.values["etcd_group"])
     variables = ["bootstrap_address", *(["pki_address"] if "pki" in roles else [])]
     # role etcd judges its members by itself
-    variables += ["etcd_address"] if member and "etcd" not in roles else []
+    variables += ["etcd_address"] if is_member and "etcd" not in roles else []
     ports = asked.ports
     if ports is None:
-        own = [host.values[f"etcd_{kind}_port"] for kind in ("client", "peer", "metrics")] if member else []
+        own = [host.values[f"etcd_{kind}_port"] for kind in ("client", "peer", "metrics")] if is_member else []
         ports = [{"port": port, "unit": "etcd.service"} for port in own if port]
     return {
         "host": host.facts,
@@ -144,10 +144,12 @@ class _Parts:
     docker: docker.Plan | None = None
     fleet: fleet.Plan | None = None
     firewall: firewall.Plan | None = None
+    member: member.Plan | None = None
 
     @property
     def present(self) -> list[t.Any]:
-        return [part for part in (self.pki, self.etcd, self.docker, self.fleet, self.firewall) if part is not None]
+        parts = (self.pki, self.etcd, self.docker, self.fleet, self.firewall, self.member)
+        return [part for part in parts if part is not None]
 
 
 def _parts(
@@ -167,6 +169,14 @@ def _parts(
         fleet=fleet.plan(host, cluster, controller, users) if "fleet" in roles else None,
         firewall=firewall.plan(host, cluster, controller) if "firewall" in roles else None,
     )
+
+
+def _member(
+    host: Host, cluster: Cluster, controller: Controller, users: fleet.Users | None, first_boot: bool
+) -> member.Plan | None:
+    """A play without machines makes no users, and goes by those that there are."""
+    had = host.values["fleet_etcd_auth"] and not first_boot and fleet.root_password(host, controller) != ""
+    return member.plan(host, cluster, controller, users.wanted if users else had)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -198,6 +208,8 @@ def _services(host: Host, parts: _Parts, together: _Together | None) -> list[dic
     if parts.etcd:
         asks = together and together.users and together.asker == host.name
         services.append({**parts.etcd.service, **({"etcd_auth": together.users} if together and asks else {})})
+    if parts.member:
+        services.append(parts.member.service)
     if parts.docker:
         services.append(parts.docker.service)
     if parts.fleet:
@@ -267,6 +279,10 @@ def plan(
         ]
         parts[host.name] = _parts(host, cluster, controller, [one for one in mine if one in roles], users, options)
         wrong[host.name] = []
+        if "fleet" in roles and not current:
+            own = _member(host, cluster, controller, users, options.first_boot)
+            parts[host.name] = dataclasses.replace(parts[host.name], member=own)
+            wrong[host.name] += own.problems if own else []
         for role in mine:
             # with a value that is none the others cannot be judged
             part = getattr(parts[host.name], role, None)

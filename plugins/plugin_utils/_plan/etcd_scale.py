@@ -12,6 +12,7 @@ import typing as t
 from .etcd import members_of
 from .etcd_start import Member, Running, member_of, moved, peer_url, strangers
 from .hosts import Cluster, Controller, Host
+from .member import REMOVED
 from .pki import without_issuers
 from .settings import Pki
 
@@ -78,5 +79,9 @@ def plan(
         join=[member["host"] for member in members if peer_url(member, port) not in voting],
         # the name is all that is left of one that a run which was killed has removed
         stop=[other["host"] for other in others if other["host"] in remove or peer_url(other, port) in left],
-        services=[{"name": "etcd.service", "state": "stopped", "enabled": False}, without_issuers(Pki.of(host.values))],
+        services=[
+            {"name": "etcd.service", "state": "stopped", "enabled": False},
+            without_issuers(Pki.of(host.values)),
+            REMOVED,
+        ],
     )

@@ -21,6 +21,7 @@ from .settings import Fleet, defaults
 ROOT = "/usr/lib/flotilla/fleet"
 CREDENTIALS = "/etc/fleet/etcd-credentials"
 NOTIFY_COMMAND = "/etc/fleet/notify"
+LIBRARIES = ["python3-aiohttp", "python3-cryptography", "python3-dbus-fast"]
 
 SHORTEST_TTL = 2.0
 # fleet.conf and the HTTP API separate with these.
@@ -92,7 +93,7 @@ def problems_of(
 
 # The keys are those of docs/design.md. Kinds that end with a slash stand for all keys below them.
 ENGINE = ("leader", "notices", "target/", "assign/", "move/")
-API = ("unit/", "file/", "metadata/", "drain/", "move/", "ask/", "answer/")
+API = ("unit/", "file/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/")
 # with playbooks/reboot.yml: its lock, and which machines it has drained
 REBOOT = {"access": "readwrite", "key": "/flotilla/reboot/", "prefix": True}
 UNITS = {"access": "readwrite", "key": "/_coreos.com/keys/", "prefix": True}
@@ -162,7 +163,12 @@ def root_password(host: Host, controller: Controller) -> str:
     return controller.text(f"{_directory(host)}/root").strip()
 
 
-def _servers(host: Host, cluster: Cluster) -> list[str]:
+def api_login(host: Host, controller: Controller) -> dict[str, str]:
+    """The API's user of etcd, as settings of fleetd."""
+    return {"etcd_username": "fleet-api", "etcd_password": controller.password(_directory(host), "fleet-api")}
+
+
+def servers_of(host: Host, cluster: Cluster) -> list[str]:
     """Where fleetd finds the members of etcd."""
     given = host.values["fleet_etcd_servers"]
     if given is not None:
@@ -189,7 +195,7 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
     ]
     password = controller.password(directory, "root") if wanted or known else ""
     login: dict[str, t.Any] = {
-        "endpoints": _servers(one, cluster),
+        "endpoints": servers_of(one, cluster),
         "ca_cert": settings.etcd_cafile,
         "client_cert": settings.etcd_certfile,
         "client_key": settings.etcd_keyfile,
@@ -337,7 +343,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
     :arg etcd_users: from M(users) of this module, None for a machine whose user is made later
     """
     with_users = etcd_users is not None and etcd_users.wanted
-    settings, servers = Fleet.of(host.values), _servers(host, cluster)
+    settings, servers = Fleet.of(host.values), servers_of(host, cluster)
     public_ip, machine_id = address(host, "fleet_public_ip"), host.facts["machine_id"]
     login = host.facts.get("login")
     requirements = controller.render("fleet", "requirements.txt", {}) if settings.python == "venv" else ""
@@ -348,6 +354,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
     values = {
         **host.values,
         "root": ROOT,
+        "fleetd": "/usr/local/bin/fleetd",
         "interpreter": f"{venv}/bin/python3" if venv else "/usr/bin/python3",
         "configuration": configuration,
         "credentials": {part: f"{name}:{controller.password(directory, name)}" for part, name in parts.items()}
@@ -361,7 +368,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
     coreos = _coreos(render)
     libraries = [
         "python3-requests",
-        *(["python3-venv"] if venv else ["python3-aiohttp", "python3-cryptography", "python3-dbus-fast"]),
+        *(["python3-venv"] if venv else LIBRARIES),
     ]
     of_coreos = ["curl", "net-tools", "wget"] if settings.coreos_compat else []
     service = {

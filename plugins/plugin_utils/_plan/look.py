@@ -10,6 +10,7 @@ import typing as t
 
 from .etcd import BOOTSTRAP_FILE, UNFINISHED
 from .etcd_programs import ROOT
+from .member import UNIT
 from .pki import ISSUER, TIMER
 
 #: A machine that is not there yet: it has what is taken for granted, and no address of its own.
@@ -44,6 +45,7 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "fleet_role": "/usr/lib/flotilla/fleet",
             "fleet_at_boot": "/etc/systemd/system/multi-user.target.wants/fleet.service",
             "fleet_coreos": "/usr/local/lib/systemd/system/fleet-coreos.service",
+            "member_unit": UNIT,
             "service_packages": "/etc/fleet/service.packages",
         },
         "seals": {"pki": f"{values['pki_host_directory']}/.seal"},

@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from ...module_utils._fleet.config import normal_prefix
+from ...module_utils._fleet.config import ETCD_WAITS, normal_prefix
 from . import firewall
 from .hosts import Cluster, Controller, Host, Values
 from .removal import removed, stopped
@@ -42,8 +42,8 @@ def _paths(values: Values, present: Values) -> list[str]:
         f"{pki}/.seal",
         *(f"{pki}/{name}{suffix}" for name in names for suffix in (".crt", ".key")),
         *("/etc/flotilla", "/opt/flotilla", "/usr/lib/flotilla", "/var/lib/flotilla/images"),
-        *("/var/cache/flotilla/restic", "/var/lib/flotilla/volumes"),
-        *(("/etc/fleet", "/run/fleet", "/etc/apt/apt.conf.d/52flotilla-etcd-waits") if present["fleet"] else ()),
+        *("/var/cache/flotilla/restic", "/var/lib/flotilla/volumes", ETCD_WAITS),
+        *(("/etc/fleet", "/run/fleet") if present["fleet"] else ()),
     ]
 
 

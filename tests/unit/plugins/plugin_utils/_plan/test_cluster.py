@@ -60,7 +60,7 @@ def test_where_hosts_take_turns_fleet_makes_its_users_afterwards():
 def test_each_host_gets_what_its_groups_say():
     hosts = dataclasses.replace(three(), groups={"etcd": ["core-01"], "machines": ["core-02", "core-03"]})
     found = decided(hosts)
-    assert names(found["core-01"]) == ["etcd.service", "flotilla-certificates.timer"]
+    assert names(found["core-01"]) == ["etcd.service", "flotilla-member.service", "flotilla-certificates.timer"]
     assert names(found["core-02"]) == ["docker.service", "fleet.service", "flotilla-certificates.timer"]
     # a machine that is no member reaches etcd as well
     assert found["core-02"].etcd_access.names == ["core-01"]

@@ -45,9 +45,10 @@ def test_members_that_are_those_of_the_group():
 
 
 def test_who_leaves_loses_the_authority_that_it_signed_with():
-    etcd_itself, issuer = decided(THREE, RUNNING).services
+    etcd_itself, issuer, turns = decided(THREE, RUNNING).services
     assert (etcd_itself["name"], issuer["name"]) == ("etcd.service", "flotilla-issuer.socket")
     assert "/etc/flotilla/pki/etcd-peer-ca-issuer.key" in issuer["absent"]
+    assert "/etc/flotilla/member.conf" in turns["absent"], "it holds a password of etcd"
 
 
 def test_hosts_without_a_vote_join():

@@ -1,0 +1,94 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What a member of etcd that is no machine gets of fleet: its turn at updates and reboots, and a voice in notices.
+
+No path is one of a machine's, so that a host may change from one to the other.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import typing as t
+
+from ...module_utils._fleet.config import ETCD_WAITS
+from . import fleet
+from .hosts import Cluster, Controller, Host, address
+from .settings import Fleet
+
+NAME = "flotilla-member.service"
+UNIT = f"/etc/systemd/system/{NAME}"
+ROOT = "/usr/lib/flotilla/member"
+PROGRAM = "/usr/lib/flotilla/member-fleetd"
+SETTINGS = "/etc/flotilla/member.conf"
+#: Templates of role fleet by their paths, with further options. The unit is the last to go: it tells what is left.
+FILES: dict[str, tuple[str, dict[str, t.Any]]] = {
+    "/etc/systemd/system/apt-daily-upgrade.service.d/flotilla-member.conf": (
+        "apt-daily-upgrade.conf.j2",
+        {"restart": False},
+    ),
+    "/etc/needrestart/conf.d/flotilla-member.conf": ("needrestart.conf.j2", {"restart": False}),
+    SETTINGS: ("fleet.conf.j2", {"mode": "0600", "sensitive": True}),
+    PROGRAM: ("fleetd.j2", {"mode": "0755"}),
+    UNIT: (f"{NAME}.j2", {}),
+}
+REMOVED = {"name": NAME, "state": "stopped", "enabled": False, "absent": [ETCD_WAITS, ROOT, *FILES]}
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """:ivar service: as M(flotilla.cluster.host_service) takes it"""
+
+    problems: list[str]
+    packages: list[str]
+    service: dict[str, t.Any]
+
+
+def _wanted(host: Host, cluster: Cluster) -> bool:
+    """A host that has left the machines and still runs fleet takes its turns by that."""
+    members, machines = (cluster.group(host.values[name]) for name in ("etcd_group", "fleet_group"))
+    is_machine = host.name in machines or host.path("fleet_at_boot")["kind"] != "absent"
+    return host.name in members and bool(machines) and not is_machine and host.values["fleet_python"] != "venv"
+
+
+def _configuration(settings: Fleet, host: Host, cluster: Cluster) -> dict[str, str]:
+    same = ("etcd_key_prefix", "etcd_cafile", "etcd_certfile", "etcd_keyfile")
+    return {
+        **{key: getattr(settings, key) for key in same},
+        **({"reboot_window": settings.reboot_window} if settings.reboot_window else {}),
+        "etcd_servers": json.dumps(fleet.servers_of(host, cluster)),
+        "public_ip": address(host, "etcd_address"),
+        "state_directory": "/run/flotilla-member/",
+    }
+
+
+def plan(host: Host, cluster: Cluster, controller: Controller, with_users: bool) -> Plan | None:
+    """Decide about any host of the cluster; None for one that neither gets nor loses anything.
+
+    :arg with_users: whether fleet has users in etcd
+    """
+    if not _wanted(host, cluster):
+        return Plan([], [], REMOVED) if host.path("member_unit")["kind"] != "absent" else None
+    settings = Fleet.of(host.values)
+    configuration = _configuration(settings, host, cluster)
+    values = {
+        **host.values,
+        "root": ROOT,
+        "interpreter": "/usr/bin/python3",
+        "fleetd": f"{PROGRAM} -config {SETTINGS}",
+        "configuration": {**configuration, **(fleet.api_login(host, controller) if with_users else {})},
+    }
+    return Plan(
+        problems=list(fleet.configuration_problems(configuration)),
+        packages=fleet.LIBRARIES if settings.packages is None else settings.packages,
+        service={
+            "name": NAME,
+            "trees": [{"root": ROOT, "packed": controller.program("fleet")}],
+            "files": [
+                {"path": path, "content": controller.render("fleet", template, values), **options}
+                for path, (template, options) in FILES.items()
+            ],
+        },
+    )
