@@ -8,3 +8,5 @@ minor_changes:
   - fleetctl - ``journal`` shows all replicas of a service in order of time, and with ``--follow`` goes on where they move.
   - fleetctl - ``exec`` opens a shell in a unit's container, and ``explain`` tells why a unit is where it is.
   - fleetctl - ``events`` prints changes as they come, and ``top`` shows processor time and memory by machine and unit.
+bugfixes:
+  - fleetctl - a command through ``--tunnel`` no longer fails now and then with "nothing listens" on a busy computer.

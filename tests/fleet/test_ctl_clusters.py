@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from pathlib import Path
 
 import pytest
@@ -137,6 +138,15 @@ def test_a_tunnel_that_ends_is_opened_anew(ctl: Ctl, ssh: None, tmp_path: Path) 
         assert options.text("tunnel") == "core-02"
     finally:
         session.close()
+
+
+def test_a_tunnel_is_not_used_between_bind_and_listen(ctl: Ctl, ssh: None, tmp_path: Path) -> None:
+    """On a busy computer ssh may stand still there: its socket exists, and refuses."""
+    bind = "import socket, sys; socket.socket(socket.AF_UNIX).bind(sys.argv[1])"
+    late = f"{sys.executable} -c '{bind}' \"$link\"; sleep 0.5; ln -sf"
+    program = tmp_path / "bin" / "ssh"
+    program.write_text(program.read_text().replace("ln -s", late))
+    assert ctl.ok("--tunnel=core-02", "list-machines").count("10.78.0.1") == 3
 
 
 def test_a_path_that_leads_nowhere(folder: Path, capfd: pytest.CaptureFixture[str]) -> None:

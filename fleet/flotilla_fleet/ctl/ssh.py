@@ -15,7 +15,7 @@ import tempfile
 import time
 from typing import NamedTuple
 
-from .client import Endpoint
+from .client import Endpoint, unix_socket
 from .errors import CtlError
 from .flags import Options
 
@@ -116,13 +116,21 @@ class Tunnel:
 
     def _await(self, host: str, seconds: float) -> None:
         end = time.monotonic() + seconds
-        while not os.path.exists(self.path):
+        while not self._listens():
             status = self._process.poll()
             if status is not None or time.monotonic() > end:
                 self.close()
                 how = "took too long" if status is None else f"ended with status {status}"
                 raise CtlError(f"cannot open a tunnel to {host}: ssh {how}")
             time.sleep(0.02)
+
+    def _listens(self) -> bool:
+        """The file is there a moment earlier."""
+        try:
+            unix_socket(self.path, 1).close()
+        except OSError:
+            return False
+        return True
 
     @property
     def ended(self) -> bool:
