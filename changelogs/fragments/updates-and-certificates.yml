@@ -8,3 +8,4 @@ bugfixes:
   - service - another ACME authority, or ``tls=true`` in place of a certificate of your own, gets new certificates at once.
   - service - a deployment that fails replaces no certificate by one of your own, and a host that leaves ``listen`` loses its key.
   - fleet - a machine reboots in its window also when the certificate has ended with which its fleetd was started.
+  - fleet - certificates that last a day or two are no notice while they are renewed in time.

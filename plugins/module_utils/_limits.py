@@ -67,7 +67,8 @@ def certificate_findings(certificates: t.Iterable[Certificate], limits: Limits, 
             continue
         least: float = limits.authority_days if one.authority else limits.certificate_days
         if one.since is not None:
-            least = min(least, (one.until - one.since).total_seconds() / 86400 / 3)
+            life = (one.until - one.since).total_seconds() / 86400
+            least = min(least, max(life - 1, life / 2) / 3)  # role pki dates back by a day
         left = (one.until - now).total_seconds() / 86400
         if left < least:
             when = f"ended on {one.until:%Y-%m-%d}" if left < 0 else f"ends on {one.until:%Y-%m-%d}, in {left:.0f} days"

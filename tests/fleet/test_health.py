@@ -20,7 +20,7 @@ from flotilla_fleet.certificate import read_certificate
 from flotilla_fleet.config import Config
 from flotilla_fleet.ctl.main import main
 from flotilla_fleet.etcd import Status, Unreachable
-from flotilla_fleet.limits import Disk, Limits
+from flotilla_fleet.limits import Certificate, Disk, Limits, certificate_findings
 from flotilla_fleet.metrics import Metrics
 from flotilla_fleet.model import decode_machine, encode_machine
 
@@ -66,6 +66,15 @@ def test_certificates_near_their_end_are_told_with_the_cure(tmp_path: Path, monk
     assert "site.yml" in docker
     assert ca.startswith(f"the authority {authority} ends on ")
     assert broken.startswith(f"the certificate {tmp_path}/broken.crt cannot be read: ")
+
+
+@pytest.mark.parametrize("days", [1, 2, 7, 364])
+def test_a_certificate_is_not_told_before_its_machine_has_failed_to_renew_it(days: int) -> None:
+    """It is dated back by a day, due at half of the rest, and looked at about every hour."""
+    made, life = datetime.datetime(2030, 1, 1, tzinfo=datetime.UTC), datetime.timedelta(days=days)
+    one = Certificate("etcd-client.crt", until=made + life, since=made - datetime.timedelta(days=1))
+    assert not certificate_findings([one], Limits(), made + life / 2 + datetime.timedelta(hours=2))
+    assert certificate_findings([one], Limits(), made + life * 0.95)
 
 
 def test_a_full_disk_is_told_once(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
