@@ -11,6 +11,7 @@ import asyncio
 import datetime
 import logging
 import os
+import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from .certificate import read_certificate
 from .config import Config
 from .etcd_versions import floor_warning
 from .limits import SERVED, Certificate, Limits, certificate_findings, disk_findings, quota_findings, read_disk
+from .reboot import REQUEST
 from .upgrade_turn import held_warnings
 
 log = logging.getLogger(__name__)
@@ -27,6 +29,7 @@ LOOK_SECONDS = 3600.0
 FIRST_SECONDS = 30.0  # until the first look: by then one machine leads
 DISKS = ("/", "/var", "/var/lib/docker", "/var/lib/containers", "/var/lib/etcd")
 LIMITS = Limits()
+REBOOT_DAYS = 7  # that people have for a reboot until they are reminded
 
 
 def certificate_files(config: Config) -> list[Path]:
@@ -47,6 +50,17 @@ def machine_warnings(certificates: Iterable[Certificate], folders: Iterable[str]
     warnings = certificate_findings(certificates, LIMITS, now) + held_warnings()
     disks = {os.stat(folder).st_dev: folder for folder in reversed(list(folders)) if os.path.isdir(folder)}
     return warnings + [text for folder in sorted(disks.values()) for text in disk_findings(read_disk(folder), LIMITS)]
+
+
+def reboot_warnings(config: Config) -> list[str]:
+    """Without a window nothing but a person reboots this machine."""
+    try:
+        days = int(time.time() - REQUEST.stat().st_mtime) // 86400
+    except OSError:
+        return []
+    if config.reboot_window or days < REBOOT_DAYS:
+        return []
+    return [f"updates have waited for a reboot for {days} days: run reboot.yml, or set fleet_reboot_window"]
 
 
 async def etcd_warnings(client: e.Etcd) -> list[str]:
@@ -86,7 +100,7 @@ class HealthCheck:
     async def look(self) -> None:
         certificates = await asyncio.to_thread(lambda: [*map(read_certificate, certificate_files(self._config))])
         self._tell_end(first_end(certificates))
-        warnings = await asyncio.to_thread(machine_warnings, certificates)
+        warnings = await asyncio.to_thread(machine_warnings, certificates) + reboot_warnings(self._config)
         if self._leads():
             try:
                 warnings += await etcd_warnings(self._etcd)

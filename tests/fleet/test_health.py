@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import datetime
+import os
 import subprocess
 import time
 from dataclasses import replace
@@ -17,7 +18,7 @@ from memory_store import MACHINES, MemoryStore
 
 from flotilla_fleet import health
 from flotilla_fleet.certificate import read_certificate
-from flotilla_fleet.config import Config
+from flotilla_fleet.config import Config, Window
 from flotilla_fleet.ctl.main import main
 from flotilla_fleet.etcd import Status, Unreachable
 from flotilla_fleet.limits import Certificate, Disk, Limits, certificate_findings
@@ -111,6 +112,19 @@ async def test_the_leader_tells_what_etcd_runs_out_of(status: Status | None, wor
         about_etcd = [text for text in told[0] if "etcd" in text]
         assert len(about_etcd) == (len(words) if leads else 0)
         assert all(text.startswith(word) for word, text in zip(words, about_etcd, strict=False))
+
+
+@pytest.mark.parametrize(
+    ("days", "window", "told"), [(8, None, True), (6, None, False), (8, Window(frozenset({6}), 120, 120), False)]
+)
+async def test_a_reboot_that_is_left_to_people_is_told(
+    days: int, window: Window | None, told: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(health, "REQUEST", tmp_path)
+    os.utime(tmp_path, (0, time.time() - days * 86400))
+    check = health.HealthCheck(Config(reboot_window=window), OneEtcd(None), lambda: False, lambda _found: None)  # type: ignore[arg-type]
+    await check.look()
+    assert any(f"waited for a reboot for {days} days: run reboot.yml" in text for text in check.warnings) == told
 
 
 def test_warnings_reach_the_user(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
