@@ -1,6 +1,5 @@
 ---
 fleet_group: firstboot
-fleet_agent_ttl: 5s
 pki_directory: "{{ lookup('ansible.builtin.env', 'MOLECULE_EPHEMERAL_DIRECTORY') }}/pki"
 # One kept connection a host for Ansible and for the tests, which know no other way to share one. In the folder where
 # tools/hosts.py looks for connections to end.

@@ -268,3 +268,12 @@ def test_a_machine_that_joins_gets_what_services_need():
     plan = decided(cluster(host(1, here), host(2, here), host(3, {"packages": {"restic": "0.14"}})))
     assert [plan[f"core-0{number}"].service_packages for number in (1, 2, 3)] == [[], [], ["haproxy"]]
     assert plan["core-03"].prepare
+
+
+def test_where_plays_renew_no_host_signs_and_the_timer_goes():
+    plan = decided(three(pki_renewal="controller"))["core-01"]
+    assert pki.TIMER not in names(plan)
+    assert not [one for one in plan.pki.options["certificates"] if one.get("signs")]
+    had = {"paths": {"pki_renewal": {"kind": "file", "text": "", "target": ""}}}
+    timer = decided(three(had, pki_renewal="controller"))["core-01"].services[-1]
+    assert (timer["name"], timer["state"]) == (pki.TIMER, "restored")
