@@ -9,3 +9,4 @@ bugfixes:
   - service - a deployment that fails replaces no certificate by one of your own, and a host that leaves ``listen`` loses its key.
   - fleet - a machine reboots in its window also when the certificate has ended with which its fleetd was started.
   - fleet - certificates that last a day or two are no notice while they are renewed in time.
+  - service - neither a restart of fleetd nor an update that exceeds ``start_timeout`` has the old version stopped for another try.

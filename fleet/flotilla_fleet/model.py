@@ -160,6 +160,8 @@ class UnitState:
     """What keeps the machine from doing what is wanted of the unit, or ""."""
     digest: str = ""
     """That of a Quadlet with its parts; "" for other units."""
+    given_up: bool = False
+    """The machine does not try the unit's update again before the unit has another revision."""
 
 
 def _dump(record: dict[str, object], **optional: object) -> str:
@@ -268,6 +270,7 @@ def encode_state(state: UnitState) -> str:
         done=state.done,
         error=state.error,
         digest=state.digest,
+        given_up=state.given_up,
     )
 
 
@@ -284,6 +287,7 @@ def decode_state(key: str, machine: str, name: str, text: bytes | str) -> UnitSt
         done=int(_number(key, record, "done")),
         error=_text(key, record, "error"),
         digest=_text(key, record, "digest"),
+        given_up=record.get("given_up") is True,
     )
 
 

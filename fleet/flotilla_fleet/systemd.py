@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import re
 import signal
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from dbus_fast import BusType, Message, MessageType
 from dbus_fast.aio import MessageBus
@@ -259,6 +260,14 @@ class Systemd:
     async def reload_unit(self, name: str) -> Ended:
         """Have a unit that runs reload, and wait until it has, or says no ("failed") and runs on."""
         return await asyncio.shield(await self._job("ReloadUnit", name))
+
+    async def reload_failure(self, name: str) -> Literal["harmless", "stopped", "timeout"]:
+        """Whether a reload that failed has stopped what ran, as its exit status says, or may have, as it was killed."""
+        path = str((await self._manager("GetUnit", "s", [name]))[0])
+        if await self._property(path, SERVICE, "ReloadResult") == "timeout":
+            return "timeout"
+        statuses = [command[-1] for command in await self._property(path, SERVICE, "ExecReload")]
+        return "stopped" if os.EX_UNAVAILABLE in statuses else "harmless"
 
     async def reload_or_restart(self, name: str) -> None:
         """Queue it for a unit that runs; one that does not reads its files when it starts."""

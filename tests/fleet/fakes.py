@@ -126,6 +126,9 @@ class FakeSystemd:
         self.active[name] = text
         return Ended("done")
 
+    async def reload_failure(self, name: str) -> str:
+        return "harmless"
+
     async def reload_or_restart(self, name: str) -> None:
         self.calls["reload_or_restart"] += 1
 

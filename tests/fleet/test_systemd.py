@@ -103,3 +103,23 @@ async def test_no_reboot_while_packages_are_installed(
         with pytest.raises(SystemdError, match="must not be interrupted"):
             await connection.reboot()
     assert ("Reboot" in called) == reboots
+
+
+@pytest.mark.parametrize(
+    ("result", "status", "failure"),
+    [("exit-code", 1, "harmless"), ("exit-code", 69, "stopped"), ("timeout", 0, "timeout")],
+)
+async def test_a_reload_that_failed_tells_whether_it_has_stopped_what_ran(
+    monkeypatch: pytest.MonkeyPatch, result: str, status: int, failure: str
+) -> None:
+    connection = Systemd(lambda *_state: None, lambda: None, lambda: None)
+    properties = {
+        "ReloadResult": Variant("s", result),
+        "ExecReload": Variant("a(sasbttttuii)", [["/bin/x", ["/bin/x"], False, 1, 1, 2, 2, 77, 1, status]]),
+    }
+
+    async def answer(message: Message, _patience: None = None) -> list[object]:
+        return [properties[message.body[1]]] if message.member == "Get" else [UNIT_PATH + "u_2eservice"]
+
+    monkeypatch.setattr(connection, "_call", answer)
+    assert await connection.reload_failure("u.service") == failure

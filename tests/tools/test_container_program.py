@@ -21,8 +21,6 @@ from typing import Any
 
 import pytest
 
-from flotilla_fleet.unit.records import STOPPED_FOR_IT
-
 PROGRAM = Path(__file__).resolve().parents[2] / "roles/docker/files/container.py"
 AWAY = "away"
 GONE = "gone"
@@ -473,22 +471,26 @@ def test_what_cannot_run_side_by_side_has_its_image_before_the_old_one_stops(eng
     assert engine.calls()[:3] == [made, "stop --time=7 db-1", "start db-1.new"]
     engine.looks(state("exited", 1))
     (engine.root / "calls").unlink()
-    assert engine.run("--update", "instead", "7")[0] == 1
+    assert engine.run("--update", "instead", "7")[0] == os.EX_UNAVAILABLE
     assert engine.calls()[3:] == ["rm --force --volumes db-1.new", "start db-1"]
     assert [engine.ready(), engine.ready()] == [
         "STATUS=container runs its new version",
         "STATUS=the new version ended with 1",
     ]
-    assert engine.ready() == f"STATUS=the new version ended with 1; {STOPPED_FOR_IT}, and was started again"
+    assert (
+        engine.ready() == "STATUS=the new version ended with 1; the old one was stopped for it, and was started again"
+    )
 
 
 def test_an_old_version_that_does_not_start_again_is_not_said_to_run(engine: Engine) -> None:
     played_unit(engine, "db-1", "started", "image:2")
     engine.answers("start", "1 no space left on device")
     status, _out, said = engine.run("--update", "instead", "7")
-    assert status == 1
+    assert status == os.EX_UNAVAILABLE
     assert "still runs" not in said
-    assert engine.ready() == f"STATUS=docker did not start the new version; {STOPPED_FOR_IT}, and did not start again"
+    assert engine.ready() == (
+        "STATUS=docker did not start the new version; the old one was stopped for it, and did not start again"
+    )
 
 
 def test_an_image_that_cannot_be_had_stops_nothing(engine: Engine) -> None:

@@ -26,7 +26,6 @@ from memory_store import MACHINES, Behaviour, Cluster, MemoryStore
 from support import docker_compose
 
 from flotilla_fleet.remote_exec import Answer
-from flotilla_fleet.unit.records import STOPPED_FOR_IT
 
 ROOT = Path(__file__).resolve().parents[2]
 Host = dict[str, Any]
@@ -160,7 +159,7 @@ def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(fl
     assert fleet.deploy({"name": "db"})[0] == 0
     store = fleet.cluster.store
     (state,) = store.published.values()
-    fleet.server.run(lambda: store.publish(replace(state, hash="0" * 40, error=f"it ended; {STOPPED_FOR_IT}")))
+    fleet.server.run(lambda: store.publish(replace(state, hash="0" * 40, error="it ended", given_up=True)))
     code, output = fleet.deploy({"name": "db"})
     assert code == 0, output
 

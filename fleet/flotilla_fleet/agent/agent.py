@@ -28,12 +28,11 @@ from ..systemd import ActiveState, Ended, Systemd, SystemdError
 from ..unit.file import parse_unit, requirements, runs_once, serialize
 from ..unit.option import UnitOption
 from ..unit.quadlet import pod_of, service_of, triggered
-from ..unit.records import STOPPED_FOR_IT
 from .assignments import Assignments
 from .fencing import Fence, stop_in_time
 from .files import UnitFiles
 from .installer import Installer
-from .local import Local, LocalUnits, Step, Way, next_step, way_to
+from .local import GivenUp, Local, LocalUnits, Step, Way, next_step, way_to
 from .quadlets import Quadlets
 from .states import AT_REST, NotUpError, Overtaken, Publisher, UnitStates
 
@@ -97,8 +96,6 @@ class Agent:
         """Units that systemd did not start, each with the unit whose failure was the reason, or ""."""
         self._halts: dict[str, tuple[float, float]] = {}
         """When each unit was last stopped by somebody else, and how many seconds later it was started again."""
-        self._given_up: dict[str, tuple[Assignment, str]] = {}
-        """Updates that are not tried again, as each try stops what runs, with what people are told of them."""
         self._workers: dict[str, asyncio.Task[None]] = {}
         self._changed: dict[str, asyncio.Event] = {}
         """Set when a worker has to look at its unit again."""
@@ -210,7 +207,8 @@ class Agent:
 
     def _complain(self, name: str, text: str) -> None:
         if self.errors.get(name) != text:
-            log.warning("unit %s: %s%s", name, text, "" if name in self._given_up else "; trying again")
+            given_up = name in self.local and self.local[name].given_up
+            log.warning("unit %s: %s%s", name, text, "" if given_up else "; trying again")
             self.errors[name] = text
             self.publisher.changed(name)
 
@@ -228,7 +226,7 @@ class Agent:
             want, have = self.wanted(name), self.local.get(name)
             if want is None and not self.assignments.known and not self.draining:
                 return
-            self._check_given_up(name, want, have)
+            have = self._check_given_up(name, want, have)
             way = self._way(want, have)
             step = next_step(want, have, way)
             if step is Step.NOTHING:
@@ -248,15 +246,15 @@ class Agent:
             elif step is Step.REMOVE:
                 await self._remove(name)
 
-    def _check_given_up(self, name: str, want: Assignment | None, have: Local | None) -> None:
-        """The old version stays until the unit is deployed again, or stopped."""
-        if name not in self._given_up:
-            return
-        failed, text = self._given_up[name]
-        if want == failed and have is not None and have.job == LAUNCHED:
-            raise NotUpError(text)
-        del self._given_up[name]
+    def _check_given_up(self, name: str, want: Assignment | None, have: Local | None) -> Local | None:
+        """NotUpError while an update is wanted that was given up; else what is held, which forgets that update."""
+        if have is None or have.given_up is None:
+            return have
+        if have.given_up.holds_for(want) and have.job == LAUNCHED:
+            raise NotUpError(have.given_up.text)
+        self._set_local(name, replace(have, given_up=None))
         self._content(name)  # who waits for the next try would take it for that one's end
+        return self.local[name]
 
     async def _check(self, want: Assignment | None, have: Local | None) -> None:
         """Nothing is stopped for new content that podman refuses."""
@@ -350,12 +348,14 @@ class Agent:
         status = await self.systemd.status(service) if way is Way.RELOAD else ""
         await self._write(want, reload=True)
         if way is Way.RELOAD and (await self.systemd.reload_unit(service)).result != "done":
+            failure = await self.systemd.reload_failure(service)
+            told = "it timed out" if failure == "timeout" else await self.systemd.status(service)
             await self._write(replace(want, options=tuple(parse_unit(before))), reload=True)
             self.files.release(want.name, before)
-            told = await self.systemd.status(service)
-            if STOPPED_FOR_IT in told:
+            if failure != "harmless":
                 text = f"its new version did not come up: {told}; deploy again for another try"
-                self._given_up[want.name] = (want, text)
+                given_up = GivenUp(want.digest, want.revision, text)
+                self._set_local(want.name, replace(self.local[want.name], given_up=given_up))
                 raise NotUpError(text)
             why = f": {told}" if told != status else ""
             raise NotUpError(f"its new version did not come up, and the old one still runs{why}")
@@ -573,4 +573,5 @@ class Agent:
             job = LOADED
         done = local.revision if local.done else 0
         digest = local.digest if local.services else ""
-        return UnitState(name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest)
+        state = UnitState(name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest)
+        return replace(state, given_up=True) if local.given_up else state

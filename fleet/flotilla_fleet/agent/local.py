@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from ..model import LAUNCHED, LOADED, Assignment, JobState, digest_of
 from ..state_files import StateFiles
@@ -71,6 +72,18 @@ def way_to(new: Iterable[UnitOption], old: Iterable[UnitOption]) -> Way:
     return Way.RELOAD if requirements("", new).update_by == "reload" else Way.RESTART
 
 
+class GivenUp(NamedTuple):
+    """An update that is not tried again, as each try stops what runs, with what people are told of it."""
+
+    digest: str
+    revision: int
+    text: str
+
+    def holds_for(self, want: Assignment | None) -> bool:
+        """The old version stays until the unit is deployed again, or stopped."""
+        return want is not None and (want.digest, want.revision, want.desired) == (self.digest, self.revision, LAUNCHED)
+
+
 @dataclass(frozen=True)
 class Local:
     """What this machine holds of a unit: the digest of the file written, its fleet hash, and how far it was taken."""
@@ -93,6 +106,7 @@ class Local:
     """It was started with UpdateBy=reload, so that what runs knows of such updates."""
     services: tuple[str, ...] = ()
     """systemd's units of a Quadlet, its own first, and those of its parts; any other unit is its own."""
+    given_up: GivenUp | None = None
 
     def is_copy_of(self, want: Assignment | None) -> bool:
         return want is not None and want.digest == self.digest
@@ -195,7 +209,9 @@ class LocalUnits(dict[str, Local]):
         revision, services = record.get("revision"), record.get("services")
         names = tuple(map(str, services)) if isinstance(services, list) else ()
         count = revision if isinstance(revision, int) else 0
-        self._enter(name, Local(digest, unit_digest, job, revision=count, services=names, **flags))
+        failed = record.get("given_up")
+        given_up = GivenUp(*failed) if isinstance(failed, list) and list(map(type, failed)) == [str, int, str] else None
+        self._enter(name, Local(digest, unit_digest, job, revision=count, services=names, given_up=given_up, **flags))
 
     def _adopt(self, path: Path) -> None:
         """One file that systemd cannot run would make it refuse every question about units that names it too.

@@ -17,7 +17,6 @@ from ..registry import Registry, UnitView
 from ..remote_exec import Request, RequestError, command
 from ..unit.file import unit_hash
 from ..unit.name import is_machine_id, quote
-from ..unit.records import STOPPED_FOR_IT
 from . import schema
 from .answers import ApiError, has_reason, json_answer, machine_json, page_answer, state_json, unit_json
 from .connections import CONNECTION
@@ -114,7 +113,7 @@ class Handlers:
             options = stored.options if step.options is None and stored else step.options or ()
             connection.what = f"unit={quote(name)} desired={step.desired} hash={unit_hash(options)}"
             # another revision has a machine try again what it has given up
-            write = step.write or (view is not None and any(STOPPED_FOR_IT in state.error for state in view.states))
+            write = step.write or (view is not None and any(state.given_up for state in view.states))
             if not write or await self.registry.put_unit(name, step.options, step.desired, stored):
                 if _is_upstreams(request) and step.desired == LOADED:
                     self._halted.add(name)

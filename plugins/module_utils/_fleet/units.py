@@ -31,9 +31,21 @@ from .._unit.file import (
 )
 from .._unit.name import UnitNameError, append_suffix, is_part, is_template, template_of, validate_unit_name
 from .._unit.option import UnitOption
-from .._unit.progress import DONE, ENDED, IN_ORDER, UNPLACED, WAITING, Goal, Patience, Progress, everywhere, progress
+from .._unit.progress import (
+    DONE,
+    ENDED,
+    IN_ORDER,
+    REFUSED,
+    UNPLACED,
+    WAITING,
+    Goal,
+    Patience,
+    Progress,
+    everywhere,
+    progress,
+)
 from .._unit.quadlet import quadlet_options
-from .._unit.records import STOPPED_FOR_IT, Machine, Unit, UnitState
+from .._unit.records import Machine, Unit, UnitState
 from .client import FleetClient, describe, fleet_client
 
 if t.TYPE_CHECKING:
@@ -346,9 +358,9 @@ def wait(client: FleetClient, actions: t.Sequence[Action], seconds: float) -> Ob
 
 
 def _try_again(client: FleetClient, actions: t.Iterable[Action], steps: t.Mapping[str, Progress]) -> None:
-    """A version that is stored already, and that its machine has given up, is tried when somebody asks for it again."""
+    """Asks again for what is stored and refused: fleet has a version tried anew if its machine has given it up."""
     for action in actions:
-        if action.kind == "none" and STOPPED_FOR_IT in steps[action.name].text:
+        if action.kind == "none" and steps[action.name].kind == REFUSED:
             client.put_unit(action.name, action.state)
 
 

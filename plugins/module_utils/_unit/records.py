@@ -20,8 +20,6 @@ if TYPE_CHECKING:
 
 HAS_RUN = "has run to completion"
 """The reason that fleet gives for a unit which it does not start again."""
-STOPPED_FOR_IT = "the old one was stopped for it"
-"""What a unit has in its status when a failed update has cost it a stop: fleet does not try that again by itself."""
 FILES = "/run/fleet/files"
 """Where units find passwords and other files that fleet keeps for them."""
 FILE_MAX = 500_000

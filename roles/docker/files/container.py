@@ -56,8 +56,6 @@ LATE = 60.0
 TOLD = 5
 # What "docker stop" makes of programs is no failure.
 STOPPED = (0, 137, 143)
-# fleet looks for these words in the unit's status, and does not try such an update again by itself.
-STOPPED_FOR_IT = "the old one was stopped for it"
 
 
 class Away(OSError):
@@ -488,7 +486,7 @@ def is_up(container: Container) -> bool:
 
 
 def update(way: str, grace: str) -> int:
-    """Puts a container with the unit's new command in place of the one that runs; 1 when it does not come up."""
+    """Puts a container with the unit's new command in place of the one that runs; 0 when it has come up."""
     import signal
 
     signal.signal(signal.SIGTERM, lambda *_args: sys.exit(1))
@@ -515,12 +513,12 @@ def update(way: str, grace: str) -> int:
             old_one = "the old one still runs"
             again = "did not start again" if docker("start", name) else "was started again"
             if way == "instead":
-                old_one = f"{STOPPED_FOR_IT}, and {again}"
+                old_one = f"the old one was stopped for it, and {again}"
                 notify(f"STATUS={new.status[:300] or 'docker did not start the new version'}; {old_one}")
             new.say(f"this version did not come up, and {old_one}")
         os.close(lock)
     if not replaced:
-        return 1
+        return os.EX_UNAVAILABLE if way == "instead" else 1  # fleet does not stop it for another try
     notify("STATUS=container runs its new version")
     # by a unit of its own, as nobody has to wait for that
     remove = f"docker stop --time={grace} {old}; docker rm --force --volumes {old}"

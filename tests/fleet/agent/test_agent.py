@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from dbus_fast import Message
@@ -19,7 +20,15 @@ from flotilla_fleet.agent import states
 from flotilla_fleet.agent.local import Local, Step, Way, next_step, way_to
 from flotilla_fleet.agent.states import GATHER_STATES
 from flotilla_fleet.etcd import KV, RangeResult, WatchEvent
-from flotilla_fleet.model import Assignment, JobState, UnitState, digest_of, encode_assignment, encode_state
+from flotilla_fleet.model import (
+    Assignment,
+    JobState,
+    UnitState,
+    decode_state,
+    digest_of,
+    encode_assignment,
+    encode_state,
+)
 from flotilla_fleet.presence import Lease, now
 from flotilla_fleet.systemd import (
     MANAGER,
@@ -29,7 +38,6 @@ from flotilla_fleet.systemd import (
     Systemd,
 )
 from flotilla_fleet.unit.file import parse_unit, serialize
-from flotilla_fleet.unit.records import STOPPED_FOR_IT
 
 TEXT = "[Service]\nExecStart=/bin/true\n"
 
@@ -365,9 +373,9 @@ async def test_a_version_that_does_not_come_up_leaves_the_one_before(tmp_path: P
     assert rig.systemd.calls["reload_unit"] == 1
 
 
-@pytest.mark.parametrize(("status", "again"), [("docker: no such image", True), (f"ended; {STOPPED_FOR_IT}", False)])
+@pytest.mark.parametrize(("failure", "told"), [("harmless", ""), ("stopped", "it ended"), ("timeout", "it timed out")])
 async def test_what_runs_is_stopped_once_for_each_deployment_of_a_version(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, status: str, again: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failure: str, told: str
 ) -> None:
     rig = Rig(tmp_path)
     await rig.list(want(BY_ITSELF))
@@ -375,15 +383,25 @@ async def test_what_runs_is_stopped_once_for_each_deployment_of_a_version(
 
     async def reload_unit(name: str) -> Ended:
         errors.append(rig.agent.errors.get(name))
-        rig.systemd.statuses[name] = status
+        rig.systemd.statuses[name] = "it ended"
         return Ended("failed")
 
     monkeypatch.setattr(rig.systemd, "reload_unit", reload_unit)
+    monkeypatch.setattr(rig.systemd, "reload_failure", AsyncMock(return_value=failure))
     monkeypatch.setattr(agents, "RETRY_MOST", 0.01)
     await rig.list(want(BAD))
-    assert (len(errors) > 1) is again
-    if not again:
-        assert rig.agent.errors["u.service"].startswith(f"its new version did not come up: {status}")
+    assert (len(errors) > 1) is (failure == "harmless")
+    if failure != "harmless":
+        for worker in rig.agent._workers.values():
+            worker.cancel()
+        rig.build()
+        await rig.agent.refresh()
+        await rig.list(want(BAD))
+        assert len(errors) == 1, "a restart of fleetd is no deployment"
+        state = rig.agent.state_of("u.service")
+        assert state is not None
+        assert decode_state("", ME, "u.service", encode_state(state)).given_up
+        assert state.error == f"its new version did not come up: {told}; deploy again for another try"
         rig.agent.on_state("u.service", ActiveState("", "activating", "auto-restart"))
         await rig.list(want(BAD))
         assert rig.systemd.stops == [], "the old version's restart is no way in for the new one"
