@@ -10,3 +10,5 @@ minor_changes:
   - role service - names of environment variables may have dots and dashes.
   - role service - a replica is found by others within seconds after its health check passes for the first time, whatever its interval.
   - role service - tells at its end where services answer.
+bugfixes:
+  - role service - a replica of an image that is built goes only to machines that have it. The next deployment of such a file runs its built one-time services, such as a migration, once more.

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import lru_cache
 
@@ -14,6 +15,7 @@ from ..model import Machine
 from ..unit.file import Requirements
 from ..unit.glob import glob_match
 from ..unit.name import instance_of, template_of
+from ..unit.records import BUILT, NO_IMAGE
 
 
 def group_of(name: str) -> str:
@@ -35,6 +37,18 @@ def bytes_text(number: int) -> str:
 def release_order(release: str) -> list[int]:
     """A release of podman as something that can be compared; "" is older than all."""
     return [int(number) for number in re.findall(r"\d+", release)[:3]]
+
+
+def images_of(needs: Requirements) -> list[str]:
+    """Keys of the metadata of machines that have the images which were built for a unit."""
+    return [key for key, _values in needs.metadata if key.startswith(BUILT)]
+
+
+def counted(refusals: Iterable[str]) -> str:
+    """What machines say against a unit, each with how many of them do."""
+    counts = Counter(refusals)
+    parts = [f"{number} {why}" for why, number in sorted(counts.items(), key=lambda item: (-item[1], item[0]))]
+    return "; ".join(parts[:4]) + ("; …" if len(parts) > 4 else "")
 
 
 @dataclass
@@ -90,9 +104,14 @@ class Host:
         if needs.machine_id and needs.machine_id not in (self.machine.id, self.machine.id[:8]):
             return f"is not machine {needs.machine_id}"
         for key, values in needs.metadata:
-            if self.machine.metadata.get(key) not in values:
+            if self.machine.metadata.get(key) not in values and not key.startswith(BUILT):
                 return f"lacks metadata {' or '.join(f'{key}={value}' for value in values)}"
         return ""
+
+    def no_image(self, needs: Requirements) -> str:
+        """What to do when the unit's image was built and has not been brought here, or ""."""
+        lacks = any(key not in self.machine.metadata for key in images_of(needs))
+        return f"{NO_IMAGE} (deploy its compose file again)" if lacks else ""
 
     def conflict(self, name: str, needs: Requirements) -> str:
         """The unit on the machine that may not run beside this one, or ""."""

@@ -71,4 +71,5 @@ def _with_followers(planner: Planner, host: Host, name: str) -> list[str]:
 
 def _fits(source: Host, target: Host, name: str) -> bool:
     needs = source.holds[name]
-    return not (target.mismatch(needs) or target.conflict(name, needs) or target.no_room(name, needs))
+    is_wrong = target.mismatch(needs) or target.no_image(needs)
+    return not (is_wrong or target.conflict(name, needs) or target.no_room(name, needs))

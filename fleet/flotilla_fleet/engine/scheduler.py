@@ -20,7 +20,7 @@ from ..model import INACTIVE, LAUNCHED, Assignment, Machine, Target, Unit, UnitS
 from ..unit.file import Requirements, requirements
 from ..unit.glob import glob_match
 from ..unit.records import HAS_RUN
-from .host import Host, group_of
+from .host import Host, counted, group_of, images_of
 from .quadlets import resolve
 
 
@@ -154,7 +154,7 @@ class Planner:
             return True
         if unit.needs.sticky:
             self._fix(unit, target.machine)
-            if why := self._is_away(target.machine):
+            if why := self._is_away(target.machine) or self.hosts[target.machine].no_image(unit.needs):
                 self.reasons[unit.name] = self._sticks(target.machine, why)
             return True
         return False
@@ -198,7 +198,7 @@ class Planner:
             chosen = []
             for machine_id in sorted(self.hosts):
                 host = self.hosts[machine_id]
-                if host.mismatch(unit.needs) or host.conflict(name, unit.needs):
+                if host.mismatch(unit.needs) or host.no_image(unit.needs) or host.conflict(name, unit.needs):
                     continue
                 if machine_id in self.held.get(name, ()) or not host.no_room(name, unit.needs):
                     host.add(name, unit.needs)
@@ -224,8 +224,7 @@ class Planner:
 
     def refusal(self, name: str, needs: Requirements, host: Host) -> str:
         """Why the unit may not run on this host, or ""."""
-        why = host.mismatch(needs)
-        if why:
+        if why := host.mismatch(needs) or host.no_image(needs):
             return why
         for peer in needs.peers:
             if peer not in host.holds:
@@ -399,10 +398,7 @@ class Planner:
         if needs.machine_id:
             machine_id = next((one for one in self.hosts if one.startswith(needs.machine_id)), needs.machine_id)
             return f"has to be on machine {machine_id}, which {refusals.get(machine_id, 'is not present')}"
-        counts = Counter(refusals.values())
-        parts = [f"{number} {why}" for why, number in sorted(counts.items(), key=lambda item: (-item[1], item[0]))]
-        shown = "; ".join(parts[:4]) + ("; …" if len(parts) > 4 else "")
-        return f"none of {len(self.hosts)} machines fits: {shown}"
+        return f"none of {len(self.hosts)} machines fits: {counted(refusals.values())}"
 
     # -- what has to be written -----------------------------------------------------
 
@@ -465,9 +461,10 @@ class Planner:
             if old == copy or (unit.name in self.snap.waiting and machine_id not in self.hosts):
                 # What a lost machine was told last says whether it stops the unit by itself.
                 continue
-            if old is None and (self._is_incomplete(unit) or self._is_in_the_way(unit, machine_id)):
+            no_image = host.no_image(unit.needs) if (host := self.hosts.get(machine_id)) else images_of(unit.needs)
+            if old is None and (no_image or self._is_incomplete(unit) or self._is_in_the_way(unit, machine_id)):
                 continue
-            if old is not None and old.options != copy.options and not self._may_change(unit):
+            if old is not None and old.options != copy.options and (no_image or not self._may_change(unit)):
                 if old.desired != unit.desired:
                     copies.append((machine_id, replace(old, desired=unit.desired)))
                 continue

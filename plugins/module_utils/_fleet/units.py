@@ -45,7 +45,7 @@ from .._unit.progress import (
     progress,
 )
 from .._unit.quadlet import quadlet_options
-from .._unit.records import Machine, Unit, UnitState
+from .._unit.records import NO_IMAGE, Machine, Unit, UnitState
 from .client import FleetClient, describe, fleet_client
 
 if t.TYPE_CHECKING:
@@ -58,6 +58,7 @@ FIELDS = ("content", "current_state", "desired_state", "hash", "machine_id", "op
 # a machine that no unit could go to may only be late, as after a reboot
 _UNPLACED_SECONDS = 10.0
 _CURES = {
+    NO_IMAGE: "the play has to reach that machine.",
     "is being drained": "undrain it.",
     "sticks to": "switch it on, as it has the unit's data.",
     "": "add a machine that fits, ask for fewer copies, or change what the unit demands.",

@@ -20,6 +20,10 @@ if TYPE_CHECKING:
 
 HAS_RUN = "has run to completion"
 """The reason that fleet gives for a unit which it does not start again."""
+BUILT = "built-image."
+"""Beginning of keys of metadata which say that a machine has an image that no registry has."""
+NO_IMAGE = "lacks the image that was built for it"
+"""What fleet says of a machine without such a key."""
 FILES = "/run/fleet/files"
 """Where units find passwords and other files that fleet keeps for them."""
 FILE_MAX = 500_000

@@ -7,9 +7,11 @@
 from __future__ import annotations
 
 import dataclasses
+import hashlib
 import re
 import typing as t
 
+from ...module_utils._unit.records import BUILT
 from . import options
 from .context import INLINE, Context
 from .report import Project, Report
@@ -36,6 +38,23 @@ class Build:
     image: str
     context: Context
     options: list[str]
+
+
+def key_of(image: str, deployment: str) -> str:
+    """The key in the metadata of machines that have an image. It says which deployment may take it away."""
+    return f"{BUILT}{deployment}.{hashlib.sha256(image.encode()).hexdigest()[:8]}"
+
+
+def outdated(
+    images: t.Iterable[str], deployment: str, machines: t.Iterable[t.Mapping[str, t.Any]]
+) -> dict[str, dict[str, str]]:
+    """Metadata that take away the keys of the deployment's other images, by the ids of machines that have any."""
+    keys, own = {key_of(image, deployment) for image in images}, f"{BUILT}{deployment}."
+    return {
+        machine["id"]: old
+        for machine in machines
+        if (old := {key: "" for key in machine["metadata"] if key.startswith(own) and key not in keys})
+    }
 
 
 def read(name: str, project: Project, report: Report) -> Build | None:

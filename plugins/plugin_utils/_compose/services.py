@@ -99,6 +99,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     for name, draft in drafts.items():
         _tell_split_data(name, draft, mounted[name].data, report)
     _let_move(drafts)
+    _keep_to_images(drafts, [build.image for build in built.values()], project.model["name"])
     described = [
         {key: value for key, value in draft.items() if value not in (None, "", [], {}) and value is not False}
         for draft in drafts.values()
@@ -250,3 +251,14 @@ def _let_move(drafts: Model) -> None:
         # what has another type is refused later
         if isinstance(backup, dict) and backup.get("restore") and isinstance(constraints, dict):
             constraints.pop("sticky", None)
+
+
+def _keep_to_images(drafts: Model, built: t.Collection[str], deployment: str) -> None:
+    """What is built runs only on machines to which it was brought: no other could pull it."""
+    for draft in drafts.values():
+        constraints = draft["constraints"] = draft["constraints"] or {}
+        # what has another type is refused later
+        if draft["image"] in built and isinstance(constraints, dict):
+            asked = constraints.get("metadata") or []
+            asked = asked if isinstance(asked, list) else [asked]
+            constraints["metadata"] = [*asked, f"{builds.key_of(draft['image'], deployment)}=yes"]

@@ -11,7 +11,7 @@ import os
 import re
 import typing as t
 
-from .._compose import program, services
+from .._compose import builds, program, services
 from .._compose.report import Project
 from .._compose.source import Source
 from .._service import https as _https
@@ -34,9 +34,11 @@ class Plan:
     :ivar name: of the deployment
     :ivar services: as C(service_list) takes them
     :ivar proxies: as C(service_proxies) takes them
-    :ivar builds: images to build, as M(flotilla.cluster.image_build) takes them
+    :ivar builds: images to build, as M(flotilla.cluster.image_build) takes them, each with the C(key) in the
+        metadata of machines that have it
     :ivar unknown: images whose ports and volumes have to be known for a full answer
     :ivar ports: those of which has to be known whether they are free on all machines
+    :ivar outdated: metadata that take away the keys of other images of the deployment, by the ids of machines
     """
 
     problems: list[str]
@@ -47,6 +49,7 @@ class Plan:
     builds: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     unknown: list[str] = dataclasses.field(default_factory=list)
     ports: list[int] = dataclasses.field(default_factory=list)
+    outdated: dict[str, dict[str, str]] = dataclasses.field(default_factory=dict)
 
 
 def _settled(stored: t.Iterable[t.Mapping[str, t.Any]]) -> set[str]:
@@ -107,6 +110,8 @@ def plan(
     stored: t.Sequence[t.Mapping[str, t.Any]] = (),
     proxies: t.Sequence[t.Mapping[str, t.Any]] = (),
     may_build: bool = True,
+    present: t.Sequence[t.Mapping[str, t.Any]] = (),
+    removes: bool = False,
 ) -> Plan:
     """Read compose files.
 
@@ -119,6 +124,8 @@ def plan(
     :arg stored: units that fleet has
     :arg proxies: other proxies of the deployment
     :arg may_build: whether all machines that need an image can be reached to bring it there
+    :arg present: machines that fleet has
+    :arg removes: whether the deployment is to be removed
     """
     given = {key: str(value) for key, value in (variables or {}).items()}
     try:
@@ -175,6 +182,7 @@ def plan(
         [
             {
                 "name": build.image,
+                "key": builds.key_of(build.image, model["name"]),
                 "src": build.context.folder,
                 "dockerfile": build.context.dockerfile,
                 "inline": build.context.inline,
@@ -184,4 +192,5 @@ def plan(
         ],
         imported.unknown,
         sorted({entry["port"] for proxy in imported.proxies for entry in proxy["listen"]} - own),
+        builds.outdated([] if removes else [build.image for build in imported.builds], model["name"], present),
     )

@@ -41,3 +41,11 @@
       run_once: true
       changed_when: false
       when: __service_built.archive is defined
+
+# Its replicas go nowhere else. A host that could not load it has left the play.
+- name: build | Tell fleet which machines have it
+  flotilla.cluster.fleet_machine:
+    metadata: "{{ {__service_build.key: 'yes'} }}"
+  ignore_unreachable: true
+  ignore_errors: true # noqa: ignore-errors one whose fleetd is down holds up no deployment
+  when: __service_image.rc is defined

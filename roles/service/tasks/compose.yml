@@ -1,4 +1,10 @@
 ---
+- name: compose | Ask fleet which machines have built images
+  flotilla.cluster.fleet_machine_info:
+  register: __service_present
+  run_once: true
+  delegate_to: "{{ __service_speaker | default(inventory_hostname) }}"
+
 - name: compose | Have docker compose read the files
   flotilla.cluster.decision:
     about: compose

@@ -129,6 +129,16 @@
   delegate_to: "{{ __service_speaker | default(omit) }}"
   when: (__service_needs.certificates.replaced + __service_needs.certificates.old) | length > 0
 
+- name: Have fleet forget which machines have images that were built before
+  flotilla.cluster.fleet_machine:
+    machine: "{{ item.key }}"
+    metadata: "{{ item.value }}"
+  loop: "{{ __service_composed.outdated | default({}) | dict2items }}"
+  run_once: true
+  delegate_to: "{{ __service_speaker | default(omit) }}"
+  # of a machine that has gone meanwhile, the next deployment takes them away
+  failed_when: false
+
 - name: Have new environment files read
   ansible.builtin.include_tasks: environment.yml
   when: __service_list | map(attribute='environment_files', default=[]) | flatten | length > 0

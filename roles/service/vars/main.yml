@@ -7,6 +7,8 @@ __service_compose_given:
   stored: "{{ __service_stored.units }}"
   proxies: "{{ service_proxies }}"
   may_build: "{{ service_builds }}"
+  present: "{{ __service_present.machines }}"
+  removes: "{{ service_state == 'absent' }}"
 # The second answer knows what images say of themselves.
 __service_composed: >-
   {{ {} if service_compose | length == 0 else __service_compose if __service_compose.services is defined else __service_compose_first }}

@@ -353,6 +353,45 @@ def test_a_unit_begins_where_its_data_are_from_before() -> None:
     assert w.why("d.service") == f"sticks to machine {C}, which is not present"
 
 
+ONE, TWO = "built-image.shop.1", "built-image.shop.2"
+LACKS = "lacks the image that was built for it (deploy its compose file again)"
+
+
+def test_what_was_built_runs_only_where_its_image_is() -> None:
+    units = [unit(f"web@{n}.service", MachineMetadata=f"{ONE}=yes") for n in (1, 2)]
+    w = world(*units, unit("log.service", Global="true", MachineMetadata=f"{ONE}=yes"), machines="ab")
+    assert w.why("web@1.service") == f"none of 2 machines fits: 2 {LACKS}"
+    w.machines[B] = Machine(B, metadata={ONE: "yes"})
+    w.settle()
+    assert {machine for machine, _name in w.assigns} == {B}
+    assert len(w.assigns) == 3
+    assert rebalance(w.snapshot(), 9) == ()
+
+
+def test_data_are_not_left_for_an_image() -> None:
+    w = world(unit("db.service", DataOn=A, Sticky="true", MachineMetadata=f"{ONE}=yes"))
+    w.machines[B] = Machine(B, metadata={ONE: "yes"})
+    w.settle()
+    assert (w.machines_with("db.service"), w.why("db.service")) == ([], f"sticks to machine {A}, which {LACKS}")
+
+
+def test_a_machine_that_has_missed_an_image_keeps_the_old_version_of_what_sticks_to_it() -> None:
+    old, new = (unit("db.service", Sticky="true", MachineMetadata=f"{key}=yes") for key in (ONE, TWO))
+    w = world(old, machines="a")
+    had = w.machines[A] = Machine(A, metadata={ONE: "yes"})
+    w.settle()
+    w.lose(A)
+    w.units["db.service"] = new
+    w.settle()
+    w.machines[A] = had
+    w.settle()
+    assert w.assigns[A, "db.service"].options == old.options
+    assert w.why("db.service") == f"sticks to machine {A}, which {LACKS}"
+    w.machines[A] = Machine(A, metadata={TWO: "yes"})
+    w.settle()
+    assert (w.assigns[A, "db.service"].options, w.why("db.service")) == (new.options, "")
+
+
 def test_a_machine_that_is_gone_is_called_by_its_name() -> None:
     w = world(unit("db.service", Sticky="true"), machines="ab")
     w.lose(A)
