@@ -12,3 +12,4 @@ minor_changes:
   - role service - tells at its end where services answer.
 bugfixes:
   - role service - a replica of an image that is built goes only to machines that have it. The next deployment of such a file runs its built one-time services, such as a migration, once more.
+  - role service - a health check that is a list of words, as ``CMD`` of a compose file, needs no shell in the image. Run ``site.yml`` first; the next deployment updates services that have such a check.

@@ -117,13 +117,16 @@ class Docker(Engine):
         self.states: list[dict[str, Any] | str] = []
         self.logs: list[tuple[int, bytes]] = []
         self.asked: list[str] = []
+        self.sent: list[dict[str, Any]] = []
         engine = self
 
         class Handler(socketserver.StreamRequestHandler):
             def handle(self) -> None:
                 method, path, _version = self.rfile.readline().decode().split()
-                while self.rfile.readline().strip():
-                    pass
+                length = 0
+                while line := self.rfile.readline().strip():
+                    length = int(line.split()[1]) if line.startswith(b"Content-Length:") else length
+                engine.sent += [json.loads(self.rfile.read(length))] if length else []
                 status, body = engine.answer(method, path)
                 if status:
                     self.wfile.write(f"HTTP/1.0 {status} x\r\nA: b\r\n\r\n".encode() + body)
@@ -146,7 +149,7 @@ class Docker(Engine):
             return 200, json.dumps(found, separators=(",", ":")).encode() + b"\n"
         if "/logs?" in path:
             return self.logs.pop(0) if self.logs else (200, b"")
-        return 200, b'{"StatusCode":0}'
+        return 201 if "/create?" in path else 200, b'{"StatusCode":0}'
 
     def close(self) -> None:
         super().close()
@@ -340,7 +343,38 @@ def test_a_check_that_finds_no_shell_is_told_with_the_cure(engine: Engine) -> No
     said = 'OCI runtime exec failed: exec: "/bin/sh": stat /bin/sh: no such file or directory'
     engine.looks(state("running", health="unhealthy", said=said), state("running", health="healthy"), state("exited"))
     engine.run("web-1", "healthy", "image")
-    assert "has no /bin/sh for its health check: remove the check" in engine.ready()
+    assert "has no /bin/sh for its health check: give its command as a list" in engine.ready()
+
+
+@pytest.mark.parametrize(("hostname", "kept"), [("0123456789ab", ""), ("own", "own")])
+def test_a_check_that_is_a_list_of_words_needs_no_shell(docker: Docker, hostname: str, kept: str) -> None:
+    """docker's command puts each check behind a shell; its API does not."""
+    words, host = '["/check", "a b"]', {"UTSMode": "", "Binds": ["data:/data"]}
+    config = {"Hostname": hostname, "Entrypoint": None, "Healthcheck": {"Test": ["CMD-SHELL", words], "Retries": 2}}
+    made = {"Id": "0123456789abcd", "Config": config, "HostConfig": host, "NetworkSettings": {"Networks": {"n": {}}}}
+    docker.looks(made, state("running", health="healthy"), state("exited"))
+    assert docker.run("web-1", "healthy", f"--health-cmd={words}", "--platform=linux/arm64", "image") == (0, "", "")
+    assert [call.split(" --name")[0] for call in docker.calls()] == ["create", "rm --volumes web-1", "start web-1"]
+    assert "POST /containers/create?name=web-1&platform=linux/arm64" in docker.asked
+    assert docker.sent == [
+        {
+            "Hostname": kept,
+            "Entrypoint": [""],
+            "Healthcheck": {"Test": ["CMD", "/check", "a b"], "Retries": 2},
+            "HostConfig": host,
+            "NetworkingConfig": {"EndpointsConfig": {"n": {}}},
+        }
+    ]
+
+
+@pytest.mark.parametrize(("words", "given"), [('["/check", "a"]', '["/check", "a"]'), ('["/check"]', "CMD /check")])
+def test_podman_takes_a_list_of_words_itself(tmp_path: Path, words: str, given: str) -> None:
+    """But podman 4.3.1 puts a list of one word behind a shell."""
+    podman = Podman(tmp_path)
+    podman.looks(state("exited"))
+    podman.run("web-1", "healthy", f"--health-cmd={words}", "image")
+    podman.close()
+    assert podman.calls() == [f"run --detach --name web-1 --label=flotilla --health-cmd={given} image"]
 
 
 def checked(health: str, *test: str) -> dict[str, Any]:

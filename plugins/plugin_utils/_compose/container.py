@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 import typing as t
 
 from .._service import units as _service_units
@@ -177,7 +176,7 @@ def _health(name: str, service: Model, report: Report) -> tuple[Description, lis
     times = {key: options.seconds(check[key]) for key in ("interval", "timeout", "start_period") if check.get(key)}
     retries = {"retries": check["retries"]} if check.get("retries") else {}
     if test:
-        return {"command": test[1] if test[0] == "CMD-SHELL" else shlex.join(test[1:]), **times, **retries}, []
+        return {"command": test[1] if test[0] == "CMD-SHELL" else test[1:], **times, **retries}, []
     arguments = [f"--health-{key.replace('_', '-')}={value}s" for key, value in times.items()]
     return {}, [*arguments, *(f"--health-{key}={value}" for key, value in retries.items())]
 

@@ -149,9 +149,7 @@ KEYS: dict[str, Key] = {
     "services.*.extra_hosts": _option("--add-host"),
     "services.*.gpus": _option("--gpus"),
     "services.*.group_add": _option("--group-add"),
-    "services.*.healthcheck": Key(
-        "`health`. The image needs `/bin/sh`, also for `CMD`; one without it needs a `HEALTHCHECK` of its own instead"
-    ),
+    "services.*.healthcheck": Key("`health`. `CMD` needs no shell in the image"),
     "services.*.healthcheck.disable": Key("`docker run --no-healthcheck`"),
     "services.*.healthcheck.start_interval": Key("no effect: until a check has passed, it runs every five seconds"),
     "services.*.hostname": _option("--hostname"),

@@ -43,12 +43,15 @@ def _texts(service: Description) -> list[tuple[str, t.Any]]:
     for option in ("command", "arguments", "volumes", "environment_files"):
         texts += [(option, value) for value in service.get(option) or []]
     texts += [(f"environment[{key}]", value) for key, value in (service.get("environment") or {}).items()]
-    health = service.get("health") or {}
-    return [*texts, ("health.command", health.get("command") or "")]
+    check = (service.get("health") or {}).get("command", "")
+    return texts + [("health.command", word) for word in (check if isinstance(check, list) else [check])]
 
 
 def _text_problems(service: Description) -> list[str]:
     problems = []
+    check = (service.get("health") or {}).get("command")
+    if isinstance(check, list) and len(check) == 1 and len(words := str(check[0]).split()) > 1:
+        problems.append(f'health.command is the one word "{check[0]}": give each by itself, as {json.dumps(words)}')
     for option, value in _texts(service):
         text = str(value)
         if isinstance(value, bool) or not isinstance(value, (str, int, float)):

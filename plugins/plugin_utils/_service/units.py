@@ -10,6 +10,7 @@ belongs to, so that a service that is described no more is found and removed. sy
 
 from __future__ import annotations
 
+import json
 import re
 import typing as t
 
@@ -42,10 +43,12 @@ LINE_MAX = 65_000
 
 def _health(service: Description) -> list[str]:
     health = service.get("health") or {}
-    if not health.get("command"):
+    if not (command := health.get("command")):
         return []
+    if isinstance(command, list):
+        command = json.dumps([str(word) for word in command], ensure_ascii=False)
     return [
-        f"--health-cmd={health['command']}",
+        f"--health-cmd={command}",
         f"--health-interval={health.get('interval') or 5}s",
         f"--health-timeout={health.get('timeout') or 5}s",
         f"--health-retries={health.get('retries') or 3}",

@@ -56,6 +56,8 @@ LATE = 60.0
 TOLD = 5
 # What "docker stop" makes of programs is no failure.
 STOPPED = (0, 137, 143)
+# How a health check begins that is a list of words in JSON, which is run without a shell.
+WORDS = '--health-cmd=["'
 
 
 class Away(OSError):
@@ -99,12 +101,31 @@ class Docker:
                 return
             body += part
 
+    def drop_shell(self, name: str, arguments: list[str]) -> str:
+        """Makes a container anew with its check as words, which docker's command cannot; why that fails, or ""."""
+        import json
+
+        known = json.loads(self.inspect(name))
+        config, host = known["Config"], known["HostConfig"]
+        if not f"--health-cmd={config['Healthcheck']['Test'][-1]}".startswith(WORDS):
+            return ""  # a later option has replaced it
+        config["Healthcheck"]["Test"] = ["CMD", *json.loads(config["Healthcheck"]["Test"][-1])]
+        config["Entrypoint"] = config["Entrypoint"] or [""]  # else that of the image comes back
+        if config["Hostname"] == known["Id"][:12] or host["UTSMode"]:
+            config["Hostname"] = ""
+        config.update(HostConfig=host, NetworkingConfig={"EndpointsConfig": known["NetworkSettings"]["Networks"]})
+        docker("rm", "--volumes", name)
+        platform = "".join(f"&{word[2:]}" for word in arguments if word.startswith("--platform="))
+        status, said, _connection = self._ask("POST", f"create?name={name}{platform}", json.dumps(config))
+        return "" if status == 201 else f"docker: it answered {status} {said.decode(errors='replace').strip()}\n"
+
     @staticmethod
-    def _ask(method: str, path: str) -> tuple[int, bytes, socket]:
+    def _ask(method: str, path: str, text: str = "") -> tuple[int, bytes, socket]:
         """Status, the beginning of the body, and the connection that has the rest."""
         connection = socket(AF_UNIX, SOCK_STREAM)
         connection.connect(SOCKET)
-        connection.sendall(f"{method} /containers/{path} HTTP/1.0\r\nHost: docker\r\n\r\n".encode())
+        lines = f"Host: docker\r\nContent-Type: application/json\r\nContent-Length: {len(text)}"
+        connection.sendall(f"{method} /containers/{path} HTTP/1.0\r\n{lines}\r\n\r\n{text}".encode())
         answer = b""
         while b"\r\n\r\n" not in answer:
             part = connection.recv(65536)
@@ -185,15 +206,26 @@ class Container:
         return ours
 
     def _make(self, arguments: list[str], how: tuple[str, ...]) -> str:
-        """Why there is no container, "" when it runs.
+        """Why there is no container, "" when it runs."""
+        words = ["--name", self.name, "--label=flotilla", *arguments]
+        if isinstance(self.engine, Podman):
+            # it takes such a list itself, but one of a single word for a text
+            alone = [word for word in arguments if word.startswith(WORDS) and '", "' not in word]
+            return self._call(*how, *(f"--health-cmd=CMD {w[len(WORDS) : -2]}" if w in alone else w for w in words))
+        if not any(word.startswith(WORDS) for word in arguments):
+            return self._call(*how, *words)
+        problem = self._call("create", *words) or self.engine.drop_shell(self.name, arguments)
+        return problem if problem or "create" in how else self._call("start", self.name)
+
+    def _call(self, *words: str) -> str:
+        """Why a command that makes or starts it has failed, or "".
 
         As many are made at one time as there are processors: each of them takes more time of these when there are more.
         """
         turn = os.open(f"{STATE}/turn-{os.getpid() % (os.cpu_count() or 1)}", os.O_CREAT | os.O_RDWR, 0o600)
         fcntl.flock(turn, fcntl.LOCK_EX)
         reader, writer = os.pipe()
-        command = ["docker", *how, "--name", self.name, "--label=flotilla", *arguments]
-        child = spawn(command, [(os.POSIX_SPAWN_DUP2, writer, 2)])
+        child = spawn(["docker", *words], [(os.POSIX_SPAWN_DUP2, writer, 2)])
         os.close(writer)
         select.select([reader], [], [], TURN)
         os.close(turn)
@@ -248,7 +280,7 @@ class Container:
                 last = (state["Health"].get("Log") or [{}])[-1]
                 words = f"is not healthy yet; its last check said: {last.get('ExitCode')} {last.get('Output')}".strip()
                 if "/bin/sh" in words and ("exec failed" in words or "executable file" in words):  # docker, podman
-                    words = "has no /bin/sh for its health check: remove the check, or make it HEALTHCHECK of the image"
+                    words = "has no /bin/sh for its health check: give its command as a list of words (CMD)"
                 self.say(words)
                 subject = "the container" if patient else "the new version"
                 self.status = f"{subject} {' '.join(words.split())}"

@@ -190,8 +190,9 @@ argument_specs:
         type: dict
         options:
           command:
-            description: Command for the shell in the container, which ends with 0 when all is well.
-            type: str
+            description: Command in the container, which ends with 0 when all is well. A text is for its shell; a list of words
+              needs none.
+            type: raw
             required: true
           interval:
             description: Seconds between two checks.

@@ -375,6 +375,8 @@ def test_words_of_a_command_line(text: str, shown: str) -> None:
             {"replicas": 2, "ports": ["80:80"], "constraints": {"machine_id": "abc"}},
             "service web: replicas is 2, but constraints.machine_id is one machine",
         ),
+        ({"health": {"command": ["curl -f a"]}}, 'service web: health.command is the one word "curl -f a": give each'),
+        ({"health": {"command": ["check", None]}}, "service web: health.command is null, which is no text"),
         ({"command": ["a\0b"]}, "service web: command has a null character"),
         ({"constraints": {"metadata": ["ssd"]}}, 'service web: constraints.metadata holds "ssd": give KEY=VALUE'),
         ({"resources": {"memory": "much"}}, 'service web: resources.memory is "much"'),
@@ -390,6 +392,11 @@ def test_what_is_wrong_is_one_sentence(change: dict[str, t.Any], sentence: str) 
 @pytest.mark.parametrize("text", ["100%%", "%%", "50%% off", "%i%%", "%%%i"])
 def test_percent_signs(text: str) -> None:
     assert service_plan([{**WEB, "environment": {"A": text}}], [], "g")["problems"] == []
+
+
+def test_a_health_check_keeps_its_words() -> None:
+    arguments = _service_units.run_arguments({**WEB, "health": {"command": ["/check", "a b", 80]}})
+    assert '--health-cmd=["/check", "a b", "80"]' in arguments
 
 
 def test_everything_wrong_is_named_at_once() -> None:
