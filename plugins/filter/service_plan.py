@@ -157,6 +157,7 @@ def service_plan(
         )
         nothing: dict[str, t.Any] = {key: [] for key in lists}
         return {**nothing, "with_files": False, "certificates": {}, "problems": problems}
+    services, proxies = _service_problems.typed("service", services, []), _service_problems.typed("proxy", proxies, [])
     return {
         **_service_units.plan(services, stored, group, proxies, paths, machines, new_volumes),
         "answers": _proxy.answers(proxies, machine),

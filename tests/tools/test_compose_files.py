@@ -205,6 +205,12 @@ def test_what_is_wrong_is_told_with_the_cure(files: Files, texts: list[str], tol
     assert re.search(told, problem), problem
 
 
+def test_a_proxy_beside_the_files_is_judged_before_it_is_used(files: Files) -> None:
+    proxies = [{"name": "front", "listen": [{"service": "shop-a", "port": ["80"]}]}]
+    plan = files.read("services: {a: {image: x}}", proxies=proxies)
+    assert plan.problems == ['proxy front: listen.port is ["80"]: give a whole number']
+
+
 def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
     """Is asked for once, and told with the machine and the program."""
     text = "services: {web: {image: x, ports: ['80:80']}}"

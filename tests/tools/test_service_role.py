@@ -155,6 +155,15 @@ def test_a_new_name_that_does_not_come_up_leaves_the_old_one_alone(fleet: Fleet)
     assert "The units are what they were before." in told
 
 
+def test_no_rollback_may_be_asked_for_on_the_command_line(fleet: Fleet) -> None:
+    """There false is a text."""
+    fleet.cluster.behave["web@1.service"] = Behaviour(active="failed", sub="failed")
+    code, output = fleet.deploy({"name": "web"}, service_rollback="false")
+    assert code == 2
+    assert "web@1.service failed" in output.partition("Tell why")[2]
+    assert "web@1.service" in fleet.units()
+
+
 def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(fleet: Fleet) -> None:
     assert fleet.deploy({"name": "db"})[0] == 0
     store = fleet.cluster.store

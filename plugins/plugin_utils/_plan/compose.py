@@ -127,6 +127,10 @@ def plan(
     :arg present: machines that fleet has
     :arg removes: whether the deployment is to be removed
     """
+    wrong: list[str] = []
+    proxies = _service_problems.typed("proxy", proxies, wrong)
+    if wrong:
+        return Plan(wrong)
     given = {key: str(value) for key, value in (variables or {}).items()}
     try:
         paths = [

@@ -31,6 +31,8 @@ METADATA = re.compile(r"[^=\s,]+=[^=\s,]+")
 SIZE = re.compile(r"[1-9][0-9]*[bkmgBKMG]?")
 SPECIFIER = re.compile(r"%(?![A-Za-z])")
 FILE = re.compile(r"(/[A-Za-z0-9_.@+-]+)+")
+MODE = re.compile(r"0?[0-7]{3}")
+NO_TEXT = re.compile("[\ud800-\udfff]")
 MOST_COPIES = 1000
 _ON_EACH = "a global service has one replica on each machine that fits"
 # constraints that say where each copy goes
@@ -64,13 +66,31 @@ def _text_problems(service: Description) -> list[str]:
     return problems or _command_line.problems(_units.run_arguments(service))
 
 
-def _list_problems(service: Description) -> list[str]:
-    """Options whose text would be taken apart letter by letter."""
+def _number_problems(service: Description) -> list[str]:
+    numbers = {key: service.get(key) for key in ("parallel", "start_timeout", "stop_timeout")}
+    for part in ("health", "constraints"):
+        numbers |= {f"{part}.{key}": value for key, value in (service.get(part) or {}).items()}
     return [
-        f'{option} is the text "{service[option]}": give a list, such as {json.dumps(str(service[option]).split())}'
-        for option in ("after", "arguments", "command", "environment_files", "ports", "uses", "volumes")
-        if isinstance(service.get(option), str)
+        f"{key} is {value}: give a number from 0 on"
+        for key, value in numbers.items()
+        if isinstance(value, int) and value < 0
     ]
+
+
+def _constraint_problems(constraints: Description) -> list[str]:
+    """They stand in the unit file as they are."""
+    words = [(key, constraints.get(key, "")) for key in ("machine_id", "machine_of", "spread_by")]
+    words += [("conflicts", pattern) for pattern in constraints.get("conflicts") or []]
+    problems = [
+        f"constraints.{key} has {json.dumps(word)}: give a name in one line"
+        for key, word in words
+        if not word.isprintable() or word.endswith("\\")
+    ]
+    return problems + _metadata_problems("constraints.metadata", constraints.get("metadata") or [])
+
+
+def _metadata_problems(option: str, texts: t.Iterable[str]) -> list[str]:
+    return [f'{option} holds "{text}": give KEY=VALUE' for text in texts if not METADATA.fullmatch(text)]
 
 
 def _environment_problems(service: Description) -> list[str]:
@@ -126,6 +146,8 @@ def _file_problems(service: Description) -> list[str]:
                 f'files holds the path "{path}": give an absolute one, without blanks and ":", and each once'
             )
     for file in files:
+        if not MODE.fullmatch(file.get("mode", "0444")):
+            problems.append(f'file {file["path"]} has the mode {file["mode"]}: give one in quotes, such as "0440"')
         size = len(str(file["content"]).encode("utf-8", "surrogatepass"))
         if size > FILE_MAX:
             problems.append(f"file {file['path']} has {size} bytes, and {FILE_MAX} are allowed: put it into the image")
@@ -170,11 +192,7 @@ def problems_of(service: Description) -> list[str]:
             for key in FOR_COPIES
             if constraints.get(key)
         ]
-    problems += [
-        f'constraints.metadata holds "{text}": give KEY=VALUE'
-        for text in constraints.get("metadata") or []
-        if not METADATA.fullmatch(text)
-    ]
+    problems += _constraint_problems(constraints) + _number_problems(service)
     resources = service.get("resources") or {}
     if resources.get("memory") and not SIZE.fullmatch(str(resources["memory"])):
         problems.append(
@@ -185,19 +203,30 @@ def problems_of(service: Description) -> list[str]:
     return problems
 
 
-def _misfits(title: str, variable: str, descriptions: t.Sequence[Description]) -> t.Iterator[str]:
-    """Keys that are misspelt or missing, and values of another type."""
-    keys = settings.keys_of("service", variable) if descriptions else {}
+def typed(title: str, descriptions: t.Sequence[t.Any], wrong: list[str]) -> list[Description]:
+    """Descriptions of each "service" or "proxy" with their values in the types that the role gives them.
+
+    :arg wrong: gets sentences about keys that are misspelt or missing, and values of another type
+    """
+    keys = settings.keys_of("service", "service_list" if title == "service" else "service_proxies")
+    found: list[Description] = []
     for number, one in enumerate(descriptions, 1):
-        yield from (f"{title} {one.get('name') or number}: {text}" for text in settings.misfits(keys, one))
+        texts: list[str] = []
+        found.append(settings.fitted(keys, one, texts))
+        texts += [
+            f"{key} holds bytes that are no UTF-8, which only files may: give a text"
+            for key, value in found[-1].items()
+            if key not in ("files", "secret_environment")
+            and NO_TEXT.search(json.dumps(value, ensure_ascii=False, default=str, skipkeys=True))
+        ]
+        wrong += [f"{title} {found[-1].get('name') or number}: {text}" for text in texts]
+    return found
 
 
 def problems(services: t.Sequence[Description], group: str, proxies: t.Sequence[Description] = ()) -> list[str]:
     """All that is wrong with the descriptions, each in one sentence."""
-    sentences = [*_misfits("service", "service_list", services), *_misfits("proxy", "service_proxies", proxies)]
-    if sentences:
-        return sentences
-    sentences = [f"service {service['name']}: {text}" for service in services for text in _list_problems(service)]
+    sentences: list[str] = []
+    services, proxies = typed("service", services, sentences), typed("proxy", proxies, sentences)
     if sentences:
         return sentences
     if not GROUP.fullmatch(group):
@@ -218,7 +247,8 @@ def problems(services: t.Sequence[Description], group: str, proxies: t.Sequence[
             sentences.append(
                 f'proxy "{proxy["name"]}": use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
             )
-        sentences += [f"proxy {proxy['name']}: {problem}" for problem in _proxy.problems_of(proxy)]
+        own = _proxy.problems_of(proxy) + _metadata_problems("metadata", proxy.get("metadata") or [])
+        sentences += [f"proxy {proxy['name']}: {problem}" for problem in own]
     sentences += _names.problems(services) + _order.problems(services)
     return sentences or [
         *_clashes(services, group, proxies),

@@ -83,7 +83,7 @@
       # the reason for all of this is told below
       failed_when: false
       when:
-        - service_rollback
+        - service_rollback | bool
         - not ansible_check_mode
         - ansible_failed_task is defined
         - ansible_failed_task.action == 'flotilla.cluster.fleet_unit'

@@ -6,7 +6,7 @@ __service_compose_given:
   variables: "{{ service_compose_variables }}"
   stored: "{{ __service_stored.units }}"
   proxies: "{{ service_proxies }}"
-  may_build: "{{ service_builds }}"
+  may_build: "{{ service_builds | bool }}"
   present: "{{ __service_present.machines }}"
   removes: "{{ service_state == 'absent' }}"
 # The second answer knows what images say of themselves.
@@ -23,7 +23,8 @@ __service_machines_said: "{{ dict(__service_machines | zip(__service_machines_li
 # fleet knows where its own data are. Those from before may be on any machine, which a deployment from git cannot ask.
 __service_plan: >-
   {{ __service_list | flotilla.cluster.service_plan(__service_stored.units, __service_group, __service_proxies, __service_paths,
-  ansible_host | default(inventory_hostname), __service_machines_said if service_builds else {}, service_new_volumes) }}
+  ansible_host | default(inventory_hostname), __service_machines_said if service_builds | bool else {},
+  service_new_volumes | bool) }}
 # where machines have the files that were stored
 __service_paths: "{{ __service_files.files | default([]) | items2dict(key_name='name', value_name='path') }}"
 __service_files: {}

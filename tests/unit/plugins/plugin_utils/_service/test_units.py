@@ -13,6 +13,7 @@ import typing as t
 import pytest
 from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import settings
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import command_line as _command_line
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import ports as _service_ports
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import problems as _service_problems
@@ -368,7 +369,7 @@ def test_words_of_a_command_line(text: str, shown: str) -> None:
         ({"environment": {"A": "%%%"}}, 'service web: environment[A] is "%%%": "%" begins a specifier'),
         ({"environment": {"A": None}}, "service web: environment[A] is null, which is no text: put what"),
         ({"environment": {"A": True}}, "service web: environment[A] is true, which is no text: put what"),
-        ({"command": ["sh", False]}, "service web: command is false, which is no text"),
+        ({"command": ["sh", False]}, "service web: command holds false, which is no text"),
         ({"environment": {"A": "b" * 2100}}, 'service web: "--env=A=bbb'),
         ({"global": True, "constraints": {"sticky": True}}, "service web: global and constraints.sticky exclude one"),
         (
@@ -377,6 +378,14 @@ def test_words_of_a_command_line(text: str, shown: str) -> None:
         ),
         ({"health": {"command": ["curl -f a"]}}, 'service web: health.command is the one word "curl -f a": give each'),
         ({"health": {"command": ["check", None]}}, "service web: health.command is null, which is no text"),
+        ({"replicas": "many"}, 'service web: replicas is "many": give a whole number'),
+        ({"start_timeout": True}, "service web: start_timeout is true: give a whole number"),
+        ({"stop_timeout": "-1"}, "service web: stop_timeout is -1: give a number from 0 on"),
+        ({"ports": 80}, "service web: ports is 80: give a list"),
+        ({"environment": "A=b"}, "service web: environment is no dictionary"),
+        ({"constraints": {"conflicts": "db*"}}, 'service web: constraints.conflicts is the text "db*": give a list'),
+        ({"constraints": {"machine_of": "a\nb"}}, 'service web: constraints.machine_of has "a\\nb": give a name'),
+        ({"files": [{"path": "/a", "content": "", "mode": 0o440}]}, "service web: file /a has the mode 288: give one"),
         ({"command": ["a\0b"]}, "service web: command has a null character"),
         ({"constraints": {"metadata": ["ssd"]}}, 'service web: constraints.metadata holds "ssd": give KEY=VALUE'),
         ({"resources": {"memory": "much"}}, 'service web: resources.memory is "much"'),
@@ -392,6 +401,48 @@ def test_what_is_wrong_is_one_sentence(change: dict[str, t.Any], sentence: str) 
 @pytest.mark.parametrize("text", ["100%%", "%%", "50%% off", "%i%%", "%%%i"])
 def test_percent_signs(text: str) -> None:
     assert service_plan([{**WEB, "environment": {"A": text}}], [], "g")["problems"] == []
+
+
+def test_values_in_quotes_mean_what_they_say() -> None:
+    def units(given: t.Callable[[t.Any], t.Any]) -> t.Any:
+        keys = {"replicas": 3, "start_timeout": 60, "stop_timeout": 5, "announce": 80, "global": False}
+        service = {**WEB, **{key: given(value) for key, value in keys.items()}, "constraints": {"single": given(False)}}
+        plan = service_plan([service], [], "g", [{"name": "front", "listen": [{"service": "web", "port": given(81)}]}])
+        assert plan["problems"] == []
+        return plan["units"]
+
+    assert units(str) == units(lambda value: value)
+
+
+def with_each_key(options: t.Mapping[str, t.Any], whole: t.Any, value: t.Any) -> t.Iterator[t.Any]:
+    """The value in place of a description, and of each key at any depth."""
+    yield value
+    for key, option in options.items():
+        if "options" not in option:
+            yield {**whole, key: value}
+        elif option["type"] == "list":
+            yield from ({**whole, key: [one]} for one in with_each_key(option["options"], whole[key][0], value))
+        else:
+            yield from ({**whole, key: one} for one in with_each_key(option["options"], whole.get(key, {}), value))
+
+
+@pytest.mark.parametrize(
+    "value", [None, True, -1, 3.0, float("inf"), "3.0", "a=b", "a\nb", "\udc80", [None], [3], [[]], {1: 2}], ids=ascii
+)
+def test_no_value_of_any_key_raises(value: t.Any) -> None:
+    parts = {"files": [{"path": "/a", "content": "b"}], "backup": {"target": "/t", "password": "p"}}
+    service = {**WEB, **parts, "announce": 80, "volumes": ["d:/d"], "health": {"command": "true"}}
+    proxy = {
+        "name": "front",
+        "listen": [{"service": "web", "host": "a.example", "tls": True}],
+        "acme": {"email": "a@b.c"},
+    }
+    assert service_plan([service], [], "g", [proxy], machines={})["problems"] == []
+    services = with_each_key(settings.keys_of("service", "service_list"), service, value)
+    proxies = with_each_key(settings.keys_of("service", "service_proxies"), proxy, value)
+    for one, other in [*((one, proxy) for one in services), *((service, other) for other in proxies)]:
+        plan = service_plan([one], [], "g", [other], machines={})
+        assert plan["problems"] or plan["units"]
 
 
 def test_a_health_check_keeps_its_words() -> None:
