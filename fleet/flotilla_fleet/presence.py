@@ -76,11 +76,29 @@ class Lease:
         return self.deadline - now()
 
     async def renew(self) -> None:
-        """One keep-alive; :class:`LeaseLost` when etcd has ended the lease."""
+        """One keep-alive; :class:`LeaseLost` when etcd has ended the lease, or should have."""
         sent = now()
-        if await self.etcd.lease_keepalive(self.id) <= 0:
+        try:
+            granted = await self.etcd.lease_keepalive(self.id)
+        except e.Unreachable:
+            if self.left > 0 or not await self._is_stuck():
+                raise
+            await self.etcd.lease_revoke(self.id)
+            granted = 0
+        if granted <= 0:
             raise LeaseLost(f"lease {self.id:x} is gone")
         self.deadline = sent + self.ttl
+
+    async def _is_stuck(self) -> bool:
+        """After its clock was set back, a leader of etcd 3.4 neither renews nor ends a lease that has run out, until
+        the clock has caught up (findings/etcd-lease-clock-back.sh).
+
+        It has to say so twice: one that was paused takes all leases for overdue, until it hears that it leads no more.
+        """
+        if not await self.etcd.lease_is_overdue(self.id):
+            return False
+        await asyncio.sleep(self.ttl / 2)
+        return await self.etcd.lease_is_overdue(self.id)
 
     async def keep(self, on_renewed: Callable[[Lease], None] = lambda _lease: None) -> None:
         """Renew until the lease is lost; etcd not answering is no loss, only a reason to try again soon."""
@@ -268,7 +286,7 @@ class Presence:
             return None
         if record.get("machine") != self.machine.id:
             return None  # the machine had another id, and who had that is to be gone
-        lease = Lease(self.etcd, lease_id, self.ttl, now())
+        lease = Lease(self.etcd, lease_id, self.ttl, -math.inf)
         try:
             await lease.renew()
         except LeaseLost:

@@ -31,6 +31,8 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     cluster = getattr(item, "funcargs", {}).get("lab")
     if report.when == "call" and report.failed and isinstance(cluster, Lab):
         folder = cluster.keep(item.name)
+        # a run of hours tells of it only at its end
+        (folder / "failure").write_text(f"{report.longreprtext}\n{report.capstdout}")
         report.sections.append(("kept", f"logs, histories and the witness log are in {folder}"))
 
 

@@ -118,6 +118,24 @@ def test_f29_a_machine_that_wakes_up_stops_what_runs_elsewhere(lab: Lab) -> None
     )
 
 
+def test_f23_a_machine_comes_back_whose_lease_etcd_forgot_to_end(lab: Lab) -> None:
+    """The clock of etcd's leader is set back just when the machine falls silent. etcd 3.4 then keeps its lease."""
+    leader = lab.etcd_leader()
+    victim = lab.others(leader)[-1]
+    with own_clocks([leader]):
+        units = _units(lab)
+        assert any("stop" in name for name in lab.active()[victim.name])
+        with frozen(victim):
+            lab.cut(victim)
+            set_clock(leader, -6 * HOUR)
+            time.sleep(2 * TTL)
+            lab.heal()
+        woke = clock()
+        converged = lab.check_converged({name: Wanted("launched") for name in units}, 40 + SLACK)
+        lab.note(f"all was well {clock() - woke:.1f} s after it woke up")
+        require(converged, lab.check_history())
+
+
 def test_f23_a_machine_that_wakes_in_another_year_comes_back_when_its_clock_is_right(lab: Lab) -> None:
     """Until then no certificate is good there: it says so, starts nothing, and the others go on."""
     victim = lab.others(lab.engine_leader())[-1]

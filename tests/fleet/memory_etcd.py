@@ -233,6 +233,10 @@ class MemoryEtcd:
         self._reach()
         return self.server.keep_alive(lease)
 
+    async def lease_is_overdue(self, _lease: int) -> bool:
+        self._reach()
+        return False  # this etcd ends them in time
+
     async def lease_revoke(self, lease: int) -> None:
         self._reach()
         self.server.revoke(lease)

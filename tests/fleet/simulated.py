@@ -12,8 +12,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from flotilla_fleet import notices
-from flotilla_fleet.etcd import Json, op_delete, op_put
-from flotilla_fleet.etcd.client import write
+from flotilla_fleet.etcd import Json, op_delete, op_put, write
 from flotilla_fleet.model import (
     JobState,
     Machine,

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from fakes import SLEEP, TTL, FakeMachine, active, put, until
 
+from flotilla_fleet import etcd as e
 from flotilla_fleet import presence
 
 
@@ -35,6 +36,29 @@ async def test_a_late_answer_does_not_make_the_next_renewal_late(monkeypatch: py
     with pytest.raises(presence.LeaseLost):
         await presence.Lease(Slow(), 1, 6, clock).keep()  # type: ignore[arg-type]
     assert sent == pytest.approx([101.2, 102.4, 103.9, 106.9, 108.1])
+
+
+@pytest.mark.parametrize(
+    ("left", "overdue", "is_ended"),
+    [(-1, [True, True], True), (-1, [True, False], False), (-1, [False], False), (9, [], False)],
+)
+async def test_a_lease_that_etcd_neither_renews_nor_ends(left: int, overdue: list[bool], is_ended: bool) -> None:
+    """Its machine ends it, and registers again; not for a leader that was paused, and not while it may be alive."""
+    answers, revoked = list(overdue), []
+
+    class Stuck:
+        async def lease_keepalive(self, _lease: int) -> int:
+            raise e.Unreachable("no answer")
+
+        async def lease_is_overdue(self, _lease: int) -> bool:
+            return answers.pop(0)
+
+        async def lease_revoke(self, lease: int) -> None:
+            revoked.append(lease)
+
+    with pytest.raises(presence.LeaseLost if is_ended else e.Unreachable):
+        await presence.Lease(Stuck(), 7, 0, presence.now() + left).renew()  # type: ignore[arg-type]
+    assert (answers, revoked) == ([], [7] if is_ended else [])
 
 
 @pytest.mark.parametrize("seconds", [0.1, 2 * TTL])

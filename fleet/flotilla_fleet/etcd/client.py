@@ -31,7 +31,7 @@ from yarl import URL
 from . import messages as e
 from .messages import Json
 
-__all__ = ["FROZEN", "Etcd", "backoff", "follow", "nearest_first", "write"]
+__all__ = ["FROZEN", "Etcd", "backoff", "nearest_first"]
 
 log = logging.getLogger(__name__)
 
@@ -430,6 +430,11 @@ class Etcd:
         answer = await self._call(_RENEW, {"ID": str(lease)}, linearizable=False)
         return int(answer.get("result", {}).get("TTL", 0))
 
+    async def lease_is_overdue(self, lease: int) -> bool:
+        """Whether the leader still has a lease whose time ran out a second ago or more."""
+        answer = await self._call("/v3/lease/timetolive", {"ID": str(lease)}, linearizable=False)
+        return int(answer.get("grantedTTL", 0)) > 0 > int(answer.get("TTL", 0))
+
     async def lease_revoke(self, lease: int) -> None:
         await self._call("/v3/lease/revoke", {"ID": str(lease)}, linearizable=False)
 
@@ -567,32 +572,3 @@ async def backoff(delay: float) -> float:
     """Wait about ``delay`` seconds, machines differently so that they do not all return at once; the next delay."""
     await asyncio.sleep(delay * random.uniform(0.5, 1.5))
     return min(delay * 2, RETRY_MOST)
-
-
-async def write(client: Etcd, operations: Sequence[Json]) -> None:
-    """Any number of operations, in as many transactions as etcd wants for them."""
-    for start in range(0, len(operations), e.MAX_TXN_OPS):
-        await client.txn([], operations[start : start + e.MAX_TXN_OPS])
-
-
-async def follow(client: Etcd, prefix: str, revision: int) -> AsyncIterator[tuple[e.WatchEvent, ...]]:
-    """Batches as :meth:`Etcd.watch` gives them, which go on where they stopped when the stream breaks.
-
-    Ends with :class:`Compacted`, or with :class:`ForeignCluster` when it is another etcd or an older state of it.
-    """
-    delay, broken = 0.2, False
-    while True:
-        try:
-            if broken:
-                await client.confirm()
-            broken = True
-            async for batch in client.watch(prefix, revision):
-                delay = 0.2
-                yield batch
-                if batch:  # it has all changes of its revisions
-                    revision = batch[-1].revision + 1
-        except (e.Compacted, e.ForeignCluster):
-            raise
-        except e.EtcdError as exc:
-            log.info("the watch of %s broke (%s), going on at revision %d", prefix, exc, revision)
-            delay = await backoff(delay)

@@ -1,0 +1,46 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Writes and watches that take more than one request."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import AsyncIterator, Sequence
+
+from . import messages as e
+from .client import Etcd, backoff
+from .messages import Json
+
+__all__ = ["follow", "write"]
+
+log = logging.getLogger(__name__)
+
+
+async def write(client: Etcd, operations: Sequence[Json]) -> None:
+    """Any number of operations, in as many transactions as etcd wants for them."""
+    for start in range(0, len(operations), e.MAX_TXN_OPS):
+        await client.txn([], operations[start : start + e.MAX_TXN_OPS])
+
+
+async def follow(client: Etcd, prefix: str, revision: int) -> AsyncIterator[tuple[e.WatchEvent, ...]]:
+    """Batches as :meth:`Etcd.watch` gives them, which go on where they stopped when the stream breaks.
+
+    Ends with :class:`Compacted`, or with :class:`ForeignCluster` when it is another etcd or an older state of it.
+    """
+    delay, broken = 0.2, False
+    while True:
+        try:
+            if broken:
+                await client.confirm()
+            broken = True
+            async for batch in client.watch(prefix, revision):
+                delay = 0.2
+                yield batch
+                if batch:  # it has all changes of its revisions
+                    revision = batch[-1].revision + 1
+        except (e.Compacted, e.ForeignCluster):
+            raise
+        except e.EtcdError as exc:
+            log.info("the watch of %s broke (%s), going on at revision %d", prefix, exc, revision)
+            delay = await backoff(delay)
