@@ -12,7 +12,8 @@ import typing as t
 
 from ansible.plugins.action import ActionBase
 
-from ..plugin_utils._plan import controller, preflight, settings
+from ..plugin_utils import _variables
+from ..plugin_utils._plan import controller, preflight
 from ..plugin_utils._plan.hosts import Cluster, Host
 
 #: Files of functions, in plugin_utils/_plan
@@ -54,10 +55,10 @@ class ActionModule(ActionBase):
             }
         )
         about, templar = asked["about"], action._templar
-        values, errors = settings.read(
+        values, errors = _variables.read(
             variables,
             lambda known: templar.copy_with_new_env(available_variables=known).template,
-            about if about in settings.BESIDE else "",
+            about if about in _variables.BESIDE else "",
         )
         name, looked = variables["inventory_hostname"], variables.get("__flotilla_look") or {}
         host = Host(name, values, looked.get("host") or {}, errors)

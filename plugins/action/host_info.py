@@ -13,7 +13,7 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils._plan import look
-from ..plugin_utils._plan.settings import read
+from ..plugin_utils._variables import read
 
 
 class ActionModule(ActionBase):

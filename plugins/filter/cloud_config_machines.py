@@ -61,7 +61,7 @@ def cloud_config_machines(
     """Return what RETURN describes."""
     # Ansible imports all filters of a collection for the first of them: what only this one needs waits until it runs.
     from ..plugin_utils._plan.hosts import address_of
-    from ..plugin_utils._plan.settings import plain_types
+    from ..plugin_utils._variables import plain_types
 
     known, members = [], []
     for name in machines:

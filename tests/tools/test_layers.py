@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import ast
 import graphlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -26,9 +26,20 @@ def imported(path: Path) -> Iterator[Path]:
                     yield candidate.with_suffix(".py").resolve()
 
 
-def circle(folder: Path) -> list[str]:
-    """Files below a folder of which each imports the one before, the first being the last; none without a circle."""
-    graph = {path.resolve(): set(imported(path)) for path in folder.rglob("*.py")}
+def package(path: Path) -> Path:
+    """The folder of a subject that a file is in, or the file itself where it stands beside such folders."""
+    return path.parent if path.parent.name.startswith("_") else path
+
+
+def circle(folder: Path, unit: Callable[[Path], Path] = Path) -> list[str]:
+    """Files below a folder of which each imports the one before, the first being the last; none without a circle.
+
+    :param unit: what counts as one, of which a file is a part
+    """
+    graph: dict[Path, set[Path]] = {}
+    for path in folder.rglob("*.py"):
+        own = unit(path.resolve())
+        graph.setdefault(own, set()).update({unit(other) for other in imported(path)} - {own})
     try:
         graphlib.TopologicalSorter(graph).prepare()
     except graphlib.CycleError as error:
@@ -39,6 +50,10 @@ def circle(folder: Path) -> list[str]:
 @pytest.mark.parametrize("folder", ["plugins", "fleet/flotilla_fleet"])
 def test_no_circle(folder: str) -> None:
     assert circle(ROOT / folder) == []
+
+
+def test_no_circle_between_folders() -> None:
+    assert circle(ROOT / "plugins", package) == []
 
 
 @pytest.mark.parametrize("folder", ["plugins", "fleet", "roles", "tools"])

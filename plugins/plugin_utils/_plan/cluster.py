@@ -9,7 +9,8 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from . import distributions, docker, etcd, firewall, fleet, member, pki, preflight, settings
+from .. import _variables
+from . import distributions, docker, etcd, firewall, fleet, member, pki, preflight
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host, address
@@ -274,7 +275,7 @@ def plan(
         checked = {*roles, *(Bootstrap.of(host.values).check_roles if base else ())}
         mine = [
             role
-            for role in settings.ROLES
+            for role in _variables.ROLES
             if role in checked and _concerned(role, host, cluster, current, options.report)
         ]
         parts[host.name] = _parts(host, cluster, controller, [one for one in mine if one in roles], users, options)

@@ -11,6 +11,7 @@ import os
 import re
 import typing as t
 
+from .. import _variables
 from .._compose import builds, program, services
 from .._compose.report import Project
 from .._compose.source import Source
@@ -19,7 +20,6 @@ from .._service import ports as _service_ports
 from .._service import problems as _service_problems
 from .._service import turns as _turns
 from .._service import units as _service_units
-from . import settings
 from .hosts import Cluster, Controller, Host
 
 _UNSET = re.compile(r'The "(\w+)" variable is not set')
@@ -88,7 +88,7 @@ def _published(stored: t.Sequence[t.Mapping[str, t.Any]], name: str) -> dict[int
 
 def _unfit(described: t.Iterable[t.Mapping[str, t.Any]]) -> list[str]:
     """What the role would refuse of services; x-flotilla may hold anything."""
-    _typed, wrong = settings.checked("service", {"service_list": list(described)})
+    _typed, wrong = _variables.checked("service", {"service_list": list(described)})
     return wrong
 
 

@@ -20,7 +20,7 @@ from pathlib import Path
 import jinja2
 from ansible.plugins.filter.core import comment
 
-from .settings import FOLDER
+from .._variables import FOLDER
 
 #: Programs that run on hosts: folders with their files, which are all but compiled ones, by where these go.
 PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {

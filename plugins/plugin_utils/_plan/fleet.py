@@ -14,9 +14,10 @@ import typing as t
 
 from ...module_utils._fleet import config
 from ...module_utils._fleet.users import machine_role
+from .._variables import defaults
 from .hosts import Cluster, Controller, Host, address, in_url
 from .removal import removed
-from .settings import Fleet, defaults
+from .settings import Fleet
 
 ROOT = "/usr/lib/flotilla/fleet"
 CREDENTIALS = "/etc/fleet/etcd-credentials"

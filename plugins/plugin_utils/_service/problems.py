@@ -11,7 +11,7 @@ import re
 import typing as t
 
 from ...module_utils._unit.records import FILE_MAX
-from .._plan import settings
+from .. import _variables
 from . import backup as _backup
 from . import command_line as _command_line
 from . import names as _names
@@ -208,11 +208,11 @@ def typed(title: str, descriptions: t.Sequence[t.Any], wrong: list[str]) -> list
 
     :arg wrong: gets sentences about keys that are misspelt or missing, and values of another type
     """
-    keys = settings.keys_of("service", "service_list" if title == "service" else "service_proxies")
+    keys = _variables.keys_of("service", "service_list" if title == "service" else "service_proxies")
     found: list[Description] = []
     for number, one in enumerate(descriptions, 1):
         texts: list[str] = []
-        found.append(settings.fitted(keys, one, texts))
+        found.append(_variables.fitted(keys, one, texts))
         texts += [
             f"{key} holds bytes that are no UTF-8, which only files may: give a text"
             for key, value in found[-1].items()

@@ -12,7 +12,7 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.settings import read
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._variables import read
 
 NOW = 1_800_000_000.0
 MAGIC: dict[str, t.Any] = {"inventory_dir": "/srv", "playbook_dir": "/srv", "groups": {}}

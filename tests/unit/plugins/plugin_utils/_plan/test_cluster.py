@@ -15,12 +15,13 @@ import typing as t
 
 import pytest
 from ansible.parsing.dataloader import DataLoader
+from ansible_collections.flotilla.cluster.plugins.plugin_utils import _variables
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cluster as plans
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import pki, settings
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import pki
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, facts, host, three
 
-ROLES = settings.ROLES
+ROLES = _variables.ROLES
 
 
 def names(plan: plans.HostPlan) -> list[str]:
@@ -101,7 +102,7 @@ def test_what_is_wrong_comes_at_once():
 @pytest.mark.parametrize("wrong", [{"a": [1]}, {3: 4}, ["x"], "", -7], ids=repr)
 def test_whatever_variables_are_set_to_ends_in_sentences(wrong):
     for role in ROLES:
-        one = host(1, **dict.fromkeys(settings.defaults(role), wrong))
+        one = host(1, **dict.fromkeys(_variables.defaults(role), wrong))
         problems = plans.plan(cluster(one), Memory(), ROLES).problems
         assert problems
         assert all(isinstance(problem, str) for problem in problems)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import controller
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.settings import FOLDER
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._variables import FOLDER
 
 
 @pytest.fixture

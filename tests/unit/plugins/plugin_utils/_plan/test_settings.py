@@ -11,6 +11,7 @@ import dataclasses
 import ansible.template
 import pytest
 import yaml
+from ansible_collections.flotilla.cluster.plugins.plugin_utils import _variables
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import settings
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import host
 
@@ -20,11 +21,11 @@ CLASSES = settings.Settings.__subclasses__()
 
 @pytest.mark.parametrize("kind", CLASSES)
 def test_each_setting_is_a_variable_that_the_role_describes(kind):
-    with open(f"{settings.FOLDER}/{kind.ROLE}/meta/argument_specs.yml") as stream:
+    with open(f"{_variables.FOLDER}/{kind.ROLE}/meta/argument_specs.yml") as stream:
         described = yaml.safe_load(stream)["argument_specs"]["main"]["options"]
     named = {f"{kind.ROLE}_{field.name}" for field in dataclasses.fields(kind)}
     assert named <= set(described)
-    assert named <= set(settings.defaults(kind.ROLE))
+    assert named <= set(_variables.defaults(kind.ROLE))
 
 
 def test_defaults_are_worked_out_for_each_host():

@@ -13,7 +13,7 @@ import typing as t
 import pytest
 from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import settings
+from ansible_collections.flotilla.cluster.plugins.plugin_utils import _variables
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import command_line as _command_line
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import ports as _service_ports
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import problems as _service_problems
@@ -438,8 +438,8 @@ def test_no_value_of_any_key_raises(value: t.Any) -> None:
         "acme": {"email": "a@b.c"},
     }
     assert service_plan([service], [], "g", [proxy], machines={})["problems"] == []
-    services = with_each_key(settings.keys_of("service", "service_list"), service, value)
-    proxies = with_each_key(settings.keys_of("service", "service_proxies"), proxy, value)
+    services = with_each_key(_variables.keys_of("service", "service_list"), service, value)
+    proxies = with_each_key(_variables.keys_of("service", "service_proxies"), proxy, value)
     for one, other in [*((one, proxy) for one in services), *((service, other) for other in proxies)]:
         plan = service_plan([one], [], "g", [other], machines={})
         assert plan["problems"] or plan["units"]

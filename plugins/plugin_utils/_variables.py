@@ -1,0 +1,256 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The roles' public variables: their defaults, their types and their values."""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+import difflib
+import functools
+import json
+import math
+import os
+import re
+import typing as t
+
+import ansible.template
+import yaml
+from ansible.errors import AnsibleError
+from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
+
+#: Roles that make a cluster.
+ROLES = ("bootstrap", "pki", "etcd", "docker", "fleet", "firewall")
+#: Roles beside it, whose variables are read only where they run.
+BESIDE = ("cloud_config", "discovery", "netboot")
+#: Variables that belong to no role, or to none any more, with default and type.
+MORE = {
+    "ansible_host": (None, "str"),
+    "ansible_managed": ("Ansible managed", "str"),
+    "fleet_group": ("machines", "str"),
+    "fleet_source": ("collection", "str"),
+}
+#: Folders and files on hosts, which have to be absolute paths.
+ON_HOSTS = ("docker_pki_directory", "etcd_data_dir", "etcd_pki_directory", "pki_host_directory")
+FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../roles")
+
+# The parser in C takes a quarter of the time, but is not part of every PyYAML.
+LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+TYPE = re.compile(r"<class '(?:\w+\.)*(?:_AnsibleTagged)?(\w+)'>|_AnsibleTagged(\w+)")
+PROSE = ("description", "short_description", "version_added", "default", "required")
+
+Values = t.Mapping[str, t.Any]
+Template = t.Callable[[t.Any], t.Any]
+
+
+@functools.cache
+def _read(role: str, *path: str) -> t.Any:
+    with open(os.path.join(FOLDER, role, *path), "rb") as stream:
+        return yaml.load(stream, Loader=LOADER)
+
+
+@functools.cache
+def defaults(role: str) -> dict[str, t.Any]:
+    """A role's defaults as they are written, templates and all. None is for what is worked out."""
+    return dict(_read(role, "defaults", "main.yml") or {})
+
+
+def lean(options: Values) -> dict[str, t.Any]:
+    """Options of an argument specification, reduced to what values are checked against.
+
+    Nothing is required at the top, so that a play may leave a role out; keys of dictionaries stay required.
+    """
+    checks: dict[str, t.Any] = {}
+    for name, option in options.items():
+        kept = {key: value for key, value in option.items() if key not in PROSE}
+        if "options" in option:
+            kept["options"] = {
+                key: {**rest, "required": bool(option["options"][key].get("required"))}
+                for key, rest in lean(option["options"]).items()
+            }
+        checks[name] = kept
+    return checks
+
+
+def checked(role: str, values: Values) -> tuple[dict[str, t.Any], list[str]]:
+    """Values that the role's specification allows, in its types, and a sentence for each of the others."""
+    if not values:
+        return {}, []
+    options = lean(_read(role, "meta", "argument_specs.yml")["argument_specs"]["main"]["options"])
+    return validated(options, values)
+
+
+def plain_types(text: str) -> str:
+    """A text in which values of Ansible's own classes are called by the types that they stand for."""
+    return TYPE.sub(lambda name: (name[1] or name[2]).lower(), text)
+
+
+def validated(options: Values, values: Values) -> tuple[dict[str, t.Any], list[str]]:
+    """Values in the types of their options, and a sentence for each that has another, or that can never be meant."""
+    good: dict[str, t.Any] = {}
+    wrong: list[str] = []
+    for name, value in values.items():
+        option = options.get(name, {"type": "raw"})
+        if (key := _strange_key(value)) is not None:
+            wrong.append(f"{name} has the key {key!r}, which is no text: put it in quotes")
+            continue
+        result = ArgumentSpecValidator({name: option}).validate({name: value})
+        problems = [plain_types(str(message)) for message in result.error_messages]
+        typed = result.validated_parameters.get(name)
+        if not problems and option.get("type") in ("int", "float") and typed is not None and typed < 0:
+            problems.append(f"{name} is {typed}: give a number from 0 on")
+        if not problems and name in ON_HOSTS and typed and not typed.startswith("/"):
+            problems.append(f"{name} is {typed!r}: give an absolute path")
+        wrong += problems
+        if not problems:
+            # inner keys have defaults of their own, which the user of a value gives them
+            good[name] = value if "options" in option else typed
+    return good, wrong
+
+
+def fitted(options: Values, value: t.Any, wrong: list[str], path: str = "") -> dict[str, t.Any]:
+    """A dictionary with its values in the types of their options, and without those that are null or have none.
+
+    :arg wrong: gets a sentence for each key or value that does not fit
+    :arg path: of the dictionary, with a dot behind it
+    """
+    if not isinstance(value, dict):
+        # what stands there may be a password
+        wrong.append(f"{path.rstrip('.') or 'it'} is no dictionary: give one with {', '.join(options)}")
+        return {}
+    for key in (key for key in value if key not in options):
+        near = difflib.get_close_matches(str(key), options, 1)
+        cure = f"{near[0]} may be meant" if near else f"there are {', '.join(options)}"
+        wrong.append(f"{path}{key} is not known: {cure}")
+    typed: dict[str, t.Any] = {}
+    for key, option in options.items():
+        given, name = value.get(key), f"{path}{key}"
+        if given is None:
+            wrong += [f"{name} is missing"] if option.get("required") else []
+        elif "options" not in option:
+            try:
+                typed[key] = _typed(name, option, given)
+            except ValueError as error:
+                wrong.append(str(error))
+        elif option["type"] == "list":
+            listed = given if isinstance(given, list) else [given]
+            typed[key] = [fitted(option["options"], one, wrong, f"{name}.") for one in listed]
+        else:
+            typed[key] = fitted(option["options"], given, wrong, f"{name}.")
+    return typed
+
+
+def _typed(name: str, option: Values, given: t.Any) -> t.Any:
+    """A value in the type of its option. Raises ValueError with a sentence."""
+    kind = option["type"]
+    if kind == "list":
+        return _list(name, option["elements"], given)
+    if kind in ("int", "float"):
+        return _number(name, kind, given)
+    if kind == "dict" and not (isinstance(given, dict) and all(isinstance(key, str) for key in given)):
+        raise ValueError(f"{name} is no dictionary whose keys are texts: give one such as {{KEY: value}}")
+    if "choices" not in option and isinstance(given, getattr(builtins, kind, object)):
+        return given
+    good, problems = validated({name: option}, {name: given})
+    if problems:
+        raise ValueError(problems[0])
+    return good[name]
+
+
+def _number(name: str, kind: str, given: t.Any) -> float:
+    """In quotes, or from a template, a number is a text."""
+    with contextlib.suppress(TypeError, ValueError, OverflowError):
+        number = float(given)
+        if not isinstance(given, bool) and math.isfinite(number) and (kind == "float" or number.is_integer()):
+            return number if kind == "float" else int(number)
+    raise ValueError(f"{name} is {json.dumps(given, default=str)}: give a {'whole ' if kind == 'int' else ''}number")
+
+
+def _list(name: str, kind: str, given: t.Any) -> list[t.Any]:
+    """Numbers, of which one may stand alone, or texts."""
+    if kind == "int":
+        return [_number(name, kind, one) for one in (given if isinstance(given, list) else [given])]
+    if isinstance(given, str):
+        raise ValueError(f'{name} is the text "{given}": give a list, such as {json.dumps(given.split())}')
+    if not isinstance(given, list):
+        raise ValueError(f"{name} is {json.dumps(given, default=str)}: give a list")
+    for one in given:
+        if isinstance(one, bool) or not isinstance(one, (str, int, float)):
+            raise ValueError(f"{name} holds {json.dumps(one, default=str)}, which is no text: put it in quotes")
+    return [str(one) for one in given]
+
+
+@functools.cache
+def keys_of(role: str, variable: str) -> dict[str, t.Any]:
+    """The options of the dictionaries in a list, where they have an entry of their own in the role's specification."""
+    options: dict[str, t.Any] = _read(role, "meta", "argument_specs.yml")["argument_specs"][variable]["options"]
+    return options
+
+
+def _strange_key(value: t.Any) -> t.Any:
+    """A key in a value that no JSON has, None when there is none."""
+    if isinstance(value, dict):
+        odd = [key for key in value if not isinstance(key, str)]
+        return odd[0] if odd else _strange_key(list(value.values()))
+    inner = map(_strange_key, value) if isinstance(value, list) else ()
+    return next((key for key in inner if key is not None), None)
+
+
+def _plain(value: t.Any) -> bool:
+    """Whether a value is what it says, and no template."""
+    return value is None or isinstance(value, (bool, int, float)) or (isinstance(value, str) and "{" not in value)
+
+
+def read(
+    variables: Values, templating: t.Callable[[Values], Template], beside: str = ""
+) -> tuple[dict[str, t.Any], dict[str, list[str]]]:
+    """The value of each public variable of the roles, and what is wrong with values by themselves, by role.
+
+    :arg variables: of a host, as they are written; what is missing has its default
+    :arg templating: returns what works out a value by these variables, and raises AnsibleError where it cannot
+    :arg beside: one of M(BESIDE) that runs on the host, "" for none
+    """
+    roles = (*ROLES, beside) if beside else ROLES
+    # Only the roles' own texts are trusted here: what a host has said may be among the variables.
+    trust = getattr(ansible.template, "trust_as_template", str)  # ansible-core 2.18 trusts all texts
+    known = {
+        name: trust(value) if isinstance(value, str) else value
+        for role in roles
+        for name, value in defaults(role).items()
+    }
+    template = templating({**known, **variables})
+
+    def work_out(value: t.Any) -> t.Any:
+        return value if _plain(value) else template(value)
+
+    def stand_in(name: str) -> t.Any:
+        """In place of a value that is wrong, so that the rest can be judged."""
+        try:
+            return work_out(known[name])
+        except AnsibleError:
+            return None
+
+    values: dict[str, t.Any] = {name: default for name, (default, _type) in MORE.items()}
+    asked = {name: work_out(variables[name]) for name in MORE if variables.get(name) is not None}
+    typed, unfit = validated({name: {"type": of_type} for name, (_default, of_type) in MORE.items()}, asked)
+    values.update(typed)
+    errors: dict[str, list[str]] = {}
+    for role in roles:
+        given, wrong = {}, []
+        for name, default in defaults(role).items():
+            value = known[name] if variables.get(name) is None else variables[name]
+            try:
+                values[name] = work_out(value)
+            except AnsibleError as error:
+                values[name] = stand_in(name)
+                wrong.append(f"{name} cannot be worked out: {error}")
+                continue
+            if value != default:
+                given[name] = values[name]
+        typed, sentences = checked(role, given)
+        values.update({name: typed[name] if name in typed else stand_in(name) for name in given})
+        errors[role] = wrong + sentences
+    errors["bootstrap"] = errors.get("bootstrap", []) + unfit
+    return values, errors
