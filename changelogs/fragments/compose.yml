@@ -11,5 +11,7 @@ minor_changes:
   - role service - a replica is found by others within seconds after its health check passes for the first time, whatever its interval.
   - role service - tells at its end where services answer.
 bugfixes:
-  - role service - a replica of an image that is built goes only to machines that have it. The next deployment of such a file runs its built one-time services, such as a migration, once more.
-  - role service - a health check that is a list of words, as ``CMD`` of a compose file, needs no shell in the image. Run ``site.yml`` first; the next deployment updates services that have such a check.
+  - role service - a replica of an image that is built goes only to machines that have it. The next deployment of such a file runs its built one-time
+    services, such as a migration, once more.
+  - role service - a health check that is a list of words, as ``CMD`` of a compose file, needs no shell in the image. Run ``site.yml`` first; the next
+    deployment updates services that have such a check.

@@ -22,4 +22,5 @@ bugfixes:
     so before it changes anything. It was killed and removed with its data until now.
   - service role - a host that cannot get a package that services need ends the play before anything is deployed.
   - site.yml - members of etcd that cannot reach each other, as behind a firewall, end the first run with the reason.
-  - role service - numbers and truth values in quotes, and ``restart`` with an unquoted ``no``, mean what they say. Values of a wrong type are refused with their key.
+  - role service - numbers and truth values in quotes, and ``restart`` with an unquoted ``no``, mean what they say. Values of a wrong type are refused
+    with their key.
