@@ -176,9 +176,12 @@ test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on 
 	$(BIN)/pytest tests/daytwo
 
 ##@ Measurements
-.PHONY: bench-up bench-failover bench-fleet bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets
+.PHONY: bench-up bench-again bench-failover bench-fleet bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets
 bench-up: venv ## the play beside a script that does the minimum, on fresh hosts
 	@$(BIN)/python tests/bench/bench_up.py
+
+bench-again: venv ## a play that changes nothing, beside that of an earlier commit (BEFORE=064c224)
+	@$(BIN)/python tests/bench/bench_again.py
 
 bench-failover: venv ## from the death of a machine to its unit active elsewhere
 	@$(BIN)/python tests/bench/bench_failover.py

@@ -1,0 +1,83 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A run of site.yml that changes nothing, beside that of an earlier commit: ``make bench-again``.
+
+Each has three hosts of its own, and they take turns. A play of two pings shows what Ansible itself takes for as many
+module calls.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+
+import figures
+from lab import OUTPUT, ROOT, BenchError, Done, Lab, Order, Progress, main
+
+BEFORE = os.environ.get("BEFORE", "064c224")
+TRIES = 5
+GOAL = 0.5
+_TIMEOUT = 600.0
+_PINGS = [{"hosts": "all", "gather_facts": False, "tasks": [{"ansible.builtin.ping": {}}] * 2}]
+
+
+def checked_out(tree: Path) -> dict[str, str]:
+    """Put the earlier commit there; returns the environment in which Ansible finds it."""
+    archive = subprocess.run(["git", "archive", BEFORE], cwd=ROOT, capture_output=True, check=False)
+    if archive.returncode:
+        raise BenchError(f"commit {BEFORE} is not in this clone: fetch it, or name another one in BEFORE")
+    subprocess.run(["tar", "--extract", "--directory", tree], input=archive.stdout, check=True)
+    link = tree / ".collections/ansible_collections/flotilla/cluster"
+    link.parent.mkdir(parents=True)
+    link.symlink_to(tree)
+    return {"ANSIBLE_CONFIG": str(tree / "ansible.cfg")}
+
+
+def hosts(name: str, progress: Progress) -> Lab:
+    order = Order(cluster=f"b{name}", hosts=3, prefix=f"{name}-", packages="installed")
+    return Lab(order, Path("/run") / f"flotilla-{order.cluster}", progress)
+
+
+def report(runs: dict[str, list[figures.Spent]]) -> str:
+    """The table, with the earlier commit as the measure."""
+    rows = [["", "wall s", "times", "CPU s", "times", "load"]]
+    for name, spent in runs.items():
+        rows.append([name])
+        for field in ("wall", "cpu"):
+            own, base = ([getattr(one, field) for one in side] for side in (spent, runs[BEFORE]))
+            rows[-1] += [figures.spread(own), f"{figures.ratio(own, base):.2f}"]
+        rows[-1].append(figures.spread([one.load for one in spent]))
+    return f"\n{figures.table(rows)}\ngoal for now: at most {GOAL} times"
+
+
+def bench() -> None:
+    """Measure and print."""
+    progress, log = Progress(), OUTPUT / "logs/again.log"
+    log.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory() as tree, hosts("old", progress) as old, hosts("new", progress) as new:
+        settings, pings = checked_out(Path(tree)), Path(tree, "pings.yml")
+        pings.write_text(json.dumps(_PINGS))
+        plays: dict[str, Callable[[], Done]] = {
+            BEFORE: lambda: old.play(log, _TIMEOUT, None, f"{tree}/playbooks/site.yml", **settings),
+            "now": lambda: new.play(log, _TIMEOUT),
+            "two pings": lambda: new.play(log, _TIMEOUT, playbook=str(pings)),
+        }
+        for play in plays.values():
+            play()
+        runs: dict[str, list[figures.Spent]] = {name: [] for name in plays}
+        for name in [*plays] * TRIES:
+            done = plays[name]()
+            if any(figures.changed(done.output).values()):
+                raise BenchError(f"the play of {name} changed something when it ran again: see {log}")
+            runs[name].append(done.spent)
+    print(report(runs), flush=True)
+
+
+if __name__ == "__main__":
+    sys.exit(main("bench_again.py", bench))
