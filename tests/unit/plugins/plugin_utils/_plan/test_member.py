@@ -17,7 +17,9 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memo
 FIRST, SECOND = BOTH = ["core-01", "core-02"]
 
 
-def planned(machines: list[str], *has: str, playing: list[str] = BOTH, **variables: t.Any) -> plans.Plan:
+def planned(
+    machines: list[str], *has: str, playing: t.Sequence[str] = (FIRST, SECOND), **variables: t.Any
+) -> plans.Plan:
     """The first host is the member, and has these paths."""
     seen = {"paths": {name: {"kind": "file", "text": "", "target": ""} for name in has}}
     hosts = cluster(host(1, seen, **variables), host(2, **variables))
