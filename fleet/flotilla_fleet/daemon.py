@@ -36,7 +36,7 @@ from .cluster_guard import ClusterGuard, accept
 from .config import Config, ConfigError, Login, load, logins
 from .engine.engine import Engine
 from .files import Cipher, FileStore
-from .health import HealthCheck
+from .health import HealthCheck, watch_replicas
 from .keys import Keys
 from .metrics import Metrics
 from .model import Machine
@@ -327,6 +327,7 @@ class Daemon:
             *self.agent.jobs(),
             self.services.run(),
             self.health.run(),
+            watch_replicas(lambda warnings: self.presence.tell_warnings(warnings, "replicas")),
             self.notifier.follow(),
             self.notifier.run(),
             Executor(self.etcd, self.keys, self.machine.id, self.agent.local.services).run(),

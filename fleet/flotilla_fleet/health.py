@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime
+import glob
 import logging
 import os
 import time
@@ -21,6 +22,7 @@ from .config import Config
 from .etcd_versions import floor_warning
 from .limits import SERVED, Certificate, Limits, certificate_findings, disk_findings, quota_findings, read_disk
 from .reboot import REQUEST
+from .unit.records import UNHEALTHY
 from .upgrade_turn import held_warnings
 
 log = logging.getLogger(__name__)
@@ -29,6 +31,7 @@ LOOK_SECONDS = 3600.0
 FIRST_SECONDS = 30.0  # until the first look: by then one machine leads
 DISKS = ("/", "/var", "/var/lib/docker", "/var/lib/containers", "/var/lib/etcd")
 LIMITS = Limits()
+REPLICA_SECONDS = 60.0  # between two looks at replicas; people hear of one that is unhealthy at both
 REBOOT_DAYS = 7  # that people have for a reboot until they are reminded
 
 
@@ -61,6 +64,22 @@ def reboot_warnings(config: Config) -> list[str]:
     if config.reboot_window or days < REBOOT_DAYS:
         return []
     return [f"updates have waited for a reboot for {days} days: run reboot.yml, or set fleet_reboot_window"]
+
+
+async def watch_replicas(tell: Callable[[tuple[str, ...]], None]) -> None:
+    """Warn of containers that stay unhealthy. Their units are active, and nobody restarts them."""
+    before: set[str] = set()
+    while True:
+        await asyncio.sleep(REPLICA_SECONDS)
+        units = {path.removeprefix(UNHEALTHY) for path in glob.glob(f"{UNHEALTHY}*")}
+        tell(
+            tuple(
+                f"the container of {unit} is unhealthy, and gets no requests: 'fleetctl journal {unit}' may tell why,"
+                f" 'fleetctl restart {unit}' starts it anew"
+                for unit in sorted(units & before)
+            )
+        )
+        before = units
 
 
 async def etcd_warnings(client: e.Etcd) -> list[str]:

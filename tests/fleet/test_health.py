@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import datetime
 import os
 import subprocess
@@ -140,3 +141,22 @@ def test_warnings_reach_the_user(tmp_path: Path, capfd: pytest.CaptureFixture[st
     said = capfd.readouterr()
     assert len(said.out.splitlines()) == 1
     assert said.err == f"Warning: {machine.id[:8]}.../{machine.ip}: the disk of / is 90% full\n"
+
+
+async def test_a_container_that_stays_unhealthy_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(health, "UNHEALTHY", f"{tmp_path}/unhealthy-")
+    monkeypatch.setattr(health, "REPLICA_SECONDS", 0)
+    told: asyncio.Queue[tuple[str, ...]] = asyncio.Queue()
+    lasting, brief = tmp_path / "unhealthy-db@1.service", tmp_path / "unhealthy-web@1.service"
+    changes = [brief.unlink, lasting.unlink]
+    lasting.touch()
+    brief.touch()
+
+    def tell(warnings: tuple[str, ...]) -> None:
+        told.put_nowait(tuple(text.partition(",")[0] for text in warnings))
+        if changes:
+            changes.pop(0)()
+
+    watching = asyncio.create_task(health.watch_replicas(tell))
+    assert [await told.get() for _ in range(3)] == [(), ("the container of db@1.service is unhealthy",), ()]
+    watching.cancel()

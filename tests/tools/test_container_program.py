@@ -394,6 +394,15 @@ def test_a_health_check_is_run_before_docker_does_so(engine: Engine) -> None:
     assert (engine.root / "flotilla/healthy-web-1").read_text() == "ab12"
 
 
+def test_a_check_that_takes_longer_than_it_may_has_not_passed(engine: Engine) -> None:
+    """docker would never call such a container healthy."""
+    slow = checked("starting", "CMD", "check")
+    slow["Config"]["Healthcheck"]["Timeout"] = 1000  # nanoseconds
+    engine.looks(*[slow] * 10, state("exited"))
+    engine.run("web-1", "healthy", "image")
+    assert not (engine.root / "flotilla/healthy-web-1").exists()
+
+
 def test_an_image_that_brings_a_check_is_up_at_once_and_announced_when_that_has_passed(docker: Docker) -> None:
     docker.looks(*[checked("starting", "CMD", "check", "a b")] * 20, state("exited"))
     docker.logs = [(0, b"")] * 3

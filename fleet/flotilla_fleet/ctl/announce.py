@@ -10,6 +10,7 @@ hear goes into one queue.
 
 from __future__ import annotations
 
+import contextlib
 import ipaddress
 import json
 import queue
@@ -21,6 +22,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
 from ..unit.events import taken
+from ..unit.records import UNHEALTHY
 from .client import Stream, unix_socket
 from .errors import CtlError, UsageError
 from .session import Session, mangle, tell
@@ -36,6 +38,7 @@ EVENTS = ("start", "die", "stop", "destroy", "pause", "unpause", "rename", "heal
 """What may change where a container answers. The last two are what podman calls "die" and "destroy"."""
 _ANY = ("", "0.0.0.0", "::")
 IS_STARTING = "the container is starting"
+IS_UNHEALTHY = "the container is unhealthy"
 HEALTHY = "/run/flotilla/healthy-"
 """Before the name of a container, a file of the program that runs it, with the id of the one that is healthy."""
 
@@ -62,7 +65,7 @@ def whereabouts(container: Json | None, port: int, healthy: str = "") -> Place |
     if health == "starting" and container.get("Id") != healthy:
         return IS_STARTING
     if health == "unhealthy":
-        return "the container is unhealthy"
+        return IS_UNHEALTHY
     if ((container.get("HostConfig") or {}).get("NetworkMode")) == "host":
         return Place("", port)
     published = ((container.get("NetworkSettings") or {}).get("Ports") or {}).get(f"{port}/tcp") or []
@@ -171,6 +174,7 @@ class Sidekick:
             except queue.Empty:
                 what, value = ("container", self._starting) if self._starting else ("again", None)
             if what == "end":
+                self._note(unhealthy=False)
                 announced = self._stream is not None
                 self._withdraw()
                 time.sleep(self._linger if announced else 0)
@@ -178,11 +182,18 @@ class Sidekick:
             if what == "container":
                 place_or_reason = whereabouts(value, self._port, self._engine.healthy())
                 self._starting = value if place_or_reason == IS_STARTING else None
+                self._note(unhealthy=place_or_reason == IS_UNHEALTHY)
                 self._follow(place_or_reason)
             elif what == "lost" and value is self._stream:
                 self._withdraw()
             if self._place and not self._stream and what != "lost":
                 self._announce(self._place)
+
+    def _note(self, unhealthy: bool) -> None:
+        """For fleetd, which tells people when it lasts: the unit itself runs on."""
+        path = Path(UNHEALTHY + self._what["unit"])
+        with contextlib.suppress(OSError):  # it is as it should be, or this is no root
+            path.touch(exist_ok=False) if unhealthy else path.unlink()
 
     def _say(self, text: str) -> None:
         if text != self._said:

@@ -24,6 +24,8 @@ BUILT = "built-image."
 """Beginning of keys of metadata which say that a machine has an image that no registry has."""
 NO_IMAGE = "lacks the image that was built for it"
 """What fleet says of a machine without such a key."""
+UNHEALTHY = "/run/flotilla/unhealthy-"
+"""Before the name of a unit, a file that is there while its container is not announced for being unhealthy."""
 FILES = "/run/fleet/files"
 """Where units find passwords and other files that fleet keeps for them."""
 FILE_MAX = 500_000

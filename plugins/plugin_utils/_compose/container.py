@@ -23,6 +23,8 @@ _EVERYWHERE = re.compile(r"\s*node\.(role\s*==\s*\w+|platform\.os\s*==\s*linux)\
 # addresses that each machine has, with whether a proxy has to be told
 _EACH_HAS = {"": False, "0.0.0.0": False, "::": False, "127.0.0.1": True, "::1": True}
 _SHARED = ("--ipc", "--network", "--pid", "--uts")
+# between two health checks, and for one, where a file says nothing; role service itself takes 5
+_DOCKERS_SECONDS = 30
 
 
 def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, report: Report) -> Description:
@@ -176,6 +178,7 @@ def _health(name: str, service: Model, report: Report) -> tuple[Description, lis
     times = {key: options.seconds(check[key]) for key in ("interval", "timeout", "start_period") if check.get(key)}
     retries = {"retries": check["retries"]} if check.get("retries") else {}
     if test:
+        times = {"interval": _DOCKERS_SECONDS, "timeout": _DOCKERS_SECONDS, **times}
         return {"command": test[1] if test[0] == "CMD-SHELL" else test[1:], **times, **retries}, []
     arguments = [f"--health-{key.replace('_', '-')}={value}s" for key, value in times.items()]
     return {}, [*arguments, *(f"--health-{key}={value}" for key, value in retries.items())]

@@ -113,6 +113,7 @@ class Docker:
         config["Entrypoint"] = config["Entrypoint"] or [""]  # else that of the image comes back
         if config["Hostname"] == known["Id"][:12] or host["UTSMode"]:
             config["Hostname"] = ""
+        config["StdinOnce"] = config["AttachStdin"] = False  # as with --detach
         config.update(HostConfig=host, NetworkingConfig={"EndpointsConfig": known["NetworkSettings"]["Networks"]})
         docker("rm", "--volumes", name)
         platform = "".join(f"&{word[2:]}" for word in arguments if word.startswith("--platform="))
@@ -346,8 +347,8 @@ class Check:
     def has_passed(self, known: bytes) -> bool:
         """Whether it has. "fleetctl announce" is told, as docker goes on to say that the container starts."""
         if not self._child:
-            if time.monotonic() >= self._next and (command := check_of(known)):
-                self._child = spawn(["docker", "exec", self._name, *command], [(os.POSIX_SPAWN_DUP2, 1, 2)])
+            if time.monotonic() >= self._next and (command := check_of(self._name, known)):
+                self._child = spawn(command, [(os.POSIX_SPAWN_DUP2, 1, 2)])
             return False
         child, status = os.waitpid(self._child, os.WNOHANG)
         if not child:
@@ -365,19 +366,20 @@ class Check:
     def end(self) -> None:
         """Ends what is under way."""
         if self._child:
-            os.kill(self._child, 9)
+            os.kill(self._child, 15)
             os.waitpid(self._child, 0)
 
 
-def check_of(known: bytes) -> list[str]:
-    """The command of a container's health check, [] when it has none."""
+def check_of(name: str, known: bytes) -> list[str]:
+    """What runs a container's health check for as long as the engine would, [] when it has none."""
     import json
 
     config = json.loads(known)["Config"]
-    kind, *words = (config.get("Healthcheck") or {}).get("Test") or [""]
-    if kind == "CMD-SHELL":
-        return [*(config.get("Shell") or ["/bin/sh", "-c"]), *words]
-    return words if kind == "CMD" else []
+    check = config.get("Healthcheck") or {}
+    kind, *words = check.get("Test") or [""]
+    shell = config.get("Shell") or ["/bin/sh", "-c"] if kind == "CMD-SHELL" else []
+    limit = ["timeout", "--kill-after=1", str((check.get("Timeout") or 30e9) / 1e9)]
+    return [*limit, "docker", "exec", name, *shell, *words] if kind.startswith("CMD") else []
 
 
 def says(known: bytes, field: str) -> bool:

@@ -109,9 +109,15 @@ def test_keys_that_are_options_of_docker_run(service: Service, arguments: list[s
         ({"stop_grace_period": "1m30s", "pull_policy": "daily"}, {"stop_timeout": 90, "pull": "always"}),
         (
             {"healthcheck": {"test": ["CMD", "a", "b c"], "interval": "500ms", "start_period": "1m"}},
-            {"health": {"command": ["a", "b c"], "interval": 1, "start_period": 60}, "restart": "always"},
+            {
+                "health": {"command": ["a", "b c"], "interval": 1, "timeout": 30, "start_period": 60},
+                "restart": "always",
+            },
         ),
-        ({"healthcheck": {"test": ["CMD-SHELL", "a || b"]}}, {"health": {"command": "a || b"}, "restart": "always"}),
+        (
+            {"healthcheck": {"test": ["CMD-SHELL", "a || b"]}},
+            {"health": {"command": "a || b", "interval": 30, "timeout": 30}, "restart": "always"},
+        ),
         (
             {"environment": {"A": "100%", "B": None, "C": "1%\n2"}},
             {"secret_environment": {"A": "100%"}, "environment": {"C": "1%%\n2"}},
