@@ -361,6 +361,8 @@ def test_a_check_that_is_a_list_of_words_needs_no_shell(docker: Docker, hostname
             "Hostname": kept,
             "Entrypoint": [""],
             "Healthcheck": {"Test": ["CMD", "/check", "a b"], "Retries": 2},
+            "StdinOnce": False,
+            "AttachStdin": False,
             "HostConfig": host,
             "NetworkingConfig": {"EndpointsConfig": {"n": {}}},
         }

@@ -16,6 +16,7 @@ from .._compose import builds, program, services
 from .._compose.report import Project
 from .._compose.source import Source
 from .._service import https as _https
+from .._service import names as _names
 from .._service import ports as _service_ports
 from .._service import problems as _service_problems
 from .._service import turns as _turns
@@ -92,6 +93,22 @@ def _unfit(described: t.Iterable[t.Mapping[str, t.Any]]) -> list[str]:
     return wrong
 
 
+def _open(project: Project, described: t.Iterable[t.Mapping[str, t.Any]], host: Host | None) -> list[str]:
+    """With docker compose nobody outside reaches what has no ports; here other machines have to."""
+    public = {
+        project.named(name): {entry.get("target") for entry in service.get("ports") or ()}
+        for name, service in project.model["services"].items()
+    }
+    names = [one["name"] for one in described if set(_names.ports_of(one)) - public.get(one["name"], set())]
+    if not names or host is None or host.values["firewall_enabled"]:
+        return []
+    return [
+        f"{', '.join(names)} can be reached by whoever reaches the machines, also without ports: docker publishes each"
+        " at a port of its choice, for the other machines. Unless their network is closed, set firewall_enabled to"
+        " true in the inventory and run site.yml"
+    ]
+
+
 def _shown(path: str, folder: str) -> str:
     """A path as the user would write it, in the folder of the playbook or in the one where it was called."""
     return min(os.path.relpath(path, folder), os.path.relpath(path), path, key=len)
@@ -148,8 +165,9 @@ def plan(
         return Plan([str(error)])
     taken = {port for proxy in proxies for _address, port in _https.ports(proxy)}
     own = _own_ports(stored, model["name"])
+    project = Project(model, compose.folder, known)
     imported = services.read(
-        Project(model, compose.folder, known),
+        project,
         source,
         services.Known(
             images or {},
@@ -179,7 +197,11 @@ def plan(
     problems = problems or _service_problems.problems(imported.services, model["name"], [*proxies, *imported.proxies])
     return Plan(
         problems,
-        [*imported.warnings, *(text for text in said if _OBSOLETE not in text and not _UNSET.search(text))],
+        [
+            *imported.warnings,
+            *([] if removes else _open(project, imported.services, host)),
+            *(text for text in said if _OBSOLETE not in text and not _UNSET.search(text)),
+        ],
         model["name"],
         imported.services,
         imported.proxies,

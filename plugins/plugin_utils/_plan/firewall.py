@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import ipaddress
 import json
+import re
 import typing as t
 
 from .hosts import Cluster, Controller, Host, address
@@ -39,6 +40,23 @@ TAIL = """    chain input {
     }
 }
 """
+# Connections to containers pass no chain "input", but those by IPv6, which docker hands on by a process. Answers to
+# this host's own connections have such ports as well. Containers reach one another at the address of their machine.
+CONTAINERS = """    chain to_containers {
+        type filter hook forward priority filter - 10; policy accept;
+        iifname "docker0" accept
+        iifname "podman*" accept
+        iifname "cni-podman*" accept
+        meta l4proto tcp ct status dnat ct direction original ct original proto-dst %(span)s goto guarded
+    }
+
+    chain to_containers6 {
+        type filter hook input priority filter - 10; policy accept;
+        iif "lo" accept
+        meta nfproto ipv6 tcp flags & (syn | ack) == syn tcp dport %(span)s goto guarded
+    }
+
+"""
 
 Network = t.Union[ipaddress.IPv4Network, ipaddress.IPv6Network]
 
@@ -67,8 +85,11 @@ def _short(one: Network) -> str:
     return str(one.network_address if one.prefixlen == one.max_prefixlen else one)
 
 
-def ruleset(allowed: t.Sequence[Network], ports: t.Iterable[int]) -> str:
-    """A file for C(nft) that refuses connections to the ports from anywhere else, and leaves all others alone."""
+def ruleset(allowed: t.Sequence[Network], ports: t.Iterable[int], of_containers: str = "") -> str:
+    """A file for C(nft) that refuses connections to the ports from anywhere else, and leaves all others alone.
+
+    :arg of_containers: C(FIRST-LAST) of published ports of containers, "" for none
+    """
     # in order, without those that lie in another one
     fours = ipaddress.collapse_addresses(one for one in allowed if isinstance(one, ipaddress.IPv4Network))
     sixes = ipaddress.collapse_addresses(one for one in allowed if isinstance(one, ipaddress.IPv6Network))
@@ -82,7 +103,8 @@ def ruleset(allowed: t.Sequence[Network], ports: t.Iterable[int]) -> str:
             sets += f"    set {name} {{\n        type {kind}\n        flags interval\n        elements = {{\n"
             sets += f"            {lines}\n        }}\n    }}\n\n"
             rules += f"        {family} saddr @{name} accept\n"
-    return HEAD + sets + TAIL % (", ".join(map(str, sorted(set(ports)))), rules)
+    containers = CONTAINERS % {"span": of_containers} if of_containers else ""
+    return HEAD + sets + containers + TAIL % (", ".join(map(str, sorted(set(ports)))), rules)
 
 
 def _hosts(host: Host, cluster: Cluster) -> list[str]:
@@ -120,6 +142,13 @@ def problems_of(hosts: t.Sequence[str], allowed: t.Sequence[str], ports: t.Seque
         yield f"firewall_ports is {json.dumps(ports)}: give TCP ports, each from 1 to 65535"
 
 
+def _span_problems(span: str) -> list[str]:
+    match = re.fullmatch(r"([0-9]{1,5})-([0-9]{1,5})", span)
+    if not span or (match and 0 < int(match[1]) < int(match[2]) < 65536):
+        return []
+    return [f'firewall_container_ports is "{span}": give the first and the last port, as 32768-60999, or "" for none']
+
+
 def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
     """Decide about one host."""
     settings = Firewall.of(host.values)
@@ -129,10 +158,10 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
     ports = _ports(host) if settings.ports is None else settings.ports
     client = host.facts.get("client_address") or ""
     allowed = [*hosts, *settings.allowed, *([client] if settings.allow_controller else [])]
-    rules = ruleset([one for one in map(network, allowed) if one is not None], ports)
+    rules = ruleset([one for one in map(network, allowed) if one is not None], ports, settings.container_ports)
     unit = controller.render("firewall", f"{UNIT}.j2", {**host.values, "rules": RULES})
     return Plan(
-        problems=list(problems_of(hosts, settings.allowed, ports)),
+        problems=[*problems_of(hosts, settings.allowed, ports), *_span_problems(settings.container_ports)],
         packages=settings.packages,
         service={
             "name": UNIT,

@@ -171,6 +171,7 @@ class Firewall(Settings):
     allow_controller: bool
     hosts: list[str] | None
     ports: list[int] | None
+    container_ports: str
     packages: list[str]
 
 

@@ -17,5 +17,9 @@ firewall_hosts:
 # TCP ports that nobody else may reach. The default is those of etcd, and those of fleet's and docker's API if they have any.
 firewall_ports:
 
+# Published TCP ports of containers that nobody else may reach; "" for none. The default is where the engine chooses
+# those of services without a port of their own.
+firewall_container_ports: 32768-60999
+
 # Packages of the distribution. They are installed when missing.
 firewall_packages: [nftables]

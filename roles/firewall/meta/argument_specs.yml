@@ -37,6 +37,11 @@ argument_specs:
           API if they have any.
         type: list
         elements: int
+      firewall_container_ports:
+        description: Published TCP ports of containers that nobody else may reach; "" for none. The default is where the engine chooses
+          those of services without a port of their own.
+        type: str
+        default: 32768-60999
       firewall_packages:
         description: Packages of the distribution. They are installed when missing.
         type: list

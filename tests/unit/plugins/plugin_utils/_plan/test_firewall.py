@@ -65,7 +65,10 @@ def planned(**variables: t.Any) -> firewall.Plan:
 def test_the_whole_file():
     networks = ["198.51.100.0/24", "192.0.2.13", "2001:db8::/64", "192.0.2.11", "198.51.100.7", "2001:db8::7"]
     for allowed in (networks, networks[::-1]):
-        assert rules(planned(hosts=["192.0.2.11"], allowed=allowed, ports=["2380", 2379, 2379])) == GOLDEN
+        assert (
+            rules(planned(hosts=["192.0.2.11"], allowed=allowed, ports=["2380", 2379, 2379], container_ports=""))
+            == GOLDEN
+        )
 
 
 def test_a_family_without_addresses_has_no_set():
@@ -125,3 +128,9 @@ def test_a_cluster_has_it_when_it_is_asked_for(enabled, there):
 def test_a_switch_that_is_neither_on_nor_off_is_told():
     (problem,) = plans.plan(three(firewall_enabled="onn"), Memory(), ["bootstrap", "firewall"]).problems
     assert "firewall_enabled" in problem
+
+
+@pytest.mark.parametrize("span", ["32768", "9-8", "1-65536", "1-2; flush ruleset"])
+def test_ports_of_containers_are_a_span(span):
+    (problem,) = planned(container_ports=span).problems
+    assert "give the first and the last port, as 32768-60999" in problem

@@ -1,0 +1,88 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A database without ports on two machines: who reaches it, and who hears that it is unhealthy."""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections.abc import Iterator
+
+import pytest
+from daytwo.lab import Lab, unchanged, words
+from support import docker_compose
+from support.deployed import wait
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+
+FILE = """
+name: own
+services:
+  db:
+    image: flotilla/busybox:1
+    command: [sh, -c, "echo rows >/www/index.html; touch /tmp/well; exec httpd -f -p 5432 -h /www"]
+    expose: [5432]
+    healthcheck: {test: [CMD, test, -e, /tmp/well], interval: 2s}
+    stop_grace_period: 1s
+  web:
+    image: flotilla/busybox:1
+    command: [httpd, -f, -p, "80", -h, /etc]
+    ports: ["8080:80"]
+    depends_on: [db]
+    scale: 2
+    stop_grace_period: 1s
+"""
+EVEN = {"etcd_allow_even": True}
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    made = Lab(tmp_path_factory.mktemp("private"), "private", "pr-", 2)
+    made.packages = "installed"
+    (made.folder / "compose.yaml").write_text(FILE)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", str(docker_compose.folder()), prepend=os.pathsep)
+        try:
+            made.up()
+            made.play("site.yml", **EVEN)
+            yield made
+        finally:
+            made.down()
+
+
+def database(lab: Lab) -> tuple[str, int]:
+    """Its host, and the port that docker has chosen."""
+    said = {host: lab.on(host, "docker port own-db-1 5432 2>/dev/null || :").split() for host in lab.hosts}
+    return next((host, int(places[0].rpartition(":")[2])) for host, places in said.items() if places)
+
+
+def test_the_play_warns_until_the_firewall_keeps_it_to_the_cluster(lab: Lab) -> None:
+    assert "own-db can be reached by whoever" in words(lab.play("compose.yml", compose=str(lab.folder)))
+    host, port = database(lab)
+    outside = (lab.addresses[lab.hosts.index(host)], port)
+    socket.create_connection(outside, 5).close()
+
+    closed = {"firewall_enabled": True, "firewall_allow_controller": False, **EVEN}
+    lab.play("site.yml", **closed)
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(outside, 5)
+    assert "nobody" in lab.get(8080, "/passwd")
+    ask = "docker exec $(docker ps --quiet --filter name=own-web | head -1) wget -q -O - db:5432"
+    assert [lab.on(one, ask) for one in lab.hosts] == ["rows\n"] * 2
+    said = lab.play("compose.yml", compose=str(lab.folder), **closed)
+    assert unchanged(said)
+    assert "can be reached by whoever" not in words(said)
+
+
+def test_people_hear_of_a_container_that_stays_unhealthy(lab: Lab) -> None:
+    host, _port = database(lab)
+
+    def is_told() -> bool:
+        return "own-db@1.service is unhealthy" in lab.on(lab.hosts[0], "fleetctl notices || :")
+
+    lab.on(host, "docker exec own-db-1 rm /tmp/well")
+    wait("a notice", 200, is_told)
+    assert "is unhealthy" in lab.run("status.yml", **EVEN).stdout
+    lab.on(host, "fleetctl restart own-db@1.service")
+    wait("no notice", 240, lambda: not is_told())
