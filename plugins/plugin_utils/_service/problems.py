@@ -209,18 +209,18 @@ def typed(title: str, descriptions: t.Sequence[t.Any], wrong: list[str]) -> list
     :arg wrong: gets sentences about keys that are misspelt or missing, and values of another type
     """
     keys = _variables.keys_of("service", "service_list" if title == "service" else "service_proxies")
-    found: list[Description] = []
+    fitted: list[Description] = []
     for number, one in enumerate(descriptions, 1):
         texts: list[str] = []
-        found.append(_variables.fitted(keys, one, texts))
+        fitted.append(_variables.fitted(keys, one, texts))
         texts += [
             f"{key} holds bytes that are no UTF-8, which only files may: give a text"
-            for key, value in found[-1].items()
+            for key, value in fitted[-1].items()
             if key not in ("files", "secret_environment")
             and NO_TEXT.search(json.dumps(value, ensure_ascii=False, default=str, skipkeys=True))
         ]
-        wrong += [f"{title} {found[-1].get('name') or number}: {text}" for text in texts]
-    return found
+        wrong += [f"{title} {fitted[-1].get('name') or number}: {text}" for text in texts]
+    return fitted
 
 
 def problems(services: t.Sequence[Description], group: str, proxies: t.Sequence[Description] = ()) -> list[str]:
