@@ -10,7 +10,8 @@
 - name: unsaved_volumes | Name them
   ansible.builtin.debug:
     msg: >-
-      {{ inventory_hostname }} has the only copy of these volumes, which stay on it and do not move with their services: {{ __unsaved.stdout_lines | join(', ') }}
+      {{ inventory_hostname }} has the only copy of these volumes, which stay on it and do not move with their services:
+      {{ __unsaved.stdout_lines | join(', ') }}
   when: __unsaved.stdout_lines | default([]) | length > 0
 
 # 2: there is no fleetctl, as after a reset
