@@ -573,5 +573,7 @@ class Agent:
             job = LOADED
         done = local.revision if local.done else 0
         digest = local.digest if local.services else ""
-        state = UnitState(name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest)
-        return replace(state, given_up=True) if local.given_up else state
+        given_up = local.given_up is not None
+        return UnitState(
+            name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest, given_up
+        )

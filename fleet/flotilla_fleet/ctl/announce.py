@@ -193,7 +193,10 @@ class Sidekick:
         """For fleetd, which tells people when it lasts: the unit itself runs on."""
         path = Path(UNHEALTHY + self._what["unit"])
         with contextlib.suppress(OSError):  # it is as it should be, or this is no root
-            path.touch(exist_ok=False) if unhealthy else path.unlink()
+            if unhealthy:
+                path.touch(exist_ok=False)
+            else:
+                path.unlink()
 
     def _say(self, text: str) -> None:
         if text != self._said:

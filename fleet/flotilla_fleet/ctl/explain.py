@@ -53,7 +53,7 @@ def _fitting(unit: Unit, machines: Sequence[Machine]) -> int:
         Host(model.Machine(machine.id, metadata=dict(machine.metadata), draining=machine.draining))
         for machine in machines
     ]
-    return sum(not (host.mismatch(unit.needs) or host.no_image(unit.needs)) for host in hosts)
+    return sum(not host.unfit(unit.needs) for host in hosts)
 
 
 def _place(unit: Unit, states: Sequence[UnitState], machines: Sequence[Machine]) -> Iterator[str]:

@@ -113,6 +113,10 @@ class Host:
         lacks = any(key not in self.machine.metadata for key in images_of(needs))
         return f"{NO_IMAGE} (deploy its compose file again)" if lacks else ""
 
+    def unfit(self, needs: Requirements) -> str:
+        """Why the machine cannot run the unit, whatever else it holds, or ""."""
+        return self.mismatch(needs) or self.no_image(needs)
+
     def conflict(self, name: str, needs: Requirements) -> str:
         """The unit on the machine that may not run beside this one, or ""."""
         if needs.conflicts:

@@ -71,5 +71,4 @@ def _with_followers(planner: Planner, host: Host, name: str) -> list[str]:
 
 def _fits(source: Host, target: Host, name: str) -> bool:
     needs = source.holds[name]
-    is_wrong = target.mismatch(needs) or target.no_image(needs)
-    return not (is_wrong or target.conflict(name, needs) or target.no_room(name, needs))
+    return not (target.unfit(needs) or target.conflict(name, needs) or target.no_room(name, needs))

@@ -198,7 +198,7 @@ class Planner:
             chosen = []
             for machine_id in sorted(self.hosts):
                 host = self.hosts[machine_id]
-                if host.mismatch(unit.needs) or host.no_image(unit.needs) or host.conflict(name, unit.needs):
+                if host.unfit(unit.needs) or host.conflict(name, unit.needs):
                     continue
                 if machine_id in self.held.get(name, ()) or not host.no_room(name, unit.needs):
                     host.add(name, unit.needs)
@@ -224,7 +224,7 @@ class Planner:
 
     def refusal(self, name: str, needs: Requirements, host: Host) -> str:
         """Why the unit may not run on this host, or ""."""
-        if why := host.mismatch(needs) or host.no_image(needs):
+        if why := host.unfit(needs):
             return why
         for peer in needs.peers:
             if peer not in host.holds:

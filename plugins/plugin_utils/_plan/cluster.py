@@ -224,7 +224,7 @@ def _host_plan(
     asked = Bootstrap.of(host.values)
     wanted = asked.packages + asked.extra_packages if base else []
     packages = host.missing([*wanted, *(name for part in parts.present for name in part.packages)])
-    of_services = [name for name in sorted(cluster.service_packages) if parts.fleet and host.missing([name])]
+    of_services = host.lacking(sorted(cluster.service_packages)) if parts.fleet else []
     hostname = asked.hostname if base and asked.hostname != host.facts.get("hostname") else ""
     due = parts.pki is not None and parts.pki.due
     return HostPlan(

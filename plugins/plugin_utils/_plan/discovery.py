@@ -70,7 +70,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
     url = f"{'https' if v3 else 'http'}://{in_url(reached)}:{settings.port}"
     store_url = url if v3 else f"http://127.0.0.1:{settings.store_port}"
     known = {**host.values, "host": in_url(reached), "url": url, "store_url": store_url}
-    packages = [name for name in settings.packages if host.missing([name])]
+    packages = host.lacking(settings.packages)
 
     def unit(name: str) -> dict[str, str]:
         return {"path": f"/etc/systemd/system/{name}", "content": controller.render("discovery", f"{name}.j2", known)}

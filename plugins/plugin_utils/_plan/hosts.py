@@ -57,6 +57,10 @@ class Host:
         wanted = dict.fromkeys(name for package in packages for name in self.called(package))
         return [name for name in wanted if name not in self.packages]
 
+    def lacking(self, packages: t.Iterable[str]) -> list[str]:
+        """The same by the names that they are asked for with, for who hands them on to role bootstrap."""
+        return [package for package in packages if self.missing([package])]
+
     def version(self, package: str) -> str:
         """The version that the host has of a package, "" for none."""
         return next((self.packages[name] for name in self.called(package) if name in self.packages), "")

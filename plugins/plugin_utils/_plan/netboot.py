@@ -144,7 +144,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, present: t.Sequen
     problems = list(made.problems)
     if not interface:
         problems.append(f"netboot_address is {server.address}, which no interface of {host.name} has: correct it")
-    packages = [name for name in settings.packages if host.missing([name])]
+    packages = host.lacking(settings.packages)
     if problems:
         return Plan(problems, packages, [], [], "")
 
