@@ -168,10 +168,15 @@ def test_they_survive_the_loss_of_a_machine(machines: Machines) -> None:
     machines.tool("kill", "--cluster", CLUSTER, lost)
     wait("what has no data is elsewhere", 90, lambda: moving <= machines.containers(*others).keys())
     assert not waiting & machines.containers(*others).keys()
-    for name in machines.visits:
-        project = APPLICATIONS[name].project or name
-        if not any(container.startswith(project) for container in waiting):
-            machines.works(name, APPLICATIONS[name].new)
+    whole = [
+        name
+        for name in machines.visits
+        if not any(one.startswith(APPLICATIONS[name].project or name) for one in waiting)
+    ]
+    assert whole, "all of them have data on the machine that is lost"
+    print(f"without {lost} these answer: {', '.join(whole)}; the others wait for their data")
+    for name in whole:
+        machines.works(name, APPLICATIONS[name].new)
     machines.tool("start", "--cluster", CLUSTER, lost)
     wait("what has data is back", 90, lambda: waiting <= machines.containers(lost).keys())
     for name in machines.visits:

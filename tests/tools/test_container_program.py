@@ -8,6 +8,7 @@ from __future__ import annotations
 import importlib.util
 import json
 import os
+import re
 import socket
 import socketserver
 import subprocess
@@ -21,7 +22,8 @@ from typing import Any
 
 import pytest
 
-PROGRAM = Path(__file__).resolve().parents[2] / "roles/docker/files/container.py"
+PROGRAM = Path(__file__).resolve().parents[2] / "roles/docker/files/container_run.py"
+SHORTER = {"SETTLE = 2.0": 0.1, "CHECKED = 5.0": 0.3, "LATE = 60.0": 1.0, "OTHER_PORTS = 10.0": 0.5}
 AWAY = "away"
 GONE = "gone"
 
@@ -53,9 +55,11 @@ class Engine:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        self.text = PROGRAM.read_text().replace("/run/", f"{root}/").replace("/var/lib/", f"{root}/")
-        self.text = self.text.replace("SETTLE = 2.0", "SETTLE = 0.1").replace("CHECKED = 5.0", "CHECKED = 0.3")
-        self.text = self.text.replace("LATE = 60.0", "LATE = 1.0")
+        for file in PROGRAM.parent.glob("container*.py"):
+            text = re.sub("/(run|var/lib|proc)/", f"{root}/", file.read_text())
+            for line, seconds in SHORTER.items():
+                text = text.replace(line, f"{line.split()[0]} = {seconds}")
+            (root / file.name).write_text(text)
         self._play("docker", COMMAND.format(root=root))
         self._play("systemd-run", f'#!/bin/sh\necho "$*" >>{root}/systemd-run\n')
         self.notified = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -81,9 +85,7 @@ class Engine:
             "PATH": f"{self.root}/bin:{os.environ['PATH']}",
             "NOTIFY_SOCKET": str(self.root / "notify"),
         }
-        program = self.root / "container"
-        program.write_text(self.text)
-        command = [sys.executable, "-IS", str(program), *words]
+        command = [sys.executable, "-IS", str(self.root / "container.py"), *words]
         done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=30, check=False)
         return done.returncode, done.stdout, done.stderr
 
@@ -461,10 +463,10 @@ def test_a_log_that_nothing_keeps_is_not_asked_for_all_the_time(docker: Docker) 
     ]
 
 
-def played_unit(engine: Engine, *words: str) -> None:
+def played_unit(engine: Engine, *words: str, seconds: int = 300) -> None:
     """What systemd says that the unit of the program starts."""
     property_of = {"type": "a(sasbttttuii)", "data": [["/usr/lib/flotilla/container", ["container", *words], False]]}
-    (engine.root / "unit").write_text(json.dumps(property_of))
+    (engine.root / "unit").write_text(f"{json.dumps(property_of)}\n{json.dumps({'data': seconds * 10**6})}\n")
     (engine.root / "flotilla").mkdir()  # the unit runs already
     engine._play("busctl", f"#!/bin/sh\ncat {engine.root}/unit\n")
 
@@ -494,6 +496,39 @@ def test_a_new_version_is_up_when_the_check_of_its_image_has_passed(engine: Engi
     assert (engine.root / "flotilla/healthy-web-1").read_text() == "ab12"
     engine.looks(checked("starting", "CMD", "check"), checked("unhealthy", "CMD", "check"))
     assert engine.run("--update", "beside", "7")[0] == 1
+
+
+def listener(engine: Engine, process: int, *places: str) -> dict[str, Any]:
+    """A container that publishes the ports 80 and 81, and listens at these places, as the kernel writes them."""
+    table = engine.root / f"{process}/net/tcp"
+    table.parent.mkdir(parents=True)
+    rows = [f"0: {place} 00000000:0000 0A" for place in places]
+    table.write_text("\n".join(["sl local_address rem_address st", "0: 020011AC:0050 010011AC:A000 01", *rows]))
+    running = state("running")
+    running["State"]["Pid"] = process
+    return {**running, "HostConfig": {"PortBindings": {"80/tcp": [], "81/tcp": [], "53/udp": []}}}
+
+
+def test_a_new_version_without_a_check_listens_before_the_old_one_stops(docker: Docker) -> None:
+    played_unit(docker, "web-1", "started", "image:2")
+    old, silent = listener(docker, 1, "00000000:0050", "00000000:0051", "00000000:0035"), listener(docker, 2)
+    docker.looks(old, *[silent] * 6, listener(docker, 3, "00000000:0050", "00000000:0051"), silent)
+    assert docker.run("--update", "beside", "7")[0] == 0
+    assert len(docker.asked) == 9
+
+
+def test_a_new_version_may_give_up_one_of_its_ports(engine: Engine) -> None:
+    played_unit(engine, "web-1", "started", "image:2")
+    engine.looks(listener(engine, 1, "00000000:0050"), listener(engine, 2, "00000000:0051"))
+    assert engine.run("--update", "beside", "7")[0] == 0
+
+
+def test_a_new_version_that_nobody_can_reach_goes_before_systemd_ends_the_update(engine: Engine) -> None:
+    played_unit(engine, "web-1", "started", "image:2", seconds=2)
+    engine.looks(listener(engine, 1, "00000000:0050"), listener(engine, 2, "0100007F:0050"))
+    assert engine.run("--update", "beside", "7")[0] == 1
+    assert str(engine.ready()).startswith("STATUS=the new version does not listen at port 80 as the old one did")
+    assert engine.calls()[2:] == ["rm --force --volumes web-1.new", "start web-1"]
 
 
 def test_a_version_whose_checks_fail_goes_at_once_and_the_old_one_was_never_stopped(engine: Engine) -> None:
@@ -529,6 +564,7 @@ def test_what_cannot_run_side_by_side_has_its_image_before_the_old_one_stops(eng
 
 def test_an_old_version_that_does_not_start_again_is_not_said_to_run(engine: Engine) -> None:
     played_unit(engine, "db-1", "started", "image:2")
+    engine.looks(state("running"))
     engine.answers("start", "1 no space left on device")
     status, _out, said = engine.run("--update", "instead", "7")
     assert status == os.EX_UNAVAILABLE

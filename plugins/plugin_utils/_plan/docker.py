@@ -391,7 +391,9 @@ class Machine:
             f"{WRITTEN}[Unit]\n# However often it dies, it is needed.\nStartLimitIntervalSec=0\n\n[Service]\n"
             f"ExecStartPost=-{LIBRARY}/docker-leftovers\n"
         )
+        parts = ("container_run.py", "container_update.py")
         return [
+            *({"path": f"{LIBRARY}/{name}", "content": self._render(name), "restart": False} for name in parts),
             {"path": f"{LIBRARY}/container", "content": program, "mode": "0755", "restart": False},
             self._script("docker-leftovers"),
             self._script("docker-images"),
