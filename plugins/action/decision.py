@@ -19,7 +19,7 @@ from ..plugin_utils._plan.hosts import Cluster, Host
 #: Files of functions, in plugin_utils/_plan
 ABOUT = [
     *("cloud_config", "compose", "discovery", "etcd_scale", "etcd_token", "etcd_upgrade"),
-    *("from_git", "netboot", "packages", "reset"),
+    *("from_git", "netboot", "packages", "reset", "service"),
 ]
 
 
@@ -37,6 +37,12 @@ class Hosts(dict[str, Host]):
         return self[name]
 
 
+def _lines(variables: t.Mapping[str, t.Any], result: str) -> dict[str, list[str]]:
+    """What a command has printed on each host of the play, by the name of its result; nothing of lost ones."""
+    results = {name: variables["hostvars"].raw_get(name).get(result) for name in variables["ansible_play_hosts_all"]}
+    return {name: list((one or {}).get("stdout_lines", ())) for name, one in results.items()}
+
+
 class ActionModule(ActionBase):
     """The action that DOCUMENTATION of the module describes."""
 
@@ -51,6 +57,7 @@ class ActionModule(ActionBase):
             {
                 "about": {"type": "str", "required": True, "choices": ABOUT},
                 "given": {"type": "dict", "default": {}},
+                "said": {"type": "dict", "default": {}},
                 "refuse": {"type": "bool", "default": True},
             }
         )
@@ -69,7 +76,8 @@ class ActionModule(ActionBase):
         try:
             # what only this decision needs is loaded by nobody else
             decide = importlib.import_module(f"{controller.__package__}.{about}").plan
-            plan = decide(host, hosts, disk, **asked["given"])
+            said = {argument: _lines(variables, result) for argument, result in asked["said"].items()}
+            plan = decide(host, hosts, disk, **asked["given"], **said)
         except (OSError, ValueError) as error:
             return {"failed": True, "msg": controller.unreadable(error)}
         # with a value that is none the others cannot be judged

@@ -83,9 +83,6 @@ _value:
       description: Files for M(flotilla.cluster.fleet_file).
       type: list
       elements: dict
-    with_files:
-      description: Whether there are such files.
-      type: bool
     certificates:
       description:
         - Names of the files above that are certificates, C(new) or C(replaced), and of C(old) ones that are not
@@ -111,6 +108,10 @@ _value:
       description: An address and a port that containers have to reach, when they are the first to find others by name.
       type: list
       elements: str
+    sites:
+      description: Host names that are to get a certificate from an authority for the first time.
+      type: list
+      elements: str
     doubts:
       description: What may not be meant, one sentence each.
       type: list
@@ -121,6 +122,7 @@ _value:
       elements: str
 """
 
+import dataclasses
 import typing as t
 
 
@@ -136,33 +138,9 @@ def service_plan(
 ) -> dict[str, t.Any]:
     """Return the decision that RETURN describes."""
     # Ansible imports all filters of a collection for the first of them: what only this one needs waits until it runs.
-    from ..plugin_utils._service import https as _https
-    from ..plugin_utils._service import problems as _service_problems
-    from ..plugin_utils._service import proxy as _proxy
-    from ..plugin_utils._service import units as _service_units
+    from ..plugin_utils._service import changes
 
-    problems = _service_problems.problems(services, group, proxies)
-    if problems:
-        lists = (
-            "units",
-            "back",
-            "files",
-            "file_groups",
-            "volumes",
-            "packages",
-            "containers",
-            "names",
-            "doubts",
-            "answers",
-        )
-        nothing: dict[str, t.Any] = {key: [] for key in lists}
-        return {**nothing, "with_files": False, "certificates": {}, "problems": problems}
-    services, proxies = _service_problems.typed("service", services, []), _service_problems.typed("proxy", proxies, [])
-    return {
-        **_service_units.plan(services, stored, group, proxies, paths, machines, new_volumes),
-        "answers": _proxy.answers(proxies, machine),
-        "certificates": _https.changes(proxies, stored, group),
-    }
+    return dataclasses.asdict(changes.decide(services, stored, group, proxies, paths, machine, machines, new_volumes))
 
 
 class FilterModule:

@@ -30,10 +30,17 @@ options:
     description: What to decide about.
     type: str
     choices:
-      [cloud_config, compose, discovery, etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages, reset]
+      [cloud_config, compose, discovery, etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages, reset,
+       service]
     required: true
   given:
     description: What the function has to know beside variables, by the names of its arguments.
+    type: dict
+    default: {}
+  said:
+    description:
+      - Further arguments, each with the name under which hosts have registered a command. The function gets the lines
+        that it has printed, by the names of the hosts.
     type: dict
     default: {}
   refuse:

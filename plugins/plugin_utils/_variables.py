@@ -24,7 +24,7 @@ from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 #: Roles that make a cluster.
 ROLES = ("bootstrap", "pki", "etcd", "docker", "fleet", "firewall")
 #: Roles beside it, whose variables are read only where they run.
-BESIDE = ("cloud_config", "discovery", "netboot")
+BESIDE = ("cloud_config", "discovery", "netboot", "service")
 #: Variables that belong to no role, or to none any more, with default and type.
 MORE = {
     "ansible_host": (None, "str"),

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 from pathlib import Path
 
@@ -19,19 +18,22 @@ podmans | {}
 """
 
 
-def asked(tmp_path: Path, *words: str) -> list[str]:
-    (tmp_path / "docker").write_text(f"#!/bin/sh\ncase $1 in ps) echo 1f ;; *) cat <<'E'\n{CONTAINERS}E\n;; esac\n")
-    (tmp_path / "docker").chmod(0o755)
-    environment = {**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"}
-    command = ["sh", "-c", (FILES / "containers.sh").read_text(), "sh", *words]
-    return subprocess.run(command, check=True, capture_output=True, text=True, env=environment).stdout.split()
-
-
-def test_containers_of_others_that_are_in_the_way(tmp_path: Path) -> None:
-    """By their names, or by a volume to which they write; those of units are not."""
-    assert asked(tmp_path, "web-1", "shop-db-1", "podmans") == ["shop-db-1", "podmans"]
-    assert asked(tmp_path, "shop_data", "ledger-db-1", "ledger_data") == ["shop-db-1", "ledgerdb"]
-    assert asked(tmp_path, "backup-1", "maintainer", "null", "shop") == []
+def test_containers_of_others_and_names_without_an_address(tmp_path: Path) -> None:
+    """With the volumes to which they write; those of units are not told."""
+    programs = {
+        "docker": f"case $1$2 in ps--all) echo 1f ;; inspect*) cat <<'E'\n{CONTAINERS}E\n;; esac",
+        "getent": '[ "$2" = shop.example ]',
+        "ss": "",
+    }
+    for name, text in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / name).chmod(0o755)
+    command = ["sh", "-c", (FILES / "machine.sh").read_text(), "sh", "shop.example", "typo.example"]
+    said = subprocess.run(command, check=True, capture_output=True, text=True, env={"PATH": f"{tmp_path}:/bin"}).stdout
+    assert said.endswith(
+        "container shop-db-1 shop_data\ncontainer ledgerdb ledger_data other\ncontainer podmans\ncontainer backup\n"
+        "unknown typo.example\n"
+    )
 
 
 def test_only_an_image_that_had_to_be_pulled_is_noted(tmp_path: Path) -> None:

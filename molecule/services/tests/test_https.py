@@ -28,7 +28,7 @@ def pebble(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterat
     gateway = first.host.check_output("ip route show default").split()[2]
     with authority(gateway, tmp_path_factory.mktemp("pebble"), LIFE) as one:
         one.lead_to(first.address)
-        names = f"shop.example docs.shop.example {BLOCKED}"
+        names = f"shop.example docs.shop.example {BLOCKED} docs.{BLOCKED}"
         lines = "".join(f"{machine.address} {names}\n" for machine in cluster.machines)
         for machine in cluster.machines:
             machine.host.check_output("cp %s /root/hosts && printf %%s %s >>%s", HOSTS, lines, HOSTS)
@@ -86,14 +86,16 @@ def test_two_hosts_on_one_port_of_every_machine(cluster: Cluster, pebble: Author
 
 
 def test_what_gets_no_certificate_changes_nothing(cluster: Cluster, pebble: Authority) -> None:
-    """Continues with what the first test has left. The authority refuses one host, and the other one has no address."""
+    """Continues with what the first test has left. Hosts have no address, or the authority refuses them."""
     before, processes = cluster.unit_files(), main_processes(cluster)
+    failed = cluster.play("https", *words(pebble, "typo.example"), "fails")
+    assert "docs.typo.example has no address in DNS: have its records in DNS lead" in " ".join(failed.output.split())
+    assert "Bring the units to fleet" not in failed.output
     failed = cluster.play("https", *words(pebble, BLOCKED), "fails")
     assert failed.code != 0
     said = " ".join(failed.output.split())
     assert f"no certificate for {BLOCKED}: rejectedIdentifier :: " in said
     assert ": use another authority (directory_url), or a certificate of your own" in said
-    assert f"docs.{BLOCKED} has no address in DNS: have its records in DNS lead to the machines" in said
     assert "The units are what they were before." in failed.output
     assert cluster.unit_files() == before
     assert main_processes(cluster) == processes

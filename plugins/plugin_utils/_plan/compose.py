@@ -69,7 +69,7 @@ def _listening(machines: t.Mapping[str, t.Sequence[str]], own: t.Collection[int]
     """Ports that programs have, with where and who that is."""
     # of several the first is told
     hosts = sorted(machines.items(), reverse=True)
-    listeners = [(host, *line.split(" ", 1)) for host, lines in hosts for line in lines[1:] if " " in line]
+    listeners = [(host, *line.split(" ", 1)) for host, lines in hosts for line in lines if re.match("[0-9]+ ", line)]
     made = ', which "docker compose down" removes if docker compose has made it'
     return {
         int(port): f"on {host} by {program}{made if program.startswith('container ') else ''}"

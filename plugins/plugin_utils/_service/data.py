@@ -25,11 +25,11 @@ _LOCAL = re.compile(r"--mount=type=volume,source=([^,]+),.*volume-driver=local(?
 
 def _named(services: t.Iterable[Description]) -> set[str]:
     """Volumes of services that have a name and are no folders."""
-    found = set[str]()
+    names = set[str]()
     for one in services:
-        found.update(str(volume).partition(":")[0].replace("%i", "1") for volume in one.get("volumes") or [])
-        found.update(match[1] for text in one.get("arguments") or [] if (match := _LOCAL.match(str(text))))
-    return {name for name in found if "/" not in name}
+        names.update(str(volume).partition(":")[0].replace("%i", "1") for volume in one.get("volumes") or [])
+        names.update(match[1] for text in one.get("arguments") or [] if (match := _LOCAL.match(str(text))))
+    return {name for name in names if "/" not in name}
 
 
 def _before(service: Description, stored: t.Mapping[str, str]) -> str | None:

@@ -72,19 +72,29 @@ def files(proxies: t.Iterable[Description], deployment: str) -> list[dict[str, t
     ]
 
 
+def _served(stored: t.Iterable[Description], group: str) -> set[str]:
+    """Hosts that have HTTPS with a certificate of this group of files."""
+    return {
+        host
+        for unit in stored
+        for frontend in unit["content"].split("\nLine=frontend ")[1:]
+        if f"/{group}/ " in frontend
+        for host in _SERVED.findall(frontend)
+    }
+
+
+def new_sites(proxies: t.Iterable[Description], stored: t.Iterable[Description], deployment: str) -> list[str]:
+    """Hosts that get their certificates from an authority, and have had no HTTPS until now."""
+    return sorted({host for proxy in proxies for host in obtained(proxy)} - _served(stored, group_of(deployment)))
+
+
 def changes(proxies: t.Sequence[Description], stored: t.Iterable[Description], deployment: str) -> dict[str, list[str]]:
     """Names of the user's certificates for hosts that come (``new``) and stay (``replaced``), and of all that go.
 
     What an authority has given for a host that comes is kept for the next try, as it gives few.
     """
     group = group_of(deployment)
-    before = {
-        f"{group}/{host}.pem"
-        for unit in stored
-        for frontend in unit["content"].split("\nLine=frontend ")[1:]
-        if f"/{group}/ " in frontend
-        for host in _SERVED.findall(frontend)
-    }
+    before = {f"{group}/{host}.pem" for host in _served(stored, group)}
     entries = [entry for proxy in proxies for entry in proxy.get("listen") or []]
     after = {f"{group}/{host_of(entry)}.pem" for entry in entries if entry.get("tls")}
     own = {file["name"] for file in files(proxies, deployment)}

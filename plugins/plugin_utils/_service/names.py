@@ -134,13 +134,13 @@ def hosts(service: Description, known: t.Mapping[str, str]) -> list[str]:
 def _targets(services: t.Sequence[Description]) -> list[tuple[str, int, str]]:
     """Each service and port that is used, with the name under which it is announced."""
     here = {str(service["name"]): ports_of(service) for service in services}
-    found = set()
+    targets = set()
     for service in services:
         for text in service.get("uses") or []:
             if use := use_of(text):
                 ports = here.get(use.service) or [use.port]
-                found |= {(use.service, port, title(use.service, ports, port)) for port in ports}
-    return sorted(found)
+                targets |= {(use.service, port, title(use.service, ports, port)) for port in ports}
+    return sorted(targets)
 
 
 def _configuration(services: t.Sequence[Description], known: t.Mapping[str, str], directory: str) -> list[str]:
@@ -148,7 +148,7 @@ def _configuration(services: t.Sequence[Description], known: t.Mapping[str, str]
     block = next(iter(known.values())).rpartition(".")[0]
     targets = _targets(services)
     lines = _proxy.head(directory)
-    lines.insert(1, "mworker-max-reloads 20")
+    lines.insert(1, "mworker-max-reloads 200")
     lines += ["frontend names", "mode tcp", f"bind {block}.1:{PORT}", "timeout client 24h", "option clitcpka"]
     # where a connection was meant to go before the machine took it for its own
     lines += [
@@ -156,7 +156,7 @@ def _configuration(services: t.Sequence[Description], known: t.Mapping[str, str]
     ]
     for name, port, announced in targets:
         lines += [f"backend {name}-{port}", "mode tcp", "balance roundrobin", "timeout server 24h", "option srvtcpka"]
-        lines += ["default-server tcp-ut 5s", f"@each {announced} server $name $endpoint"]
+        lines.append(f"@each {announced} server $name $endpoint")
     return lines
 
 

@@ -178,11 +178,13 @@ def problems_of(service: Description) -> list[str]:
         problems.append(f"replicas is {replicas}: give 0 to {MOST_COPIES}")
     if (replicas or 1) > 1 and constraints.get("machine_id") and _ports.host_ports(service):
         problems.append(
-            f"replicas is {replicas}, but constraints.machine_id is one machine, where only one copy can have a port of"
-            " the host: give ports without one"
+            f"replicas is {replicas}, but constraints.machine_id is one machine, where only one replica can have a port"
+            " of the host: give ports without one"
         )
     if service.get("global") and replicas is not None:
         problems.append(f"global and replicas exclude one another: {_ON_EACH}")
+    if "health" in service and bool(service["health"].get("command")) == bool(service["health"].get("from_image")):
+        problems.append("health needs either command, or from_image for the check that the image brings")
     problems += _port_problems(service) + _announce_problems(service) + _schedule_problems(service)
     problems += _file_problems(service) + _order.once_problems(service) + _backup.problems(service)
     problems += _environment_problems(service) + _text_problems(service)

@@ -59,7 +59,7 @@ def head(directory: str) -> list[str]:
     """What each configuration begins with.
 
     A machine that has lost its power answers nothing, not even with a refusal: the times say how long that may hold up
-    a request before another copy gets it.
+    a request before another replica gets it.
     """
     return [
         "global",
@@ -79,7 +79,7 @@ def head(directory: str) -> list[str]:
         "option tcpka",
         "retries 3",
         "option redispatch 1",
-        "default-server check inter 500ms fastinter 250ms fall 2 rise 1 on-marked-down shutdown-sessions tcp-ut 1s",
+        "default-server check inter 500ms fastinter 250ms fall 2 rise 1 on-marked-down shutdown-sessions",
     ]
 
 
@@ -115,6 +115,7 @@ def _frontend(
         yield f"@ipv6 bind :::{port} v6only{tls}"
     if tls:
         yield "http-request set-header X-Forwarded-Proto https"
+        yield "http-request del-header X-Forwarded-For"
     if port == _https.HTTP:
         yield from _plain_http(proxy, address, {_https.host_of(entry) for entry in entries})
     others = "no-host"
@@ -145,10 +146,10 @@ def _plain_http(proxy: Description, address: str, kept: t.Collection[str]) -> t.
 def _backend(title: str, service: str, mode: str) -> t.Iterator[str]:
     yield from (f"backend {title}", f"mode {mode}", "balance roundrobin")
     if mode == "http":
-        # What may have been done once already is not sent again.
         yield "option forwardfor"
+        # What may have been done once already is not sent again, nor what the program has failed at, or still works on.
         yield "http-request disable-l7-retry unless { method GET HEAD OPTIONS }"
-        yield "retry-on all-retryable-errors"
+        yield "retry-on conn-failure empty-response junk-response 502 503"
         yield (
             f"@none {service} http-request return status 503 content-type text/plain"
             f' string "no copy of {service} is up"'
@@ -157,7 +158,7 @@ def _backend(title: str, service: str, mode: str) -> t.Iterator[str]:
 
 
 def template(proxy: Description, group: str) -> list[str]:
-    """The lines of the configuration, those of copies as C(fleetctl follow) takes them."""
+    """The lines of the configuration, those of replicas as C(fleetctl follow) takes them."""
     if proxy.get("template"):
         return [line.rstrip() for line in str(proxy["template"]).splitlines()]
     return _configuration(proxy, group)

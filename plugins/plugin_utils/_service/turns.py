@@ -28,11 +28,13 @@ _VOLUMES = re.compile(r'(?:--volume[=\s]|\s-v(?:[=\s]|(?=\S+:/)))"?([^\s":]+):(?
 _QUOTED = re.compile(r'(?:"--volume=|(?:--volume|\s-v)[=\s]")([^":]+):(?![^"]*:ro\b)')  # may have blanks
 _MOUNTS = re.compile(r'--mount[=\s]"?(?![^\s"]*,(?:readonly|ro)\b)[^\s"]*?\b(?:source|src)=([^\s",]+)')
 _NETWORK = re.compile(r"--net(?:work)?[=\s](host)\b")
+# often mounted without ":ro", and no data of anybody
+_SHARED = frozenset({"/etc/localtime", "/etc/timezone", "/run/docker.sock", "/var/run/docker.sock"})
 
 
 @functools.lru_cache(maxsize=4096)
 def options_of(content: str) -> tuple[UnitOption, ...]:
-    """A template and its copies are one text."""
+    """A template and its replicas are one text."""
     return tuple(_unit_file.parse_unit(content))
 
 
@@ -46,14 +48,13 @@ def held_by(*lines: str) -> frozenset[str]:
     """The same for command lines of containers and lines of a proxy's configuration."""
     texts = [line.replace("\\\n", " ") for line in lines]
     ports = {f"port {one or other}" for text in texts for one, other in _PORTS.findall(text)}
-    return frozenset(
-        ports.union(*(pattern.findall(text) for text in texts for pattern in (_VOLUMES, _QUOTED, _MOUNTS, _NETWORK)))
-    )
+    others = (pattern.findall(text) for text in texts for pattern in (_VOLUMES, _QUOTED, _MOUNTS, _NETWORK))
+    return frozenset(ports.union(*others)) - _SHARED
 
 
 def _first_to_go(comes: t.Mapping[str, str], goes: t.Mapping[str, str], now: t.Mapping[str, str]) -> set[str]:
     """Of the units that go, those that the others have to wait for."""
-    # A copy that is not well would hold up the update of the others of its service.
+    # A replica that is not well would hold up the update of the others of its service.
     groups = {_unit_name.template_of(name) for name in comes} - {""}
     needed = {thing for name, content in comes.items() for thing in _held(content) - _held(now.get(name, ""))}
     new = {name: content for name, content in comes.items() if name not in now}

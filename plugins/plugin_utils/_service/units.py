@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""From the description of a service to the units that run it, and from what is stored to what has to change.
+"""From the description of a service to the units that run it.
 
 Pure: descriptions and stored units in, units out. A unit remembers in its section C([X-Flotilla]) which deployment it
 belongs to, so that a service that is described no more is found and removed. systemd passes over that section.
@@ -14,13 +14,10 @@ import json
 import re
 import typing as t
 
-from ...module_utils._unit import file as _unit_file
 from ...module_utils._unit.option import UnitOption
-from ...module_utils._unit.records import FILES
 from . import backup as _backup
 from . import command_line as _command_line
 from . import data as _data
-from . import https as _https
 from . import names as _names
 from . import order as _order
 from . import ports as _ports
@@ -36,9 +33,6 @@ PROGRAM = "/usr/lib/flotilla/container"
 ENVIRONMENT = "-environment"
 # of a variable that docker can read from a file, less than 64 KiB with its name
 LINE_MAX = 65_000
-
-
-# -- from descriptions to units ----------------------------------------------------------------------------------------
 
 
 def _health(service: Description) -> list[str]:
@@ -104,7 +98,7 @@ def _fleet(service: Description) -> list[tuple[str, str]]:
         options += [("MachineOf", constraints["machine_of"])] if constraints.get("machine_of") else []
     options += _metadata(service)
     conflicts = list(constraints.get("conflicts") or [])
-    # Two copies cannot have one port of a machine; one that is tied to a machine is the only one.
+    # Two replicas cannot have one port of a machine; one that is tied to a machine is the only one.
     if _ports.host_ports(service) and not _ports.alone(service) and not constraints.get("machine_id"):
         conflicts.append(_ports.units_named(service))
     options += [("Conflicts", pattern) for pattern in dict.fromkeys(conflicts)]
@@ -162,11 +156,11 @@ def _life(service: Description) -> list[tuple[str, str]]:
 
 
 def render(service: Description, group: str) -> str:
-    """The unit file of each copy of a service."""
-    name, grace = str(service["name"]), service.get("stop_timeout") or 10
+    """The unit file of each replica of a service."""
+    name, grace = str(service["name"]), service.get("stop_timeout", 10)
     container = name if _ports.alone(service) else f"{name}-%i"
     copy = "" if _ports.alone(service) else ", copy %i"
-    ready = "healthy" if (service.get("health") or {}).get("command") else "started"
+    ready = "healthy" if service.get("health") else "started"
     command = _command_line.command([PROGRAM, container, ready, *run_arguments(service)])
     sidekicks = [("Wants", sidekick_of(service, "%i", port)) for port in _names.ports_of(service)]
     # the names of other services lead there, from before the container starts until it has stopped
@@ -217,16 +211,16 @@ def _beside(service: Description, unit: str) -> _proxy.Sections:
 
 
 def sidekick_of(service: Description, copy: str, port: int) -> str:
-    """The unit that announces a port of a copy."""
+    """The unit that announces a port of a replica."""
     name = f"{service['name']}-announce" + ("" if port == _names.ports_of(service)[0] else f"-{port}")
     return f"{name}.service" if service.get("global") else f"{name}@{copy}.service"
 
 
 def render_sidekick(service: Description, group: str, port: int) -> str:
-    """The unit file of what announces a port of a copy.
+    """The unit file of what announces a port of a replica.
 
-    It stops before its copy does, so that others hear of the end before it comes, and is started with it again. While
-    there is no container it waits for one.
+    It stops before its replica does, so that others hear of the end before it comes, and is started with it again.
+    While there is no container it waits for one.
     """
     name, everywhere = str(service["name"]), bool(service.get("global"))
     unit = f"{name}.service" if everywhere else f"{name}@%i.service"
@@ -262,16 +256,16 @@ def render_timer(service: Description, group: str) -> str:
 
 
 def _sidekicks(service: Description, group: str) -> list[tuple[str, str, str]]:
-    """What runs beside each copy: names with C(%i) for its number, contents and states."""
+    """What runs beside each replica: names with C(%i) for its number, contents and states."""
     name, copy = str(service["name"]), "" if service.get("global") else "@%i"
-    found = [
+    sidekicks = [
         (sidekick_of(service, "%i", port), render_sidekick(service, group, port), "launched")
         for port in _names.ports_of(service)
     ]
     for kind, sections in _backup.sidekicks(service).items():
         content = _serialize({**sections, **_beside(service, f"{name}{copy}.service"), **_mark(name, group)})
-        found.append((f"{name}-backup{copy}.{kind}", content, "launched" if kind == "timer" else "loaded"))
-    return found
+        sidekicks.append((f"{name}-backup{copy}.{kind}", content, "launched" if kind == "timer" else "loaded"))
+    return sidekicks
 
 
 def units_of(service: Description, group: str) -> list[Unit]:
@@ -288,7 +282,7 @@ def units_of(service: Description, group: str) -> list[Unit]:
         return units + [{"name": one, "content": text, "state": state} for one, text, state in sidekicks]
     replicas = service.get("replicas")
     copies = range(1, (1 if replicas is None else replicas) + 1)
-    # The templates are there for people: "fleetctl start web@4" adds a copy.
+    # The templates are there for people: "fleetctl start web@4" adds a replica.
     units = [
         {"name": f"{name}@.service", "content": content, "state": "inactive"},
         *({"name": f"{name}@{i}.service", "content": content, "state": "launched"} for i in copies),
@@ -335,12 +329,12 @@ def file_name(service: Description, file: Description, group: str) -> str:
 def _completed(service: Description, group: str, known: t.Mapping[str, str], paths: t.Mapping[str, str]) -> Description:
     """The service with what it gets from others: addresses of those that it uses, and where its files are."""
     names = [(file_name(service, file, group), file["path"]) for file in _files(service)]
-    found = {path: paths.get(name, name) for name, path in names}
-    variables = [found.pop(ENVIRONMENT)] if ENVIRONMENT in found else []
+    places = {path: paths.get(name, name) for name, path in names}
+    variables = [places.pop(ENVIRONMENT)] if ENVIRONMENT in places else []
     whole = {
         **service,
         "hosts": _names.hosts(service, known),
-        "volumes": [*(service.get("volumes") or []), *(f"{source}:{path}:ro" for path, source in found.items())],
+        "volumes": [*(service.get("volumes") or []), *(f"{source}:{path}:ro" for path, source in places.items())],
         "environment_files": [*(service.get("environment_files") or []), *variables],
     }
     backup = _backup.file_of(service, group)
@@ -378,9 +372,6 @@ def wanted_units(
     ]
 
 
-# -- what has to change ------------------------------------------------------------------------------------------------
-
-
 def owner_of(unit: Description) -> str:
     """The deployment that a stored unit belongs to, "" for all other units."""
     if f"[{SECTION}]" not in unit["content"]:
@@ -396,112 +387,3 @@ def proxies_of_others(stored: t.Iterable[Description], group: str) -> list[tuple
         for unit in stored
         if f"[{_proxy.TEMPLATE_SECTION}]" in unit["content"] and (owner := owner_of(unit)) != group
     ]
-
-
-def _same(content: str, stored: str) -> bool:
-    return content == stored or _turns.options_of(content) == _turns.options_of(stored)
-
-
-def _packages(
-    names: t.Collection[str], services: t.Sequence[Description], proxies: t.Sequence[Description], group: str
-) -> list[str]:
-    packages = ["restic"] if any(service.get("backup") for service in services) else []
-    packages += ["haproxy"] if proxies else []
-    packages += ["lego"] if any(map(_https.obtained, proxies)) else []
-    return sorted({*packages, "haproxy", "iproute2", "nftables"}) if f"{group}-names.service" in names else packages
-
-
-def _state_before(unit: Unit) -> str:
-    """The state in which a stored unit comes back. What has run once, such as a migration, does not run for that."""
-    has_run = unit["desired_state"] == "launched" and _unit_file.runs_once(_turns.options_of(unit["content"]))
-    return "loaded" if has_run else str(unit["desired_state"])
-
-
-def _needed_alone(units: t.Iterable[Unit]) -> list[str]:
-    """Names of the containers of units, and volumes to which they write. Folders are often shared."""
-    found = set()
-    for unit in units:
-        commands = [option.value for option in _turns.options_of(unit["content"]) if option.name == "ExecStart"]
-        if unit["state"] != "inactive" and any(command.startswith(PROGRAM) for command in commands):
-            found.add(unit["name"].removesuffix(".service").replace("@", "-"))
-            found |= {thing for thing in _turns.held_by(*commands) - {"host"} if not re.search("[ /]", thing)}
-    return sorted(found)
-
-
-def plan(
-    services: t.Sequence[Description],
-    stored: t.Sequence[Unit],
-    group: str,
-    proxies: t.Sequence[Description] = (),
-    paths: t.Mapping[str, str] | None = None,
-    machines: t.Mapping[str, t.Sequence[str]] | None = None,
-    new_volumes: bool = False,
-) -> dict[str, t.Any]:
-    """What brings the stored units to the descriptions, and what would bring them back.
-
-    ``units``: for fleet_unit, all that shall be there, and what shall not, in the order in which that can be. ``back``:
-    for fleet_unit, the units that change or go, as they are now. ``problems``: units of these names that belong to
-    somebody else, as sentences. ``files``: for fleet_file, ``with_files`` if any; ``file_groups`` are those that the
-    deployment has already. ``packages``: what machines need beside docker. ``containers``: names and
-    volumes of containers that come for the first time; those of somebody else may have them until now. ``names``: an
-    address and a port that containers have to reach, when they are the first to find others by name. ``volumes``: those
-    of which has to be known which machine has them, as long as ``machines`` does not say so. ``doubts``: what may
-    not be meant, in sentences.
-    """
-    now = {unit["name"]: unit["content"] for unit in stored}
-    services, problems, volumes = _data.at_home(services, now, machines, new_volumes)
-    wanted = wanted_units(services, group, proxies, stored, paths)
-    known = {unit["name"]: unit for unit in stored}
-    names = {unit["name"] for unit in wanted}
-    gone = [name for name, unit in sorted(known.items()) if name not in names and owner_of(unit) == group]
-    strangers = [name for name in sorted(names & set(known)) if owner_of(known[name]) != group]
-    changed = [
-        unit["name"]
-        for unit in wanted
-        if (before := known.get(unit["name"]))
-        and (not _same(unit["content"], before["content"]) or before["desired_state"] != unit["state"])
-    ]
-    contents = {unit["name"]: unit["content"] for unit in wanted}
-    # The first replica is the one that has failed. Were it well again first, fleet would go on with the others.
-    back = [
-        {"name": name, "content": known[name]["content"], "state": _state_before(known[name])}
-        for name in [*reversed(changed), *gone]
-    ]
-    files = [*files_of(services, group), *_https.files(proxies, group)]
-    others = (unit["content"] for unit in stored if " announce " in unit["content"] and owner_of(unit) != group)
-    unheard, doubts = _names.unheard(services, proxies, others)
-    return {
-        "units": _turns.in_turn(
-            wanted,
-            {name: known[name]["content"] for name in gone},
-            now,
-        ),
-        "back": _turns.in_turn(
-            back, {name: content for name, content in contents.items() if name not in known}, contents
-        ),
-        "problems": [
-            f"unit {name} is there already and belongs to "
-            + (f"the deployment {owner_of(known[name])}" if owner_of(known[name]) else "nobody")
-            + ": give the service another name, or destroy the unit first"
-            for name in strangers
-        ]
-        + problems
-        + unheard
-        + _ports.taken(
-            services,
-            proxies,
-            proxies_of_others(stored, group),
-        ),
-        "files": files,
-        "with_files": bool(files),
-        "file_groups": [
-            name
-            for name in (f"{group}/", f"{_https.group_of(group)}/")
-            if any(f"{FILES}/{name}" in unit["content"] for unit in stored)
-        ],
-        "volumes": volumes,
-        "doubts": _data.doubts(services, now) + doubts,
-        "packages": _packages(names, services, proxies, group),
-        "containers": _needed_alone(unit for unit in wanted if unit["name"] not in known),
-        "names": _names.PLACE if f"{group}-names.service" in names.difference(known) else [],
-    }

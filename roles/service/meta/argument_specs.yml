@@ -185,15 +185,19 @@ argument_specs:
             type: bool
             default: false
       health:
-        description: When a replica is up. Without it, as soon as its container has started. A new version is given up when
-          it is broken, and the one before it runs on.
+        description: When a replica is up. Without it, as soon as its container has started; at an update, when it listens at the
+          published ports of the version before. A new version is given up when it is broken, and the one before it runs on.
         type: dict
         options:
           command:
             description: Command in the container, which ends with 0 when all is well. A text is for its shell; a list of words
               needs none.
             type: raw
-            required: true
+          from_image:
+            description: In place of C(command), whether to wait for the check that the image brings, with its
+              own times.
+            type: bool
+            default: false
           interval:
             description: Seconds between two checks.
             type: int

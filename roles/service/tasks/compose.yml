@@ -5,27 +5,23 @@
   run_once: true
   delegate_to: "{{ __service_speaker | default(inventory_hostname) }}"
 
-- name: compose | Have docker compose read the files
-  flotilla.cluster.decision:
-    about: compose
-    given: "{{ __service_compose_given }}"
-  register: __service_compose_first
-  run_once: true
+- name: compose | Read the files
+  ansible.builtin.import_tasks: read.yml
 
 # First, so that none is removed as unused between the look for it and its unit.
 - name: compose | Have machines remove built images when no unit needs them any more
   ansible.builtin.command:
-    argv: "{{ ['/usr/lib/flotilla/docker-images'] + __service_compose_first.builds | map(attribute='name') }}"
+    argv: "{{ ['/usr/lib/flotilla/docker-images'] + __service_compose.builds | map(attribute='name') }}"
   changed_when: false
   failed_when: false
   ignore_unreachable: true
   when:
     - service_state == 'present'
-    - __service_compose_first.builds | length > 0
+    - __service_compose.builds | length > 0
 
 - name: compose | Have images built
   ansible.builtin.include_tasks: build.yml
-  loop: "{{ __service_compose_first.builds }}"
+  loop: "{{ __service_compose.builds }}"
   loop_control:
     loop_var: __service_build
     label: "{{ __service_build.name }}"
@@ -34,7 +30,7 @@
 # At which ports others answer is in the files only where it has to be said.
 - name: compose | Ask images for their ports
   ansible.builtin.command:
-    argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'images.sh'), 'sh'] + __service_compose_first.unknown }}"
+    argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'images.sh'), 'sh'] + __service_compose.unknown }}"
   register: __service_images
   changed_when: false
   failed_when: false
@@ -43,7 +39,7 @@
   delegate_to: "{{ __service_speaker | default(inventory_hostname) }}"
   when:
     - service_state == 'present'
-    - __service_compose_first.unknown | length > 0
+    - __service_compose.unknown | length > 0
 
 - name: compose | Refuse an image that cannot be had
   ansible.builtin.fail:
@@ -61,15 +57,13 @@
   ansible.builtin.include_tasks: machines.yml
   when:
     - service_state == 'present'
-    - __service_compose_first.ports | length > 0
+    - __service_compose.ports | length > 0
 
 - name: compose | Decide with what they say
-  flotilla.cluster.decision:
-    about: compose
-    given: "{{ __service_compose_given | combine({'images': __service_images_said, 'machines': __service_machines_said or {}}) }}"
-  register: __service_compose
-  run_once: true
-  when: __service_images is not skipped or __service_machines_said is not none
+  ansible.builtin.include_tasks: read.yml
   vars:
-    __service_images_said: >-
-      {{ dict(__service_compose_first.unknown | zip(__service_images.stdout_lines | default([]) | map('from_json'))) }}
+    __service_images_said: "{{ dict(__service_compose.unknown | zip(__service_images.stdout_lines | default([]) | map('from_json'))) }}"
+    __service_said: "{{ {'machines': '__service_machine'} if __service_compose.ports else {} }}"
+  when:
+    - service_state == 'present'
+    - (__service_compose.unknown + __service_compose.ports) | length > 0

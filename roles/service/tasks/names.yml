@@ -1,7 +1,7 @@
 ---
 - name: names | Try whether containers reach their machine
   ansible.builtin.command:
-    argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'names.sh'), 'sh', __service_image] + __service_needs.names }}"
+    argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'names.sh'), 'sh', __service_image] + __service_plan.names }}"
   register: __service_way
   changed_when: false
   failed_when: false
@@ -14,7 +14,7 @@
   ansible.builtin.fail:
     msg: >-
       No service was changed. A firewall on {{ __service_closed | join(', ') }} drops what containers send to their machine, where they
-      find other services by name: let them in at 198.18.0.0/15, TCP port {{ __service_needs.names[1] }}.
+      find other services by name: let them in at 198.18.0.0/15, TCP port {{ __service_plan.names[1] }}.
   run_once: true
   when: __service_closed | length > 0
   vars:

@@ -836,7 +836,7 @@ def test_what_runs_once_is_over_when_it_has_ended_and_does_not_run_to_take_an_up
     found = options(unit["content"])
     assert (found["Service", "Type"], found["Service", "Restart"]) == (["oneshot"], ["no"])
     assert ("Service", "ExecReload") not in found
-    back = _service_units.plan([{**once, "image": "example/web:2"}], stored([unit]), "g")["back"]
+    back = service_plan([{**once, "image": "example/web:2"}], stored([unit]), "g")["back"]
     assert back == [{"name": "web.service", "content": unit["content"], "state": "loaded"}]
 
 

@@ -1,0 +1,126 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The steps of a deployment by role P(flotilla.cluster.service#role)."""
+
+from __future__ import annotations
+
+import dataclasses
+import typing as t
+
+from .._service import changes
+from .hosts import Cluster, Controller, Host
+
+Record = t.Mapping[str, t.Any]
+Said = t.Mapping[str, t.Sequence[str]]
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan(changes.Changes):
+    """The changes, and when each is made. C(files) are those that units need; C(file_groups) those to tidy afterwards.
+
+    :ivar look: whether machines have to be asked what they have
+    :ivar prepare: whether anything has to be done before units go to fleet
+    :ivar finish: whether anything has to be done when they are up
+    :ivar last_files: certificates that replace others
+    :ivar environment_files: whether services read such files of machines
+    :ivar outdated: metadata that take away the keys of images that were built before, by the ids of machines
+    :ivar report: what the user is told at the end
+    """
+
+    group: str = ""
+    look: bool = False
+    prepare: bool = False
+    finish: bool = False
+    last_files: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
+    environment_files: bool = False
+    outdated: dict[str, dict[str, str]] = dataclasses.field(default_factory=dict)
+    report: list[str] = dataclasses.field(default_factory=list)
+
+
+def _told(lines: t.Iterable[str], kind: str) -> list[list[str]]:
+    """The words of those lines of C(machine.sh) that begin with this one."""
+    return [line.split()[1:] for line in lines if line.startswith(f"{kind} ")]
+
+
+def _in_the_way(needed: t.Collection[str], machines: Said) -> list[str]:
+    """Sentences about containers that no unit has made, with names or volumes that services need for themselves."""
+    return [
+        f"{host} has containers that the cluster did not make, with names or volumes that services need:"
+        f' {", ".join(names)}. Stop and remove them first; "docker compose down" does so for a project of docker'
+        " compose, and keeps volumes that have names"
+        for host, lines in machines.items()
+        if (names := [words[0] for words in _told(lines, "container") if set(words).intersection(needed)])
+    ]
+
+
+def _without_address(sites: t.Iterable[str], machines: Said) -> list[str]:
+    """Sentences about host names that no machine finds."""
+    unknown = [_told(lines, "unknown") for lines in machines.values() if lines]
+    return [
+        f"{site} has no address in DNS: have its records in DNS lead to the machines of the proxy"
+        for site in sites
+        if unknown and all([site] in one for one in unknown)
+    ]
+
+
+def _address(host: Host, present: t.Sequence[Record]) -> str:
+    """Where users find a proxy: on this host, unless it is drained."""
+    own = str(host.values["ansible_host"] or host.name)
+    if any(one["draining"] and (one["primary_ip"] == own or one["name"] == host.name) for one in present):
+        return next((one["primary_ip"] for one in present if one["primary_ip"] and not one["draining"]), own)
+    return own
+
+
+def plan(
+    host: Host,
+    cluster: Cluster,
+    controller: Controller,
+    stored: t.Sequence[dict[str, t.Any]],
+    composed: Record,
+    present: t.Sequence[Record] = (),
+    files: t.Sequence[Record] = (),
+    machines: Said | None = None,
+) -> Plan:
+    """Decide with what is known so far.
+
+    :arg stored: units that fleet has
+    :arg composed: the decision about C(service_compose), which counts only when that names files
+    :arg present: machines that fleet has, as far as they are known
+    :arg files: those that were stored for the units, with C(name) and C(path)
+    :arg machines: what C(machine.sh) says, by the names of hosts; nothing of those that do not answer
+    """
+    values, machines = host.values, machines or {}
+    composed = composed if values["service_compose"] else {}
+    group, stays = values["service_group"] or composed.get("name", ""), values["service_state"] == "present"
+    services = [*values["service_list"], *composed.get("services", ())] if stays else []
+    proxies = [*values["service_proxies"], *composed.get("proxies", ())] if stays else []
+    # Data from before may be on any machine: on one that --limit leaves out, too. A deployment from git asks none.
+    left_out = dict.fromkeys(cluster.group(values["fleet_group"]) if composed else (), ())
+    with_data = {**left_out, **machines} if any(machines.values()) else None
+    paths = {file["name"]: file["path"] for file in files}
+    wanted = changes.decide(
+        *(services, stored, group, proxies, paths, _address(host, present)),
+        machines=with_data if values["service_builds"] else {},
+        new_volumes=values["service_new_volumes"],
+    )
+    if not wanted.certificates:  # the descriptions are wrong
+        return Plan(wanted.problems)
+    last = [file for file in wanted.files if file["name"] in wanted.certificates["replaced"]]
+    look = bool(wanted.volumes or wanted.containers or wanted.sites)
+    environment_files = any(service.get("environment_files") for service in services)
+    return dataclasses.replace(
+        Plan(**vars(wanted)),
+        problems=wanted.problems + _in_the_way(wanted.containers, machines) + _without_address(wanted.sites, machines),
+        files=[file for file in wanted.files if file not in last],
+        file_groups=sorted({*wanted.file_groups, *([f"{group}/"] if wanted.files else [])}),
+        group=group,
+        look=look,
+        prepare=bool(look or wanted.packages or wanted.names or wanted.files),
+        finish=bool(last or wanted.certificates["old"] or environment_files or composed.get("outdated")),
+        last_files=last,
+        environment_files=environment_files,
+        outdated=dict(composed.get("outdated", {})),
+        report=wanted.answers + wanted.doubts,
+    )

@@ -1,0 +1,12 @@
+---
+- name: decide | Make units of the services, or refuse what cannot be deployed
+  flotilla.cluster.decision:
+    about: service
+    given:
+      stored: "{{ __service_stored.units }}"
+      composed: "{{ __service_compose | default({}) }}"
+      present: "{{ __service_present.machines | default([]) }}"
+      files: "{{ __service_files.files | default([]) }}"
+    said: "{{ __service_said | default({}) }}"
+  register: __service_plan
+  run_once: true

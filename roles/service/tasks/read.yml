@@ -1,0 +1,18 @@
+---
+- name: read | Have docker compose read the files
+  flotilla.cluster.decision:
+    about: compose
+    given:
+      files: "{{ service_compose }}"
+      folder: "{{ playbook_dir }}"
+      name: "{{ service_group }}"
+      variables: "{{ service_compose_variables }}"
+      stored: "{{ __service_stored.units }}"
+      proxies: "{{ service_proxies }}"
+      may_build: "{{ service_builds | bool }}"
+      present: "{{ __service_present.machines }}"
+      removes: "{{ service_state == 'absent' }}"
+      images: "{{ __service_images_said | default({}) }}"
+    said: "{{ __service_said | default({}) }}"
+  register: __service_compose
+  run_once: true

@@ -1,0 +1,92 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The steps of a deployment."""
+
+from __future__ import annotations
+
+import typing as t
+
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import service
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
+
+WEB = {"name": "web", "image": "example/web:1", "announce": 80}
+DB = {"name": "db", "image": "example/db:1", "volumes": ["data:/data"], "constraints": {"sticky": True}}
+SITE = {"service": "web", "host": "shop.example", "tls": True}
+FRONT = {"name": "front", "acme": {"email": "ops@shop.example"}, "listen": [SITE]}
+ID = "a" * 32
+
+
+def planned(services: list[t.Any], variables: t.Mapping[str, t.Any] | None = None, **given: t.Any) -> service.Plan:
+    one = host(1, None, "service", **{"service_list": services, "service_group": "shop", **(variables or {})})
+    return service.plan(one, cluster(one, host(2)), Memory(), **{"stored": [], "composed": {}, **given})
+
+
+def stored(plan: service.Plan) -> list[dict[str, t.Any]]:
+    return [{**unit, "desired_state": unit["state"]} for unit in plan.units]
+
+
+def test_machines_are_asked_only_for_what_comes_for_the_first_time() -> None:
+    first = planned([WEB])
+    assert (first.look, first.prepare, first.finish) == (True, True, False)
+    again = planned([WEB], stored=stored(first))
+    assert (again.look, again.prepare, again.back) == (False, False, [])
+
+
+def test_containers_of_others_are_in_the_way_by_name_or_volume() -> None:
+    machines = {"a": [ID, "container web-1", "container own data", "container web other"], "b": [ID], "c": []}
+    (problem,) = planned([WEB, {**DB, "constraints": {"sticky": False}}], machines=machines).problems
+    assert problem.startswith("a has containers that the cluster did not make")
+    assert ": web-1, own. Stop and remove them first" in problem
+
+
+def test_a_site_that_no_machine_finds_is_refused_but_not_one_that_is_served() -> None:
+    variables, unknown = {"service_proxies": [FRONT]}, [ID, "unknown shop.example"]
+    first = planned([WEB], variables)
+    assert (first.sites, first.problems) == (["shop.example"], [])
+    (problem,) = planned([WEB], variables, machines={"a": unknown, "b": []}).problems
+    assert problem.startswith("shop.example has no address in DNS")
+    assert planned([WEB], variables, machines={"a": unknown, "b": [ID]}).problems == []
+    assert planned([WEB], variables, machines={"a": unknown}, stored=stored(first)).problems == []
+
+
+def test_data_of_a_compose_file_may_be_on_a_machine_that_the_play_leaves_out() -> None:
+    given = {"composed": {"name": "shop", "services": [DB]}, "machines": {"core-01": [ID]}}
+    (problem,) = planned([], {"service_compose": ["."], "service_group": ""}, **given).problems
+    assert "may have data (data) on core-02, which did not answer" in problem
+    assert planned([], {"service_compose": ["."], "service_builds": False}, **given).problems == []
+
+
+def test_a_compose_file_of_an_earlier_deployment_in_the_play_does_not_count() -> None:
+    assert planned([], composed={"name": "other", "services": [DB]}).units == []
+
+
+def test_absent_removes_all() -> None:
+    gone = planned([WEB], {"service_state": "absent"}, stored=stored(planned([WEB])))
+    assert {unit["state"] for unit in gone.units} == {"absent"}
+
+
+def test_units_name_the_files_that_were_stored() -> None:
+    web = {**WEB, "files": [{"path": "/key", "content": "secret"}]}
+    plan = planned([web], files=[{"name": "shop/web.key", "path": "/run/fleet/files/shop/web.key@1"}])
+    assert ([file["name"] for file in plan.files], plan.file_groups) == (["shop/web.key"], ["shop/"])
+    assert "/run/fleet/files/shop/web.key@1:/key:ro" in plan.units[1]["content"]
+
+
+def test_the_address_of_a_drained_machine_is_not_told() -> None:
+    variables = {"service_proxies": [{"name": "front", "listen": [{"service": "web", "port": 8000}]}]}
+    present = [{"name": f"core-0{n}", "primary_ip": f"192.0.2.1{n}", "draining": n == 1} for n in (1, 2)]
+    assert planned([WEB], variables).report == ["web answers at http://192.0.2.11:8000, as on all machines"]
+    assert "192.0.2.12:8000" in planned([WEB], variables, present=present).report[0]
+
+
+def test_dockers_socket_is_no_data_that_would_keep_two_versions_apart() -> None:
+    content = planned([{**WEB, "volumes": ["/var/run/docker.sock:/var/run/docker.sock"]}]).units[1]["content"]
+    assert "--update beside" in content
+    assert "StartFirst=true" in content
+
+
+def test_the_check_of_an_image_is_waited_for_when_asked() -> None:
+    assert "container web-%i healthy " in planned([{**WEB, "health": {"from_image": True}}]).units[1]["content"]
+    assert "health needs either command" in planned([{**WEB, "health": {"interval": 3}}]).problems[0]
