@@ -14,7 +14,7 @@ description:
   - Speaks the discovery protocols by which the members of a new etcd cluster find each other. V(v2), with a service of
     its own, is for members up to etcd 3.6, V(v3), with any etcd as its registry, for members from 3.6 on.
   - A token is good for one cluster, and only for its bootstrap.
-  - A token is a secret. Whoever knows it reads the members' addresses and can take a place among them.
+  - A token is a secret. It shows the members' addresses, and is enough to take a place among them.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
 attributes:

@@ -16,7 +16,7 @@ description:
     No other user or role is touched.
   - Removes the fleet's keys that outlive such a machine, too. One that is added again is not drained, and has the
     metadata of its configuration.
-  - From then on whoever still has the password of such a machine can do nothing with it.
+  - From then on the password of such a machine is useless.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
   - flotilla.cluster._attributes.actiongroup_etcd

@@ -26,7 +26,7 @@ options:
   fields:
     description:
       - What to return of each unit beside its C(name). Without this option everything is returned.
-      - Whoever reads hundreds of units and needs little of them saves most of the time so.
+      - With hundreds of units, few fields save most of the time.
     type: list
     elements: str
     choices: [content, current_state, desired_state, hash, machine_id, options, reason, states]

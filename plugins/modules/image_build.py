@@ -63,7 +63,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 archive:
-  description: Path of the archive, a temporary file of the controller that whoever has called this removes.
+  description: Path of the archive, a temporary file of the controller that the caller removes.
   returned: success, not in check mode
   type: str
   sample: /tmp/flotilla-image-x1y2z3.tar.gz

@@ -25,8 +25,8 @@ options:
   authorities:
     description:
       - Names of the authorities to have. A key without a certificate gets one.
-      - One in the last third of its life is renewed with the same key and name, unless its key is not there. Whoever
-        trusts the old certificate or the new one trusts all that either has signed.
+      - One in the last third of its life is renewed with the same key and name, unless its key is not there. A client
+        with the old certificate or the new one trusts all that either has signed.
     type: list
     elements: str
     default: []

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A database without ports on two machines: who reaches it, and who hears that it is unhealthy."""
+"""A database without ports on two machines: who reaches it, who hears that it is unhealthy; a third machine."""
 
 from __future__ import annotations
 
@@ -32,6 +32,17 @@ services:
     depends_on: [db]
     scale: 2
     stop_grace_period: 1s
+"""
+AGENT = """
+  agent:
+    image: flotilla/busybox:1
+    command: [sleep, "100000"]
+    depends_on: [db]
+    secrets: [word]
+    deploy: {mode: global}
+    stop_grace_period: 1s
+secrets:
+  word: {environment: WORD}
 """
 EVEN = {"etcd_allow_even": True}
 
@@ -86,3 +97,16 @@ def test_people_hear_of_a_container_that_stays_unhealthy(lab: Lab) -> None:
     assert "is unhealthy" in lab.run("status.yml", **EVEN).stdout
     lab.on(host, "fleetctl restart own-db@1.service")
     wait("no notice", 240, lambda: not is_told())
+
+
+def test_a_machine_that_joins_later_gets_secrets_and_names(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    """By site.yml alone: nothing is deployed after it has joined."""
+    monkeypatch.setenv("WORD", "open-sesame-7")
+    (lab.folder / "compose.yaml").write_text(FILE + AGENT)
+    lab.play("compose.yml", compose=str(lab.folder))
+    lab.hosts.append("pr-03")
+    lab.up()
+    lab.play("site.yml", firewall_enabled=True)
+    ask = "docker exec own-agent sh -c 'cat /run/secrets/word; wget -q -O - db:5432' 2>/dev/null || :"
+    wait("its replica", 120, lambda: lab.on("pr-03", ask) == "open-sesame-7rows\n")
+    assert not lab.on("pr-03", "grep --recursive --files-with-matches open-sesame-[7] /etc /var/lib /var/log || :")

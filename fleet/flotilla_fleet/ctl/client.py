@@ -37,7 +37,7 @@ def unix_socket(path: str, timeout: float | None) -> socket.socket:
 
 
 def place_of(announcement: Json) -> str:
-    """Where a copy of a service answers, as address and port."""
+    """Where a replica of a service answers, as address and port."""
     address, port = str(announcement["address"]), announcement["port"]
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """follow: keeps a file, such as a proxy's configuration, in step with what is announced.
 
-In a template, a line ``@each SERVICE TEXT`` becomes TEXT once for each copy of the service, with its ``$name`` (one of
+In a template, a line ``@each SERVICE TEXT`` becomes TEXT for each replica of the service, with its ``$name`` (one of
 its own), ``$address``, ``$port``, ``$endpoint`` (both), ``$machine`` and ``$unit``. A line ``@none SERVICE TEXT``
 becomes TEXT when there is none, and ``@ipv6 TEXT`` becomes TEXT on a machine that has IPv6, without which a program
 cannot listen there. All other lines stay as they are.
@@ -79,30 +79,31 @@ def services_of(template: Sequence[Line]) -> list[str]:
     return sorted({line.service for line in template if line.kind})
 
 
-def fields_of(copy: Json) -> dict[str, str]:
-    """What may stand in a line about a copy. Two copies never have one name, as a proxy wants it."""
-    unit = str(copy["unit"])
+def fields_of(replica: Json) -> dict[str, str]:
+    """What may stand in a line about a replica. Two replicas never have one name, as a proxy wants it."""
+    unit = str(replica["unit"])
     name = re.sub(r"[^A-Za-z0-9_.-]", "-", unit.removesuffix(".service"))
     return {
-        "address": str(copy["address"]),
-        "endpoint": place_of(copy),
-        "machine": str(copy["machine"]),
-        "name": f"{name}-{str(copy['machine'])[:8]}",
-        "port": str(copy["port"]),
+        "address": str(replica["address"]),
+        "endpoint": place_of(replica),
+        "machine": str(replica["machine"]),
+        "name": f"{name}-{str(replica['machine'])[:8]}",
+        "port": str(replica["port"]),
         "unit": unit,
     }
 
 
 def render(template: Sequence[Line], announced: Sequence[Json]) -> str:
-    """The file, the same for the same copies in whatever order."""
+    """The file, the same for the same replicas in whatever order."""
     lines: list[str] = []
     for line in template:
-        copies = sorted(
-            (fields_of(copy) for copy in announced if copy["service"] == line.service), key=lambda copy: copy["name"]
+        replicas = sorted(
+            (fields_of(replica) for replica in announced if replica["service"] == line.service),
+            key=lambda replica: replica["name"],
         )
         if line.kind == "each":
-            lines += [Template(line.text).substitute(copy) for copy in copies]
-        elif not line.kind or not copies:
+            lines += [Template(line.text).substitute(replica) for replica in replicas]
+        elif not line.kind or not replicas:
             lines.append(line.text)
     return "".join(f"{line}\n" for line in lines)
 

@@ -61,7 +61,7 @@ _CURES = {
     NO_IMAGE: "the play has to reach that machine.",
     "is being drained": "undrain it.",
     "sticks to": "switch it on, as it has the unit's data.",
-    "": "add a machine that fits, ask for fewer copies, or change what the unit demands.",
+    "": "add a machine that fits, ask for fewer replicas, or change what the unit demands.",
 }
 _MOST_TOLD = 5
 # of its journal, when a unit does not come up: systemd's own words of some tries, and what the program said in them

@@ -25,7 +25,7 @@ PORT = re.compile(
 
 
 def alone(service: Description) -> bool:
-    """Whether the service is one unit and no copies with numbers."""
+    """Whether the service is one unit and no replicas with numbers."""
     return bool(service.get("global") or service.get("schedule") or service.get("once"))
 
 

@@ -35,7 +35,7 @@ MODE = re.compile(r"0?[0-7]{3}")
 NO_TEXT = re.compile("[\ud800-\udfff]")
 MOST_COPIES = 1000
 _ON_EACH = "a global service has one replica on each machine that fits"
-# constraints that say where each copy goes
+# constraints that say where each replica goes
 FOR_COPIES = ("machine_id", "machine_of", "spread_by", "max_per_machine", "sticky", "single")
 
 
@@ -276,7 +276,7 @@ def _file_clashes(services: t.Sequence[Description], group: str) -> list[str]:
 def _clashes(services: t.Sequence[Description], group: str, proxies: t.Sequence[Description]) -> list[str]:
     """Units that two descriptions want, such as the sidekick of one service and a service of that very name.
 
-    And containers: that of a service without copies may be called like a copy of another one.
+    And containers: that of a service without replicas may be called like a replica of another one.
     """
     names = [unit["name"] for unit in _units.wanted_units(services, group, proxies)]
     problems = [
@@ -288,7 +288,7 @@ def _clashes(services: t.Sequence[Description], group: str, proxies: t.Sequence[
         other, _dash, number = name.rpartition("-")
         if number.isdigit() and other in copied:
             problems.append(
-                f"container {name} is wanted by service {name} and by copy {number} of service {other}: give one of"
-                " them another name"
+                f"container {name} is wanted by service {name} and by replica {number} of service {other}: give one"
+                " of them another name"
             )
     return problems

@@ -132,7 +132,7 @@ argument_specs:
       docker_listen:
         description:
           - Address and port at which docker listens for clients that show a certificate of the authority C(docker-ca), which
-            role P(flotilla.cluster.pki#role) makes when this is set. Whoever has one is root on the host.
+            role P(flotilla.cluster.pki#role) makes when this is set. Such a certificate gives root access to the host.
           - The default is no port at all.
         type: str
         default: ""

@@ -4,7 +4,7 @@ argument_specs:
     short_description: Deploy services made of containers
     description:
       - Runs container images as replicated services, with rolling updates and automatic rollback.
-      - An update reaches one replica after the other, each when the one before it is up. What is not described any more is
+      - An update goes to the next replica when the one before is up. What is not described any more is
         removed when all else is up. When a replica does not come up, all units of this run get back what they had.
     options:
       # Keys have entries of their own, below: Ansible would print all of them for each host when one is misspelt.
@@ -127,7 +127,7 @@ argument_specs:
         type: str
       environment:
         description:
-          - Environment variables. Whoever may read units can read them; passwords belong into C(secret_environment). Write
+          - Environment variables. Read access to units shows them; passwords belong into C(secret_environment). Write
             V("true") and V("") in quotes, as what they are without is no text.
         type: dict
       secret_environment:

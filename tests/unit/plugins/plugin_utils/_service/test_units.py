@@ -328,7 +328,7 @@ def test_one_port_on_all_machines_is_for_one() -> None:
 
 def test_containers_have_names_of_their_own() -> None:
     (problem,) = service_plan([WEB, {**WEB, "name": "web-1", "global": True}], [], "g")["problems"]
-    assert problem.startswith("container web-1 is wanted by service web-1 and by copy 1 of service web")
+    assert problem.startswith("container web-1 is wanted by service web-1 and by replica 1 of service web")
     assert service_plan([WEB, {**WEB, "name": "web-1"}], [], "g")["problems"] == []
 
 
