@@ -86,6 +86,34 @@ def test_the_play_warns_until_the_firewall_keeps_it_to_the_cluster(lab: Lab) -> 
     assert "can be reached by whoever" not in words(said)
 
 
+OWN_NAME = """
+name: self
+services:
+  store:
+    image: flotilla/busybox:1
+    # it listens at its own name, which httpd does not look up
+    command: [sh, -c, "exec httpd -f -p $$(grep -w store /etc/hosts | cut -f1):81 -h /data"]
+    healthcheck: {test: [CMD, wget, -q, -O, /dev/null, "http://store:81/"], interval: 2s}
+    ports: ["8081:81", "127.0.0.1::82"]
+    volumes: ["old:/data"]
+    stop_grace_period: 1s
+volumes: {old: {external: true}}
+"""
+
+
+def test_a_service_finds_its_external_volume_and_itself(lab: Lab) -> None:
+    file, host = lab.folder / "self.yaml", lab.hosts[1]
+    # without a port for the proxy, for which machines are asked anyway
+    file.write_text(OWN_NAME.replace('"8081:81", ', ""))
+    assert "no machine has the volume old" in words(lab.play("compose.yml", compose=str(file), fails=True))
+    file.write_text(OWN_NAME)
+    lab.on(host, "docker run --rm --volume=old:/data flotilla/busybox:1 sh -c 'echo kept >/data/index.html'")
+    lab.play("compose.yml", compose=str(file))
+    assert lab.get(8081, "/").strip() == "kept"
+    assert lab.on(host, "docker port self-store-1 82").startswith("127.0.0.1:")
+    assert unchanged(lab.play("compose.yml", compose=str(file)))
+
+
 def test_people_hear_of_a_container_that_stays_unhealthy(lab: Lab) -> None:
     host, _port = database(lab)
 

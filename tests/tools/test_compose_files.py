@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,49 +13,10 @@ from typing import Any
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.keys import above
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.keys import KEYS, above
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import compose
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
-from support import docker_compose
-
-Described = dict[str, dict[str, Any]]
-
-
-@pytest.fixture(scope="session")
-def program() -> Path:
-    try:
-        return docker_compose.folder()
-    except OSError as error:
-        pytest.skip(str(error))
-
-
-class Files:
-    """A folder of compose files."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder / "shop"
-        self.folder.mkdir()
-
-    def read(self, *texts: str, **more: Any) -> compose.Plan:
-        """The plan for files with these texts."""
-        paths = []
-        for number, text in enumerate(texts):
-            paths.append(f"shop/{number}.yaml")
-            (self.folder / f"{number}.yaml").write_text(text)
-        parent = str(self.folder.parent)
-        return compose.plan(None, None, Disk(parent, False), paths, parent, **more)  # type: ignore[arg-type]
-
-    def described(self, *texts: str, **more: Any) -> Described:
-        """The services, by their names in the files."""
-        plan = self.read(*texts, **more)
-        assert plan.problems == []
-        return {service["name"].removeprefix("shop-"): service for service in plan.services}
-
-
-@pytest.fixture
-def files(program: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Files:
-    monkeypatch.setenv("PATH", f"{program}:{os.environ['PATH']}")
-    return Files(tmp_path)
+from support.compose_files import Files
 
 
 def test_dollar_signs_are_what_they_are_in_the_file(files: Files) -> None:
@@ -69,8 +29,8 @@ def test_a_command_that_is_cut_is_told(files: Files) -> None:
     plan = files.read("services:\n  a:\n    image: x\n    command: fetch http://a.example/?x=1&b=2 --out f")
     assert plan.services[0]["command"] == ["fetch", "http://a.example/?x=1"]
     assert plan.warnings == [
-        "shop/0.yaml: services.a.command: all from & b=2 --out f on is dropped: put it in quotes, or write the command"
-        " as a list of words"
+        "shop/0.yaml: services.a.command: service a gets only what stands before the first unquoted &, ;, |, < or >,"
+        " also one from a variable: put it in quotes, or write the command as a list of words"
     ]
     quoted = "services: {a: {image: x, command: 'sh -c \"a; b | c\"', entrypoint: [x, 'a;b']}}"
     assert files.read(quoted).warnings == []
@@ -157,7 +117,7 @@ services:
     [
         (
             ['services: {a: {image: x, ports: ["80:80"]}}', 'services: {a: {ports: ["80:81"]}}'],
-            "shop/1.yaml: services.a.ports: two of them have one port of the machine: keep one of them",
+            "shop/1.yaml: services.a.ports: two of them have port 80 of the machine: keep one of them",
         ),
         (
             ["services: {a: {image: x, cpus: 0.5, deploy: {resources: {limits: {memory: 50M}}}}}"],
@@ -321,6 +281,25 @@ def leaves(schema: dict[str, Any], root: dict[str, Any], path: str = "", seen: t
         yield from leaves(one, root, path, seen)
 
 
+# Keys without a row beside some that have one: somebody has seen to it that the row above tells of them.
+WITH_THE_ROW_ABOVE = {
+    "configs.*": "content environment file name",
+    "networks.*": "attachable driver driver_opts enable_ipv4 enable_ipv6 ipam labels name",
+    "secrets.*": "driver_opts environment file name",
+    "volumes.*": "name",
+    "services.*.build": "dockerfile dockerfile_inline",
+    "services.*.depends_on.*": "required restart",
+    "services.*.deploy.resources.reservations": "cpus memory",
+    "services.*.deploy.update_config": "delay failure_action max_failure_ratio monitor order",
+    "services.*.healthcheck": "interval retries test timeout",
+    "services.*.networks.*": "gw_priority priority",
+    "services.*.ports": "app_protocol host_ip name protocol published target",
+    "services.*.volumes": "read_only source target tmpfs type",
+    "services.*.volumes.bind": "propagation selinux",
+    "services.*.volumes.volume": "nocopy",
+}
+
+
 def test_each_key_that_docker_compose_knows_is_in_the_table(program: Path) -> None:
     text = (program / "docker-compose").read_bytes()
     begin = text.rindex(b"{", 0, text.index(b'"$id": "compose_spec.json"'))
@@ -329,6 +308,10 @@ def test_each_key_that_docker_compose_knows_is_in_the_table(program: Path) -> No
     assert len(known) > 300
     parents = {key.rpartition(".")[0] for key in known}
     assert sorted(key for key in known - parents if not above(key)) == []
+    listed = {".".join(key.split(".")[:count]) for key in KEYS for count in range(1, key.count(".") + 2)}
+    with_rows_below = {key.rpartition(".")[0] for key in listed}
+    seen = {f"{key}.{name}" for key, names in WITH_THE_ROW_ABOVE.items() for name in names.split()}
+    assert sorted(key for key in known - listed - seen if key.rpartition(".")[0] in with_rows_below) == []
 
 
 def test_a_volume_without_a_name_keeps_its_data(files: Files) -> None:

@@ -6,9 +6,11 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 import typing as t
 
+from .._service import ports as _service_ports
 from .._service import units as _service_units
 from . import jobs, keys, options
 from .mounts import Mounts
@@ -22,9 +24,14 @@ _LABEL = re.compile(r"\s*node\.labels\.([\w.-]+)\s*==\s*([^\s,]+)\s*")
 _EVERYWHERE = re.compile(r"\s*node\.(role\s*==\s*\w+|platform\.os\s*==\s*linux)\s*")
 # addresses that each machine has, with whether a proxy has to be told
 _EACH_HAS = {"": False, "0.0.0.0": False, "::": False, "127.0.0.1": True, "::1": True}
+_ANY = ("", "0.0.0.0", "::")
 _SHARED = ("--ipc", "--network", "--pid", "--uts")
 # between two health checks, and for one, where a file says nothing; role service itself takes 5
 _DOCKERS_SECONDS = 30
+_DOCKERS_RETRIES = 3
+# for a start where nothing else is said, and of these for the pull: docker's own times of a check leave so many
+_START_SECONDS = 300
+PULL_SECONDS = 120
 
 
 def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, report: Report) -> Description:
@@ -71,7 +78,8 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         "resources": resources,
         "parallel": None if once or parallel is None else int(parallel) or replicas,
         "pull": _pull(str(service.get("pull_policy") or "")),
-        "restart": _restart(service, once),
+        "restart": _restart(name, service, once, report),
+        "start_timeout": None if once or "--no-healthcheck" in checks else _start_timeout(service),
         "stop_timeout": options.seconds(service["stop_grace_period"]) if service.get("stop_grace_period") else None,
     }
 
@@ -119,7 +127,7 @@ def _arguments(name: str, service: Model, report: Report) -> list[str]:
 def _ports(
     name: str, service: Model, on_machine: bool, report: Report
 ) -> tuple[list[str], list[str], list[Description]]:
-    """Ports of the machine that runs the service, options for those that docker chooses from a span, and ports of all
+    """Ports of the machine that runs the service, options for those that docker chooses, and ports of all
     machines, with the C(target) in the container.
 
     :arg on_machine: whether all are of the first kind
@@ -127,6 +135,10 @@ def _ports(
     ports: list[str] = []
     spans: list[str] = []
     everywhere: list[Description] = []
+    if service.get("ports") and service.get("network_mode") == "host":
+        sentence = "with network_mode host they have no effect, and only its own machine answers: remove one of the two"
+        report.warn(f"services.{name}.ports", sentence)
+        return ports, spans, everywhere
     for port in service.get("ports") or []:
         address, published = str(port.get("host_ip") or ""), str(port.get("published") or "")
         container = f"{port['target']}/{port.get('protocol') or 'tcp'}".removesuffix("/tcp")
@@ -134,18 +146,28 @@ def _ports(
         if "-" in published:
             spans.append(f"--publish={before}{published}:{container}")
         elif not published.isdigit() or not int(published):
-            ports.append(container)
+            if address in _ANY:
+                ports.append(container)
+            else:
+                spans.append(f"--publish={before}:{container}")
         elif on_machine or port.get("mode") == "host" or "/" in container or address not in _EACH_HAS:
             ports.append(f"{before}{published}:{container}")
         else:
             own = {"address": address} if _EACH_HAS[address] else {}
             everywhere.append({"port": int(published), "target": int(port["target"]), **own})
-    taken = [f"{text.rpartition(':')[0]}{text.partition('/')[1:]}" for text in ports if ":" in text]
-    taken += [f"{entry['port']} {entry.get('address')}" for entry in everywhere]
-    if len(set(taken)) < len(taken):
-        cure = "keep one of them (with !override where two files have one each)"
-        report.refuse(f"services.{name}.ports", f"two of them have one port of the machine: {cure}")
+    _refuse_twice(name, ports, everywhere, report)
     return ports, spans, everywhere
+
+
+def _refuse_twice(name: str, ports: list[str], everywhere: list[Description], report: Report) -> None:
+    """One without an address has the port at all addresses."""
+    matches = [match for text in ports if (match := _service_ports.PORT.fullmatch(text)) and match["host"]]
+    taken = [(int(match["host"]), match["protocol"], (match["address"] or "").strip("[]")) for match in matches]
+    taken += [(entry["port"], None, entry.get("address", "")) for entry in everywhere]
+    for one, other in itertools.combinations(taken, 2):
+        if one[:2] == other[:2] and (one == other or "" in (one[2], other[2])):
+            cure = "keep one of them (with !override where two files have one each)"
+            report.refuse(f"services.{name}.ports", f"two of them have port {one[0]} of the machine: {cure}")
 
 
 def _resources(service: Model) -> tuple[Description, list[str]]:
@@ -184,16 +206,28 @@ def _health(name: str, service: Model, report: Report) -> tuple[Description, lis
     return {}, [*arguments, *(f"--health-{key}={value}" for key, value in retries.items())]
 
 
+def _start_timeout(service: Model) -> int | None:
+    """Seconds for the pull and until docker calls the container unhealthy, where the usual ones are too few."""
+    check: Model = service.get("healthcheck") or {}
+    each = sum(options.seconds(check.get(key) or "") or _DOCKERS_SECONDS for key in ("interval", "timeout"))
+    tries = int(check.get("retries") or _DOCKERS_RETRIES)
+    seconds = PULL_SECONDS + options.seconds(check.get("start_period") or "") + tries * each
+    return seconds if seconds > _START_SECONDS else None
+
+
 def _pull(policy: str) -> str:
     if policy in ("never", "always"):
         return policy
     return "always" if policy in ("daily", "weekly") or policy.startswith("every_") else ""
 
 
-def _restart(service: Model, once: bool) -> str:
+def _restart(name: str, service: Model, once: bool, report: Report) -> str:
     """When it is started again, "" when the file does not say so."""
     policy = (service.get("deploy") or {}).get("restart_policy")
-    asked = str(service.get("restart") or "").partition(":")[0]
+    asked, _colon, most = str(service.get("restart") or "").partition(":")
+    if most:
+        sentence = f"it is started again after each failure, not only {most} times: write on-failure, or no"
+        report.warn(f"services.{name}.restart", sentence)
     if policy is not None and not asked:
         asked = {"none": "no", "on-failure": "on-failure"}.get(policy.get("condition"), "always")
     if asked in ("always", "unless-stopped"):

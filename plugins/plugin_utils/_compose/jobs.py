@@ -2,7 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Jobs of compose files, which docker compose 5.8 and later know: services that run at times."""
+"""Jobs of compose files: services that run at times.
+
+Tried with made-up models only: docker compose 2.26.1, 2.40.1 and 5.5.1 refuse the key.
+"""
 
 from __future__ import annotations
 

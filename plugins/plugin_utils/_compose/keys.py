@@ -42,11 +42,17 @@ KEYS: dict[str, Key] = {
     "jobs.*": Key("a service with `schedule`. Runs that are missed are skipped, and none begins beside another one"),
     "models.*": _refused("run the model as a service"),
     "networks.*": Key("services of one network reach one another by name. No network is made"),
+    "networks.*.external": Key(
+        "no effect, with a warning: name services of other deployments below `x-flotilla`, in `uses`"
+    ),
     "networks.*.internal": Key("no effect, with a warning: containers reach other networks"),
     "volumes.*": Key("a volume of the machine that runs the service, with the name that docker compose gives to it"),
     "volumes.*.driver": Key("driver of the volume, which has to be on the machines"),
     "volumes.*.driver_opts": Key(
         "options of its driver. A volume of type `nfs` or `cifs` keeps no service on its machine"
+    ),
+    "volumes.*.external": Key(
+        "refused at the first deployment unless a machine has the volume; the service goes there"
     ),
     "volumes.*.labels": Key("no effect"),
     "configs.*": Key("text of `files`: `content`, `file` or `environment`"),
@@ -143,7 +149,7 @@ KEYS: dict[str, Key] = {
     "services.*.entrypoint": Key("`docker run --entrypoint`; the same warning as for `command`"),
     "services.*.env_file": _RESOLVED,
     "services.*.environment": Key("`secret_environment`; what has several lines is `environment`"),
-    "services.*.expose": Key("`announce`, where another service or a proxy needs it"),
+    "services.*.expose": Key("`announce`, where another service or a proxy needs it. Not for UDP, with a warning"),
     "services.*.extends": _RESOLVED,
     "services.*.external_links": _refused("name the other deployment's service below `x-flotilla`, in `uses`"),
     "services.*.extra_hosts": _option("--add-host"),
@@ -152,7 +158,8 @@ KEYS: dict[str, Key] = {
     "services.*.healthcheck": Key("`health`. `CMD` needs no shell in the image"),
     "services.*.healthcheck.disable": Key("`docker run --no-healthcheck`"),
     "services.*.healthcheck.start_interval": Key("no effect: until a check has passed, it runs every five seconds"),
-    "services.*.hostname": _option("--hostname"),
+    "services.*.healthcheck.start_period": Key("part of `health`; `start_timeout` grows with it"),
+    "services.*.hostname": _option("--hostname", "and a further name for other services"),
     "services.*.image": Key("`image`"),
     "services.*.init": _option("--init"),
     "services.*.ipc": _option("--ipc"),
@@ -168,7 +175,9 @@ KEYS: dict[str, Key] = {
     "services.*.mem_swappiness": _option("--memory-swappiness"),
     "services.*.memswap_limit": _option("--memory-swap"),
     "services.*.models": _refused("run the model as a service"),
-    "services.*.network_mode": _option("--network", "`host` and `none`"),
+    "services.*.network_mode": _option(
+        "--network", "`host` and `none`. With `host`, `ports` have no effect, with a warning"
+    ),
     "services.*.networks": Key("`uses`: services of the same network that this one names, or depends on"),
     "services.*.networks.*.aliases": Key("further names for other services"),
     "services.*.networks.*.driver_opts": _refused("remove it: no network is made"),
@@ -194,7 +203,8 @@ KEYS: dict[str, Key] = {
     "services.*.pull_refresh_after": Key("no effect"),
     "services.*.read_only": _option("--read-only"),
     "services.*.restart": Key(
-        "`restart`. Without it, what has a port or a health check runs `always`, and all else until it ends with 0"
+        "`restart`. Without it, what has a port or a health check runs `always`, and all else until it ends with 0."
+        " The number of `on-failure:3` has no effect, with a warning: systemd never gives up"
     ),
     "services.*.runtime": _option("--runtime"),
     "services.*.scale": Key("`replicas`"),
@@ -215,6 +225,9 @@ KEYS: dict[str, Key] = {
     "services.*.userns_mode": _option("--userns"),
     "services.*.uts": _option("--uts"),
     "services.*.volumes": Key("see [volumes and files](#volumes-and-files)"),
+    "services.*.volumes.bind.create_host_path": Key(
+        "`false` refuses a `./path` that is not there. A `/path` is made on a machine that lacks it, and `false` warns"
+    ),
     "services.*.volumes.bind.recursive": _refused("remove it"),
     "services.*.volumes.consistency": Key("no effect"),
     "services.*.volumes.image": _refused("copy the files into the service's image with `build`"),

@@ -13,8 +13,10 @@ import re
 import typing as t
 
 from ...module_utils._unit.records import FILE_MAX, SYSTEM_FOLDERS
+from .._service import problems as _service_problems
 from . import options
 from .report import Project, Report
+from .source import inner
 
 Model = t.Mapping[str, t.Any]
 
@@ -57,7 +59,7 @@ def _word(path: str) -> str:
     return re.sub("[^A-Za-z0-9]+", "-", path).strip("-") or "folder"
 
 
-def _text(path: str) -> str:
+def _text(path: str, cure: str = "") -> str:
     try:
         size = os.path.getsize(path)
         if size > FILE_MAX:
@@ -65,7 +67,7 @@ def _text(path: str) -> str:
         with open(path, encoding="utf-8", newline="") as file:
             return file.read()
     except UnicodeDecodeError:
-        raise UnfitError(f"{path} is no text") from None
+        raise UnfitError(f"{path} is no text{cure}") from None
     except OSError as error:
         raise UnfitError(f"{path}: {error.strerror}") from None
 
@@ -89,14 +91,33 @@ def _unreadable(error: OSError) -> None:
 def _brought(path: str, target: str) -> list[dict[str, str]]:
     """Entries of C(files) for a file or a folder of the controller."""
     if not os.path.isdir(path):
-        return [{"path": target, "content": _text(path), "mode": _mode(path)}]
+        return [_entry(path, target)]
     entries: list[dict[str, str]] = []
     for name in _files_of(path):
         if len(entries) == _FILES_MAX:
             raise UnfitError(f"{path} has more than {_FILES_MAX} files")
-        one = os.path.join(path, name)
-        entries.append({"path": os.path.join(target, name), "content": _text(one), "mode": _mode(one)})
+        entries.append(_entry(os.path.join(path, name), os.path.join(target, name)))
     return entries
+
+
+def _entry(path: str, target: str) -> dict[str, str]:
+    if not _service_problems.FILE.fullmatch(target):
+        raise UnfitError(f'"{target}" may have only letters, digits and _.@+- in its names')
+    return {"path": target, "content": _text(path), "mode": _mode(path)}
+
+
+def _judge_missing(mount: Model, name: str, project: Project, report: Report) -> None:
+    """A path that is not to be made. Only the file says so: in the model C(bind: {}) means either, by version."""
+    written = [one for one in report.source.entries(name, "volumes") if inner(one, ["target"]) == mount["target"]]
+    asked = [inner(one, ["bind", "create_host_path"]) for one in (*written[-1:], mount)]
+    if "false" not in (str(value).lower() for value in asked):
+        return
+    source, place = str(mount["source"]), f"services.{name}.volumes"
+    if source.startswith("/"):
+        cure = "keep the service to machines that have it, with deploy.placement.constraints"
+        report.warn(place, f"in spite of create_host_path, a machine that lacks {source} gets an empty folder: {cure}")
+    elif not os.path.exists(project.path(source)) and not mount.get("read_only"):
+        report.refuse(place, f"{source} is not there, and create_host_path is false: make it")
 
 
 def _absolute(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
@@ -211,7 +232,7 @@ def _content(kind: str, name: str, project: Project) -> str:
     """The text of a config or a secret. Raises UnfitError."""
     known = (project.model.get(kind) or {}).get(name) or {}
     if known.get("file"):
-        return _text(project.path(known["file"]))
+        return _text(project.path(known["file"]), ": encode it, as with base64, or mount a /path of the machines")
     if known.get("environment"):
         variable = known["environment"]
         if variable not in project.variables:
@@ -248,10 +269,9 @@ def read(name: str, project: Project, report: Report) -> Mounts:
     for mount in service.get("volumes") or []:
         if mount["type"] == "bind" and not mount.get("source"):
             report.refuse(place, f"{mount['target']} has no source: give the file or folder that is mounted there")
-        elif mount["type"] == "bind" and mount["source"].startswith("/"):
-            _absolute(mount, place, project, mounts, report)
         elif mount["type"] == "bind":
-            _bind(mount, place, project, mounts, report)
+            _judge_missing(mount, name, project, report)
+            (_absolute if mount["source"].startswith("/") else _bind)(mount, place, project, mounts, report)
         elif mount["type"] == "volume":
             _volume(mount, name, project, mounts, report)
         elif mount["type"] == "tmpfs":
@@ -260,6 +280,17 @@ def read(name: str, project: Project, report: Report) -> Mounts:
             report.refuse(place, f"type {mount['type']} is none that machines have: use volume or bind")
     _given(service, project, mounts, report)
     return mounts
+
+
+def external(model: Model, used: t.Collection[str]) -> dict[str, str]:
+    """Volumes that somebody else has made: their names on machines, by their keys.
+
+    :arg used: names of those that count
+    """
+    volumes = {
+        key: one.get("name") or key for key, one in (model.get("volumes") or {}).items() if inner(one, ["external"])
+    }
+    return {key: name for key, name in volumes.items() if name in used}
 
 
 def refuse_clashes(mounted: t.Mapping[str, Mounts], report: Report) -> None:

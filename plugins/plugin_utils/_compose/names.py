@@ -28,17 +28,26 @@ class Use(t.NamedTuple):
     port: int
 
 
+def _called(name: str, service: Model, networks: t.Collection[str]) -> list[str]:
+    """Names of a service in these networks."""
+    joined = [given or {} for network, given in (service.get("networks") or {}).items() if network in networks]
+    aliases = [alias for given in joined for alias in given.get("aliases") or []]
+    return [*aliases, service.get("container_name") or name, name] if joined else []
+
+
 def others(name: str, services: Model) -> dict[str, str]:
     """Names that a service may use for others, with those services: they share a network, or are linked."""
     own = services[name]
     networks = set(own.get("networks") or {})
-    names = {}
-    for other, service in services.items():
-        shared = networks & set(service.get("networks") or {})
-        if other == name or not shared:
-            continue
-        aliases = [alias for network in shared for alias in (service["networks"][network] or {}).get("aliases") or []]
-        names.update(dict.fromkeys([*aliases, service.get("container_name") or other, other], other))
+    near = {
+        other: one for other, one in services.items() if other != name and networks & set(one.get("networks") or {})
+    }
+    # a hostname counts least, and each container has a localhost of its own
+    names = {one["hostname"]: other for other, one in near.items() if one.get("hostname") not in (None, "localhost")}
+    for mine in (*_called(name, own, networks), own.get("hostname")):
+        names.pop(mine, None)
+    for other, service in near.items():
+        names.update(dict.fromkeys(_called(other, service, networks), other))
     for link in own.get("links") or []:
         other, _colon, alias = link.partition(":")
         names[alias or other] = other
@@ -56,6 +65,27 @@ def _texts(service: Model, files: t.Iterable[str]) -> t.Iterator[str]:
     yield from files
 
 
+def _told(names: t.Iterable[str], service: Model, files: t.Iterable[str]) -> set[tuple[str, int]]:
+    """Those of these names that a container is told, each with the port beside it, or 0."""
+    known = "|".join(sorted(map(re.escape, names), key=len, reverse=True))
+    # No part of a longer name, of a path or of a domain, and no scheme, as in redis://cache.
+    pattern = re.compile(rf"(?<![\w.-])(?<![^/]/)(?<!\A/)({known})(?!://)(?![\w-])(?!\.\w)(?::([0-9]{{1,5}})\b)?")
+    return {(match[1], int(match[2] or 0)) for text in _texts(service, files) for match in pattern.finditer(text)}
+
+
+def of_itself(name: str, services: Model, files: t.Iterable[str]) -> list[str]:
+    """Options that let a container find itself by those of its names that it is told.
+
+    At 0.0.0.0 a program reaches its own container, and one that listens there is reached by others, which it would not
+    be at 127.0.0.1. docker knows the hostname by itself.
+    """
+    own = services[name]
+    names = set(_called(name, own, own.get("networks") or ())) - {own.get("hostname"), *others(name, services)}
+    names -= {re.split("[=:]", host)[0] for host in own.get("extra_hosts") or []}
+    told = {one for one, _port in _told(names, own, files)} if names else ()
+    return [f"--add-host={one}:0.0.0.0" for one in sorted(told)]
+
+
 def uses(name: str, services: Model, files: t.Iterable[str]) -> list[Use]:
     """Others that a service depends on, or whose names it is told.
 
@@ -67,10 +97,7 @@ def uses(name: str, services: Model, files: t.Iterable[str]) -> list[Use]:
     own = services[name]
     links = {link.partition(":")[2] or link.partition(":")[0] for link in own.get("links") or []}
     needed = {*links, *(other for other in own.get("depends_on") or {} if other in names)}
-    known = "|".join(sorted(map(re.escape, names), key=len, reverse=True))
-    # No part of a longer name, of a path or of a domain, and no scheme, as in redis://cache.
-    pattern = re.compile(rf"(?<![\w.-])(?<![^/]/)(?<!\A/)({known})(?!://)(?![\w-])(?!\.\w)(?::([0-9]{{1,5}})\b)?")
-    told = {(match[1], int(match[2] or 0)) for text in _texts(own, files) for match in pattern.finditer(text)}
+    told = _told(names, own, files)
     # Who waits for this one is not asked by it. What looks like the name is that of a user, or of a database.
     told = {
         (other, port) for other, port in told if port or name not in (services[names[other]].get("depends_on") or {})
@@ -96,13 +123,26 @@ def add_unnamed(services: Model, images: t.Mapping[str, str], used: t.Mapping[st
                     used[name].append(Use(other, other, 0))
 
 
-def _numbers(texts: t.Iterable[str]) -> set[int]:
-    """Ports for TCP, of C(80), C(80/tcp) or C(80-82)."""
+def _numbers(texts: t.Iterable[str], protocol: str = "tcp") -> set[int]:
+    """Ports for a protocol, of C(80), C(80/tcp) or C(80-82)."""
     numbers: set[int] = set()
     for text in texts:
-        if (match := PORTS.fullmatch(str(text))) and match[3] in (None, "tcp"):
+        if (match := PORTS.fullmatch(str(text))) and (match[3] or "tcp") == protocol:
             numbers |= set(range(int(match[1]), int(match[2] or match[1]) + 1))
     return numbers
+
+
+def over_udp(service: Model, asked: t.Collection[int]) -> t.Iterator[tuple[str, int]]:
+    """Ports at which others may ask a service and which it has for UDP alone, each with the key that says so.
+
+    :arg asked: as for :func:`is_open`
+    """
+    exposed = service.get("expose") or []
+    published = [f"{port['target']}/{port.get('protocol') or 'tcp'}" for port in service.get("ports") or []]
+    for key, texts in (("expose", exposed), ("ports", published)):
+        for port in sorted(_numbers(texts, "udp") - _numbers([*exposed, *published])):
+            if port in asked or (0 in asked and key == "expose"):
+                yield key, port
 
 
 def is_open(service: Model, asked: t.Collection[int]) -> bool:

@@ -121,11 +121,29 @@ class Compose:
 
     def variables(self, names: t.Iterable[str], project: str) -> dict[str, str]:
         """Those of these variables that the environment or .env has. Raises ComposeError."""
-        # docker compose 2.26 has no "config --environment", so a service is made up that gets them
-        text = json.dumps({"services": {"a": {"image": "a", "environment": sorted(names)}}})
-        words = ["--file=-", f"--project-directory={self.folder}", f"--project-name={project}"]
-        found = self._config(words, text)[0]["services"]["a"]["environment"]
+        # docker compose 2.26 has no "config --environment"
+        found = self._environment_of(sorted(names), project)
         return {name: value for name, value in found.items() if value is not None}
+
+    def filled(self, texts: t.Iterable[str], project: str, env_files: t.Iterable[str]) -> dict[str, str]:
+        """Those of these texts that have variables, each with what becomes of it.
+
+        :arg env_files: with further variables, which count less than all others
+        """
+        asked = {f"T{number}": text for number, text in enumerate(texts) if "$" in text}
+        more = [path for path in env_files if os.path.isfile(path)]
+        more += [path for path in [os.path.join(self.folder, ".env")] if more and os.path.isfile(path)]
+        try:
+            found = self._environment_of(asked, project, *(f"--env-file={path}" for path in more)) if asked else {}
+        except ComposeError:  # it has taken the files themselves, and only a warning depends on this
+            return {}
+        return {text: found[key] for key, text in asked.items()}
+
+    def _environment_of(self, environment: t.Collection[str], project: str, *words: str) -> dict[str, t.Any]:
+        """What a service that is made up gets of its C(environment)."""
+        text = json.dumps({"services": {"a": {"image": "a", "environment": environment}}}, ensure_ascii=False)
+        words = ("--file=-", f"--project-directory={self.folder}", f"--project-name={project}", *words)
+        return dict(self._config(words, text)[0]["services"]["a"]["environment"])
 
 
 def _no_yaml(paths: t.Iterable[str]) -> str:

@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import re
 import typing as t
 
 from .._service import names as _names
@@ -13,6 +14,8 @@ from .._service import ports as _service_ports
 from .report import Report
 
 Description = dict[str, t.Any]
+
+_SPAN = re.compile(r"--publish=(?:.*:)?([0-9]+)-([0-9]+):[0-9]+")
 
 
 def listen(
@@ -38,6 +41,9 @@ def listen(
     for name, draft in drafts.items():
         of_its_machine = {int(port) for _ip, port, protocol in _service_ports.host_ports(draft) if protocol == "tcp"}
         _refuse(name, of_its_machine, owners, report)
+        # docker passes over what others have, but may be faster than the proxy that comes with it
+        spans = [range(int(match[1]), int(match[2]) + 1) for match in map(_SPAN.fullmatch, draft["arguments"]) if match]
+        _refuse(name, {entry["port"] for entry in entries for span in spans if entry["port"] in span}, owners, report)
     return entries
 
 

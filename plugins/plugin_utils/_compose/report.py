@@ -20,11 +20,15 @@ class Project:
     :ivar model: its canonical model, with relative paths
     :ivar folder: where these begin, on the controller
     :ivar variables: environment variables, for configs and secrets that are made of them
+    :ivar filled: commands with the values of their variables, by how they are written
+    :ivar given: variables of the play, which may come from Ansible Vault
     """
 
     model: t.Mapping[str, t.Any]
     folder: str
     variables: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
+    filled: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
+    given: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
 
     def path(self, text: str) -> str:
         """A path of the controller."""
@@ -49,7 +53,8 @@ class Report:
 
     def warn(self, path: str, text: str) -> None:
         """Note what is done in another way than it looks like; once, where services have it from a common anchor."""
-        if not any(known.endswith(f": {text}") for known in self.warnings):
+        key = "".join(path.split(".", 2)[2:])
+        if not any(known.endswith(f"{key}: {text}") for known in self.warnings):
             self._note(self.warnings, path, text)
 
     def _note(self, sentences: list[str], path: str, text: str) -> None:

@@ -13,7 +13,7 @@ import typing as t
 
 from .._service import order as _service_order
 from .._service import ports as _service_ports
-from . import builds, container, jobs, keys, mounts, names, published
+from . import builds, container, jobs, keys, mounts, names, options, plain, published
 from .report import Project, Report
 from .source import Source
 
@@ -42,6 +42,10 @@ class Known:
     :ivar taken: ports at which other proxies of the deployment listen, in place of its own
     :ivar published: ports that somebody else has, with where and who that is
     :ivar served: names of the services for which other proxies of the deployment listen
+    :ivar mounted: names of volumes that units have already
+    :ivar volumes: those that machines have; None unless all of them have said so
+    :ivar may_ask: whether all machines can be asked for that
+    :ivar timeout: seconds for which the play waits for a replica, 0 for any time
     """
 
     images: t.Mapping[str, Image] = dataclasses.field(default_factory=dict)
@@ -49,6 +53,10 @@ class Known:
     taken: t.Collection[int] = ()
     published: t.Mapping[int, str] = dataclasses.field(default_factory=dict)
     served: t.Collection[str] = ()
+    mounted: t.Collection[str] = ()
+    volumes: t.Collection[str] | None = None
+    may_ask: bool = True
+    timeout: int = 0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -58,12 +66,14 @@ class Imported:
     :ivar services: as C(service_list) takes them
     :ivar proxies: as C(service_proxies) takes them
     :ivar unknown: images that have to be asked for their ports or volumes
+    :ivar volumes: those of which has to be known whether a machine has them
     """
 
     services: list[Description]
     proxies: list[Description]
     builds: list[builds.Build]
     unknown: list[str]
+    volumes: list[str]
     problems: list[str]
     warnings: list[str]
 
@@ -73,7 +83,8 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     report = Report(source)
     project = dataclasses.replace(project, model=jobs.with_services(project.model, report))
     services = project.model["services"]
-    _judge(project.model, report)
+    _judge(project, report)
+    plain.warn(project, report)
     awaited = {
         other
         for service in services.values()
@@ -82,6 +93,8 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     }
     mounted = {name: mounts.read(name, project, report) for name in services}
     mounts.refuse_clashes(mounted, report)
+    used = {volume for mount in mounted.values() for volume, _origin in mount.origins}
+    volumes = _look_for(mounts.external(project.model, used.difference(known.mounted)), known, report)
     drafts = {name: container.describe(name, project, mounted[name], name in awaited, report) for name in services}
     built: dict[str, builds.Build] = {}
     for name in services:
@@ -98,6 +111,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     _add_ours(ours, drafts)
     for name, draft in drafts.items():
         _tell_split_data(name, draft, mounted[name].data, report)
+        _tell_long_start(name, services[name], draft, known.timeout, report)
     _let_move(drafts)
     _keep_to_images(drafts, [build.image for build in built.values()], project.model["name"])
     described = [
@@ -105,11 +119,22 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         for draft in drafts.values()
     ]
     proxies = [{"name": project.named("ports"), "listen": listen}] if listen else []
-    return Imported(described, proxies, list(built.values()), unknown, report.problems, report.warnings)
+    return Imported(described, proxies, list(built.values()), unknown, volumes, report.problems, report.warnings)
 
 
-def _judge(model: Model, report: Report) -> None:
+def unknown_keys(source: Source, said: str) -> list[str]:
+    """Sentences about further keys like the one that docker compose has refused with these words: it tells only one."""
+    report, told = Report(source), set(re.findall(r"[\w-]+", said))
+    for content in source.contents():
+        for place in keys.places(content):
+            if not place.key and not told.issuperset(place.path.split(".")):
+                report.refuse(place.path, "this key is not known either: correct it, or remove it")
+    return report.problems
+
+
+def _judge(project: Project, report: Report) -> None:
     """Refuse what has no counterpart, and tell what has another meaning than it looks like."""
+    model = project.model
     for place in keys.places(model):
         if not place.key:
             report.refuse(place.path, "this collection does not know the key: remove it, or update the collection")
@@ -118,13 +143,28 @@ def _judge(model: Model, report: Report) -> None:
             report.refuse(place.path, f"this has no counterpart in a cluster: {cure}")
         elif place.key == "networks.*.internal" and place.value:
             report.warn(place.path, "its services reach other networks here: close them off with a firewall")
+        elif place.key == "networks.*.external" and place.value:
+            cure = f"name each that a service needs below {OURS}, in uses"
+            report.warn(place.path, f"containers of other deployments in this network are not reached by name: {cure}")
     for name, service in model["services"].items():
-        for key, sentence in report.source.changes(name, service):
+        for key, sentence in report.source.changes(name, service, project.filled):
             report.warn(f"services.{name}.{key}", sentence)
         ports = [("ports", port["published"]) for port in service.get("ports") or [] if port.get("published")]
         for key, text in [*ports, *(("expose", text) for text in service.get("expose") or [])]:
             if not names.PORTS.fullmatch(str(text)):
                 report.refuse(f"services.{name}.{key}", f'"{text}" is no port: give a number, or a span such as 80-82')
+
+
+def _look_for(external: t.Mapping[str, str], known: Known, report: Report) -> list[str]:
+    """Refuse external volumes that no machine has, as docker would make them anew; returns those to ask for."""
+    for key, volume in external.items():
+        if not known.may_ask:
+            sentence = f"nobody can look for {volume} from here, and it begins empty on a machine that lacks it"
+            report.warn(f"volumes.{key}.external", f"{sentence}: deploy it with compose.yml first")
+        elif known.volumes is not None and volume not in known.volumes:
+            cure = "correct its name, make it on one with docker volume create, or remove external"
+            report.refuse(f"volumes.{key}.external", f"no machine has the volume {volume}: {cure}")
+    return sorted(external.values()) if known.may_ask else []
 
 
 def _served(draft: Model, titles: t.Iterable[str]) -> set[int]:
@@ -145,12 +185,18 @@ def _connect(
     asked: dict[str, set[int]] = {}
     used: dict[str, list[names.Use]] = {}
     for name in services:
-        uses = names.uses(name, services, [entry["content"] for entry in drafts[name]["files"]])
+        files = [entry["content"] for entry in drafts[name]["files"]]
+        drafts[name]["arguments"] += names.of_itself(name, services, files)
+        uses = names.uses(name, services, files)
         used[name] = [use for use in uses if not _service_order.ends(drafts[use.service])]
     running = {name: service for name, service in services.items() if not _service_order.ends(drafts[name])}
     names.add_unnamed(running, {name: draft["image"] for name, draft in drafts.items()}, used)
     for use in itertools.chain.from_iterable(used.values()):
         asked.setdefault(use.service, set()).add(use.port)
+    for name, numbers in asked.items():
+        for key, port in names.over_udp(services[name], numbers):
+            cure = "publish it in ports, and give others the address of its machine"
+            report.warn(f"services.{name}.{key}", f"others do not reach {name}:{port}, as names carry no UDP: {cure}")
     # To ask an image is to pull it. What others use and mounts nothing may be a database.
     unknown = [name for name in asked if not services[name].get("volumes")]
     for name in running:
@@ -169,7 +215,7 @@ def _connect(
         # what has no port cannot be reached, as a worker that others only wait for
         reached = {f"{use.name}={drafts[use.service]['name']}" for use in used[name] if drafts[use.service]["announce"]}
         draft["uses"] = sorted(reached)
-        answers = draft["ports"] or draft["everywhere"] or draft["health"] or draft.get("announce")
+        answers = services[name].get("ports") or draft["health"] or draft.get("announce")
         runs_on = "always" if answers else "on-failure"
         draft["restart"] = draft["restart"] or ("no" if draft["once"] else runs_on)
     return sorted({drafts[name]["image"] for name in unknown} - images.keys())
@@ -192,6 +238,15 @@ def _tell_split_data(name: str, draft: Model, data: t.Collection[str], report: R
     if data and isinstance(replicas, int) and replicas > 1 and not is_tied:
         sentence = f"its {replicas} replicas have other data in {', '.join(sorted(data))} on each machine"
         report.warn(f"services.{name}.volumes", f"{sentence}: run one, or use a volume of type nfs if they share data")
+
+
+def _tell_long_start(name: str, service: Model, draft: Model, timeout: int, report: Report) -> None:
+    """Warn when the play would take back a service that is as slow as its file says."""
+    period = options.seconds((service.get("healthcheck") or {}).get("start_period") or "")
+    if draft["start_timeout"] and period and 0 < timeout < period + container.PULL_SECONDS:
+        sentence = f"the play waits {timeout} s for a replica, its pull included, and then takes the deployment back"
+        cure = f"set service_timeout to {draft['start_timeout']}"
+        report.warn(f"services.{name}.healthcheck.start_period", f"{sentence}: {cure}")
 
 
 def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Collection[str]) -> None:

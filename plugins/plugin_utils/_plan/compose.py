@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import os
 import re
@@ -26,6 +27,7 @@ from .hosts import Cluster, Controller, Host
 _UNSET = re.compile(r'The "(\w+)" variable is not set')
 # what everybody has left from older days
 _OBSOLETE = "the attribute `version` is obsolete"
+_LOOPBACK = re.compile(r"127\.|::1$")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -39,6 +41,7 @@ class Plan:
         metadata of machines that have it
     :ivar unknown: images whose ports and volumes have to be known for a full answer
     :ivar ports: those of which has to be known whether they are free on all machines
+    :ivar volumes: those of which has to be known whether a machine has them
     :ivar outdated: metadata that take away the keys of other images of the deployment, by the ids of machines
     """
 
@@ -50,6 +53,7 @@ class Plan:
     builds: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     unknown: list[str] = dataclasses.field(default_factory=list)
     ports: list[int] = dataclasses.field(default_factory=list)
+    volumes: list[str] = dataclasses.field(default_factory=list)
     outdated: dict[str, dict[str, str]] = dataclasses.field(default_factory=dict)
 
 
@@ -93,25 +97,50 @@ def _unfit(described: t.Iterable[t.Mapping[str, t.Any]]) -> list[str]:
     return wrong
 
 
+def _chosen(service: t.Mapping[str, t.Any]) -> set[int]:
+    """Ports that others reach, for which the service has no port of its machine: docker chooses one."""
+    matches = [_service_ports.PORT.fullmatch(str(text)) for text in service.get("ports") or []]
+    return set(_names.ports_of(service)) - {int(match["container"]) for match in matches if match and match["host"]}
+
+
 def _open(project: Project, described: t.Iterable[t.Mapping[str, t.Any]], host: Host | None) -> list[str]:
-    """With docker compose nobody outside reaches what has no ports; here other machines have to."""
+    """With docker compose nobody outside reaches what has no ports, or has them at 127.0.0.1; here machines have to."""
     public = {
-        project.named(name): {entry.get("target") for entry in service.get("ports") or ()}
+        project.named(name): {
+            entry.get("target") for entry in service.get("ports") or () if not _LOOPBACK.match(entry.get("host_ip", ""))
+        }
         for name, service in project.model["services"].items()
     }
-    names = [one["name"] for one in described if set(_names.ports_of(one)) - public.get(one["name"], set())]
+    names = [one["name"] for one in described if _chosen(one) - public.get(one["name"], set())]
     if not names or host is None or host.values["firewall_enabled"]:
         return []
     return [
-        f"{', '.join(names)} can be reached by whoever reaches the machines, also without ports: docker publishes each"
-        " at a port of its choice, for the other machines. Unless their network is closed, set firewall_enabled to"
-        " true in the inventory and run site.yml"
+        f"{', '.join(names)} can be reached by whoever reaches the machines, also without ports or with ports at"
+        " 127.0.0.1: docker publishes each at a port of its choice, for the other machines. Unless their network is"
+        " closed, set firewall_enabled to true in the inventory and run site.yml"
     ]
 
 
 def _shown(path: str, folder: str) -> str:
     """A path as the user would write it, in the folder of the playbook or in the one where it was called."""
     return min(os.path.relpath(path, folder), os.path.relpath(path), path, key=len)
+
+
+def _source(paths: t.Iterable[str], folder: str, controller: Controller) -> Source:
+    """The files as they are written; docker compose tells of those that cannot be read."""
+
+    def text_of(path: str) -> str:
+        with contextlib.suppress(OSError, ValueError):
+            return controller.text(path)
+        return ""
+
+    return Source({path: text_of(path) for path in paths}, text_of, lambda path: _shown(path, folder))
+
+
+def _mounted(stored: t.Iterable[t.Mapping[str, t.Any]], name: str) -> set[str]:
+    """Volumes that the deployment has already."""
+    own = [unit["content"] for unit in stored if _service_units.owner_of(unit) == name]
+    return {volume for content in own for volume in re.findall(r"--volume=([^\s:]+):", content)}
 
 
 def plan(
@@ -129,6 +158,7 @@ def plan(
     may_build: bool = True,
     present: t.Sequence[t.Mapping[str, t.Any]] = (),
     removes: bool = False,
+    timeout: int = 0,
 ) -> Plan:
     """Read compose files.
 
@@ -143,29 +173,33 @@ def plan(
     :arg may_build: whether all machines that need an image can be reached to bring it there
     :arg present: machines that fleet has
     :arg removes: whether the deployment is to be removed
+    :arg timeout: seconds for which the play waits for a replica, 0 for any time
     """
     wrong: list[str] = []
     proxies = _service_problems.typed("proxy", proxies, wrong)
     if wrong:
         return Plan(wrong)
     given = {key: str(value) for key, value in (variables or {}).items()}
+    source = Source({})
     try:
         paths = [
             one
             for path in ([files] if isinstance(files, str) else files)
             for one in program.files_of(os.path.normpath(os.path.join(folder, os.path.expanduser(path))))
         ]
+        source = _source(paths, folder, controller)
         compose = program.Compose(paths, name, given)
         model, said = compose.model()
         entries = [entry for key in ("configs", "secrets") for entry in (model.get(key) or {}).values()]
         needed = {entry["environment"] for entry in entries if entry.get("environment")}
         known = compose.variables(needed, model["name"]) if needed else {}
-        source = Source({_shown(path, folder): controller.text(path) for path in paths})
     except program.ComposeError as error:
-        return Plan([str(error)])
+        is_key = "additional propert" in str(error).lower()
+        return Plan([str(error), *(services.unknown_keys(source, str(error)) if is_key else [])])
+    commands = {text for service in model["services"] for text in source.commands(service).values()}
     taken = {port for proxy in proxies for _address, port in _https.ports(proxy)}
     own = _own_ports(stored, model["name"])
-    project = Project(model, compose.folder, known)
+    project = Project(model, compose.folder, known, compose.filled(commands, model["name"], source.env_files), given)
     imported = services.read(
         project,
         source,
@@ -175,6 +209,10 @@ def plan(
             taken,
             {**_listening(machines or {}, own), **_published(stored, model["name"])},
             {str(entry.get("service")) for proxy in proxies for entry in proxy.get("listen") or []},
+            _mounted(stored, model["name"]),
+            {line for lines in machines.values() for line in lines} if machines and all(machines.values()) else None,
+            may_build,
+            timeout,
         ),
     )
     unset = sorted({match[1] for text in said if (match := _UNSET.search(text))})
@@ -199,7 +237,7 @@ def plan(
         problems,
         [
             *imported.warnings,
-            *([] if removes else _open(project, imported.services, host)),
+            *([] if removes or problems else _open(project, imported.services, host)),
             *(text for text in said if _OBSOLETE not in text and not _UNSET.search(text)),
         ],
         model["name"],
@@ -218,5 +256,6 @@ def plan(
         ],
         imported.unknown,
         sorted({entry["port"] for proxy in imported.proxies for entry in proxy["listen"]} - own),
+        imported.volumes,
         builds.outdated([] if removes else [build.image for build in imported.builds], model["name"], present),
     )

@@ -52,18 +52,18 @@
     # one that would be built first is nowhere yet
     - not ansible_check_mode
 
-# no proxy can listen at a port that is taken
-- name: compose | Ask machines for their ports
+# No proxy can listen at a port that is taken, and docker would make an external volume anew.
+- name: compose | Ask machines for their ports and volumes
   ansible.builtin.include_tasks: machines.yml
   when:
     - service_state == 'present'
-    - __service_compose.ports | length > 0
+    - (__service_compose.ports + __service_compose.volumes) | length > 0
 
 - name: compose | Decide with what they say
   ansible.builtin.include_tasks: read.yml
   vars:
     __service_images_said: "{{ dict(__service_compose.unknown | zip(__service_images.stdout_lines | default([]) | map('from_json'))) }}"
-    __service_said: "{{ {'machines': '__service_machine'} if __service_compose.ports else {} }}"
+    __service_said: "{{ {'machines': '__service_machine'} if __service_compose.ports or __service_compose.volumes else {} }}"
   when:
     - service_state == 'present'
-    - (__service_compose.unknown + __service_compose.ports) | length > 0
+    - (__service_compose.unknown + __service_compose.ports + __service_compose.volumes) | length > 0

@@ -108,15 +108,15 @@ def test_keys_that_are_options_of_docker_run(service: Service, arguments: list[s
         ({"deploy": {"restart_policy": {"condition": "none"}}}, {"restart": "no"}),
         ({"stop_grace_period": "1m30s", "pull_policy": "daily"}, {"stop_timeout": 90, "pull": "always"}),
         (
-            {"healthcheck": {"test": ["CMD", "a", "b c"], "interval": "500ms", "start_period": "1m"}},
+            {"healthcheck": {"test": ["CMD", "x", "b c"], "interval": "500ms", "start_period": "1m"}},
             {
-                "health": {"command": ["a", "b c"], "interval": 1, "timeout": 30, "start_period": 60},
+                "health": {"command": ["x", "b c"], "interval": 1, "timeout": 30, "start_period": 60},
                 "restart": "always",
             },
         ),
         (
-            {"healthcheck": {"test": ["CMD-SHELL", "a || b"]}},
-            {"health": {"command": "a || b", "interval": 30, "timeout": 30}, "restart": "always"},
+            {"healthcheck": {"test": ["CMD-SHELL", "x || b"]}},
+            {"health": {"command": "x || b", "interval": 30, "timeout": 30}, "restart": "always"},
         ),
         (
             {"environment": {"A": "100%", "B": None, "C": "1%\n2"}},
@@ -198,7 +198,7 @@ def test_what_restores_its_data_may_move() -> None:
 
 def test_files_beside_the_compose_file_are_brought_along(tmp_path: pathlib.Path) -> None:
     (tmp_path / "conf").mkdir()
-    (tmp_path / "conf" / "a.conf").write_text("a")
+    (tmp_path / "conf" / "a.conf").write_text("x")
     (tmp_path / "run.sh").write_text("#!/bin/sh")
     (tmp_path / "run.sh").chmod(0o755)
     mounts = [
@@ -208,7 +208,7 @@ def test_files_beside_the_compose_file_are_brought_along(tmp_path: pathlib.Path)
     assert one({"volumes": mounts}, str(tmp_path)) == {
         "restart": "on-failure",
         "files": [
-            {"path": "/etc/conf/a.conf", "content": "a", "mode": "0444"},
+            {"path": "/etc/conf/a.conf", "content": "x", "mode": "0444"},
             {"path": "/run.sh", "content": "#!/bin/sh", "mode": "0555"},
         ],
     }
@@ -389,7 +389,7 @@ def test_times_of_cron(cron: str, event: str) -> None:
 
 
 def test_jobs_are_services_that_run_at_times() -> None:
-    """Of docker compose 5.8; "config" of earlier versions takes no note of them, or refuses them."""
+    """The model is made up: docker compose refuses the key up to 5.5.1."""
     night: t.Any = {"image": "x", "networks": DEFAULT, "triggers": {"schedule": [{"cron": "0 3 * * *"}]}}
     imported = read({"db": {"expose": ["5432"]}}, jobs={"night": {**night, "environment": {"DB": "db"}}})
     assert imported.problems == []

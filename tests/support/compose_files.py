@@ -1,0 +1,39 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Compose files as the real docker compose reads them, and our plan for them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import compose
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
+
+Described = dict[str, dict[str, Any]]
+
+
+class Files:
+    """A folder of compose files."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder / "shop"
+        self.folder.mkdir()
+
+    def read(self, *texts: str, firewall: bool = True, **more: Any) -> compose.Plan:
+        """The plan for files with these texts."""
+        paths = []
+        for number, text in enumerate(texts):
+            paths.append(f"shop/{number}.yaml")
+            (self.folder / f"{number}.yaml").write_text(text)
+        parent = str(self.folder.parent)
+        host = SimpleNamespace(values={"firewall_enabled": firewall})
+        return compose.plan(host, None, Disk(parent, False), paths, parent, **more)  # type: ignore[arg-type]
+
+    def described(self, *texts: str, **more: Any) -> Described:
+        """The services, by their names in the files."""
+        plan = self.read(*texts, **more)
+        assert plan.problems == []
+        return {service["name"].removeprefix("shop-"): service for service in plan.services}

@@ -1,0 +1,27 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the tests of compose files share."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+from support import docker_compose
+from support.compose_files import Files
+
+
+@pytest.fixture(scope="session")
+def program() -> Path:
+    try:
+        return docker_compose.folder()
+    except OSError as error:
+        pytest.skip(str(error))
+
+
+@pytest.fixture
+def files(program: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Files:
+    monkeypatch.setenv("PATH", f"{program}:{os.environ['PATH']}")
+    return Files(tmp_path)
