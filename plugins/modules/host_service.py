@@ -67,6 +67,7 @@ EXAMPLES = r"""
           ExecStart=/usr/bin/python3 -m http.server 8000
           [Install]
           WantedBy=multi-user.target
+        # fails for a program that is missing, but not for a misspelt key
         validate: systemd-analyze verify %s
     ready:
       - type: http

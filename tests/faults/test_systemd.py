@@ -31,16 +31,19 @@ def test_what_is_bound_to_a_unit_that_crashes_comes_back(lab: Lab) -> None:
     wait("both run anew", HALT_FIRST + 5 + SLACK, lambda: len(set(lab.invocations().values()) - before) == 2)
 
 
-def test_on_failure_fires_at_each_try_and_fleet_adds_none(lab: Lab) -> None:
+@pytest.mark.parametrize("mode", ["normal", "direct"])
+def test_on_failure_fires_at_each_try_and_fleet_adds_none(lab: Lab, mode: str) -> None:
+    if mode == "direct" and _version(lab[0]) < 254:
+        pytest.skip("RestartMode= came with systemd 254: HOSTS_SUITE=trixie")
     host = _submit(lab, {"t-tell.service": "[Service]\nExecStart=/bin/sh -c 'echo told >>/run/t-log'\n"}, "loaded")
     host.run("rm -f /run/t-log")
     limits = "[Unit]\nOnFailure=t-tell.service\nStartLimitBurst=3\nStartLimitIntervalSec=60\n"
     fails = "[Service]\nExecStart=/bin/sh -c 'echo try >>/run/t-log; exit 1'\nRestart=always\nRestartSec=1\n"
-    _submit(lab, {"t-fails.service": limits + fails})
+    _submit(lab, {"t-fails.service": f"{limits}{fails}RestartMode={mode}\n"})
     wait("systemd gives up", 30, lambda: lab.shown()[host.name].get("t-fails.service") == "failed")
     time.sleep(HALT_FIRST + 2)
     log = host.run("cat /run/t-log").split()
-    assert (log.count("try"), log.count("told")) == (3, 4 if _version(host) >= 254 else 1)
+    assert (log.count("try"), log.count("told")) == (3, 4 if _version(host) >= 254 and mode == "normal" else 1)
 
 
 def test_fleetctl_restart_ends_a_delay_that_has_grown(lab: Lab) -> None:
@@ -65,6 +68,8 @@ def test_an_unknown_key_is_told_in_the_journal_alone(lab: Lab) -> None:
     host = _submit(lab, {"t-typo.service": f"{LIGHT}Restrat=always\n"})
     lab.until_active(["t-typo.service"])
     assert "Restrat" in host.run("fleetctl journal t-typo.service")
+    said = host.run("systemd-analyze verify t-typo.service 2>&1; echo $?")
+    assert ("Restrat" in said, said.split()[-1]) == (True, "0")
 
 
 def test_a_file_of_the_cluster_is_a_credential(lab: Lab) -> None:
@@ -74,6 +79,14 @@ def test_a_file_of_the_cluster_is_a_credential(lab: Lab) -> None:
     host = _submit(lab, {"t-reads.service": LIGHT + reads})
     lab.until_active(["t-reads.service"])
     assert host.run("cat /run/t-word") == "open sesame"
+
+
+def test_credentials_of_a_folder_have_its_name_before_theirs(lab: Lab) -> None:
+    lab[0].run("mkdir -p /run/t-keys; echo word >/run/t-keys/a")
+    reads = "LoadCredential=keys:/run/t-keys\nExecStartPre=/bin/sh -c 'ls %d >/run/t-names'\n"
+    host = _submit(lab, {"t-folder.service": LIGHT + reads})
+    lab.until_active(["t-folder.service"])
+    assert host.run("cat /run/t-names").split() == ["keys_a"]
 
 
 def _version(host: Host) -> int:
