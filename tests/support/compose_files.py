@@ -5,12 +5,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import compose
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
 
 Described = dict[str, dict[str, Any]]
 
@@ -22,15 +23,20 @@ class Files:
         self.folder = folder / "shop"
         self.folder.mkdir()
 
-    def read(self, *texts: str, firewall: bool = True, **more: Any) -> compose.Plan:
-        """The plan for files with these texts."""
+    def read(self, *texts: str, firewall: bool = True, group: Sequence[str] = (), **more: Any) -> compose.Plan:
+        """The plan for files with these texts; ``group`` are the machines of the inventory."""
         paths = []
         for number, text in enumerate(texts):
             paths.append(f"shop/{number}.yaml")
             (self.folder / f"{number}.yaml").write_text(text)
-        parent = str(self.folder.parent)
-        host = SimpleNamespace(values={"firewall_enabled": firewall})
-        return compose.plan(host, None, Disk(parent, False), paths, parent, **more)  # type: ignore[arg-type]
+        return self.plan(paths, firewall, group, **more)
+
+    def plan(
+        self, paths: list[str] | str, firewall: bool = True, group: Sequence[str] = (), **more: Any
+    ) -> compose.Plan:
+        """The plan for files that are there."""
+        parent, host = str(self.folder.parent), Host("c-01", {"firewall_enabled": firewall, "fleet_group": "machines"})
+        return compose.plan(host, Cluster({}, {"machines": group}, []), Disk(parent, False), paths, parent, **more)
 
     def described(self, *texts: str, **more: Any) -> Described:
         """The services, by their names in the files."""

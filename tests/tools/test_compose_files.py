@@ -254,13 +254,13 @@ secrets: {s: {environment: KEY}, t: {environment: VAULT}}
 def test_a_folder_with_what_is_added_for_this_place(files: Files) -> None:
     (files.folder / "compose.yaml").write_text("services: {a: {image: x}}")
     (files.folder / "compose.override.yaml").write_text("services: {a: {user: '7'}}")
-    plan = compose.plan(None, None, Disk("/", False), "shop", str(files.folder.parent))  # type: ignore[arg-type]
+    plan = files.plan("shop")
     assert plan.services == [{"name": "shop-a", "image": "x", "arguments": ["--user=7"], "restart": "on-failure"}]
 
 
 def test_a_file_that_is_no_yaml_is_named_with_its_line(files: Files) -> None:
     (files.folder / "compose.yaml").write_text("services:\n  a:\n    image: x\n    labels: {b: c\n  d: {image: x}\n")
-    plan = compose.plan(None, None, Disk("/", False), "shop", str(files.folder.parent))  # type: ignore[arg-type]
+    plan = files.plan("shop")
     assert f"{files.folder}/compose.yaml:5: expected ',' or '}}', but got ':'" in plan.problems[0]
 
 
@@ -383,7 +383,7 @@ def test_what_keeps_a_folder_in_git_is_no_data(files: Files) -> None:
 
 def test_a_file_that_is_no_text(files: Files) -> None:
     (files.folder / "compose.yaml").write_bytes(b"# \xff\nservices: {}")
-    plan = compose.plan(None, None, Disk("/", False), "shop", str(files.folder.parent))  # type: ignore[arg-type]
+    plan = files.plan("shop")
     assert f"{files.folder}/compose.yaml: it is no text in UTF-8" in plan.problems[0]
 
 

@@ -241,13 +241,16 @@ def test_a_start_may_take_as_long_as_its_health_check_allows(files: Files, check
     assert service.get("start_timeout") == seconds
 
 
-def test_a_play_that_would_give_up_before_the_start_period_ends_is_told(files: Files) -> None:
-    text = "services: {a: {image: x, healthcheck: {test: [CMD, x], start_period: 10m}}}"
-    (warning,) = files.read(text, timeout=300).warnings
-    assert "services.a.healthcheck.start_period: " in warning
-    assert warning.endswith("set service_timeout to 900")
-    assert files.read(text, timeout=900).warnings == []
-    assert files.read(text.replace("start_period: 10m", "retries: 50"), timeout=300).warnings == []
+@pytest.mark.parametrize(
+    ("condition", "health"), [("service_healthy", {"from_image": True}), ("service_started", None)]
+)
+def test_the_check_of_an_image_counts_for_who_waits_for_health(files: Files, condition: str, health: Any) -> None:
+    text = f"services: {{db: {{image: x}}, web: {{image: y, depends_on: {{db: {{condition: {condition}}}}}}}}}"
+    assert files.described(text)["db"].get("health") == health
+
+
+def test_no_time_to_stop_is_kept(files: Files) -> None:
+    assert "stop --time=0 " in stored(files.read("services: {a: {image: x, stop_grace_period: 0s}}"))[1]["content"]
 
 
 def test_a_limit_of_restarts_is_told(files: Files) -> None:
@@ -290,6 +293,7 @@ def test_an_external_volume_has_to_be_on_a_machine(files: Files) -> None:
     assert files.read(EXTERNAL, machines={"c-01": ["1f"], "c-02": ["2f", "old"]}).problems == []
     # the role refuses that, with the machine that is silent
     assert files.read(EXTERNAL, machines={"c-01": ["1f"], "c-02": []}).problems == []
+    assert files.read(EXTERNAL, machines={"c-01": ["1f"]}, group=["c-01", "left-out"]).problems == []
     again = files.read(EXTERNAL, stored=stored(first), machines={"c-01": ["1f"]})
     assert (again.volumes, again.problems) == ([], [])
 

@@ -31,7 +31,7 @@ _DOCKERS_SECONDS = 30
 _DOCKERS_RETRIES = 3
 # for a start where nothing else is said, and of these for the pull: docker's own times of a check leave so many
 _START_SECONDS = 300
-PULL_SECONDS = 120
+_PULL_SECONDS = 120
 
 
 def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, report: Report) -> Description:
@@ -49,6 +49,8 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     entrypoint, command = _command(service)
     resources, limits = _resources(service)
     health, checks = _health(name, service, report)
+    if not health and "--no-healthcheck" not in checks and not once and _has_to_be_healthy(name, project):
+        health = {"from_image": True}
     environment, secret = _environment(name, service, report)
     arguments = [*spans, *mounts.arguments, *_arguments(name, service, report), *entrypoint, *limits, *checks]
     texts = {
@@ -82,6 +84,12 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         "start_timeout": None if once or "--no-healthcheck" in checks else _start_timeout(service),
         "stop_timeout": options.seconds(service["stop_grace_period"]) if service.get("stop_grace_period") else None,
     }
+
+
+def _has_to_be_healthy(name: str, project: Project) -> bool:
+    """Whether another service waits for that."""
+    waits = [(other.get("depends_on") or {}).get(name) or {} for other in project.model["services"].values()]
+    return any(wait.get("condition") == "service_healthy" for wait in waits)
 
 
 def _literal(value: t.Any) -> t.Any:
@@ -211,7 +219,7 @@ def _start_timeout(service: Model) -> int | None:
     check: Model = service.get("healthcheck") or {}
     each = sum(options.seconds(check.get(key) or "") or _DOCKERS_SECONDS for key in ("interval", "timeout"))
     tries = int(check.get("retries") or _DOCKERS_RETRIES)
-    seconds = PULL_SECONDS + options.seconds(check.get("start_period") or "") + tries * each
+    seconds = _PULL_SECONDS + options.seconds(check.get("start_period") or "") + tries * each
     return seconds if seconds > _START_SECONDS else None
 
 

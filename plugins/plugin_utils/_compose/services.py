@@ -13,7 +13,7 @@ import typing as t
 
 from .._service import order as _service_order
 from .._service import ports as _service_ports
-from . import builds, container, jobs, keys, mounts, names, options, plain, published
+from . import builds, container, jobs, keys, mounts, names, plain, published
 from .report import Project, Report
 from .source import Source
 
@@ -45,7 +45,6 @@ class Known:
     :ivar mounted: names of volumes that units have already
     :ivar volumes: those that machines have; None unless all of them have said so
     :ivar may_ask: whether all machines can be asked for that
-    :ivar timeout: seconds for which the play waits for a replica, 0 for any time
     """
 
     images: t.Mapping[str, Image] = dataclasses.field(default_factory=dict)
@@ -56,7 +55,6 @@ class Known:
     mounted: t.Collection[str] = ()
     volumes: t.Collection[str] | None = None
     may_ask: bool = True
-    timeout: int = 0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -111,7 +109,6 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     _add_ours(ours, drafts)
     for name, draft in drafts.items():
         _tell_split_data(name, draft, mounted[name].data, report)
-        _tell_long_start(name, services[name], draft, known.timeout, report)
     _let_move(drafts)
     _keep_to_images(drafts, [build.image for build in built.values()], project.model["name"])
     described = [
@@ -238,15 +235,6 @@ def _tell_split_data(name: str, draft: Model, data: t.Collection[str], report: R
     if data and isinstance(replicas, int) and replicas > 1 and not is_tied:
         sentence = f"its {replicas} replicas have other data in {', '.join(sorted(data))} on each machine"
         report.warn(f"services.{name}.volumes", f"{sentence}: run one, or use a volume of type nfs if they share data")
-
-
-def _tell_long_start(name: str, service: Model, draft: Model, timeout: int, report: Report) -> None:
-    """Warn when the play would take back a service that is as slow as its file says."""
-    period = options.seconds((service.get("healthcheck") or {}).get("start_period") or "")
-    if draft["start_timeout"] and period and 0 < timeout < period + container.PULL_SECONDS:
-        sentence = f"the play waits {timeout} s for a replica, its pull included, and then takes the deployment back"
-        cure = f"set service_timeout to {draft['start_timeout']}"
-        report.warn(f"services.{name}.healthcheck.start_period", f"{sentence}: {cure}")
 
 
 def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Collection[str]) -> None:

@@ -137,6 +137,13 @@ def _source(paths: t.Iterable[str], folder: str, controller: Controller) -> Sour
     return Source({path: text_of(path) for path in paths}, text_of, lambda path: _shown(path, folder))
 
 
+def _volumes(machines: t.Mapping[str, t.Sequence[str]], names: t.Iterable[str]) -> set[str] | None:
+    """Among other lines the volumes of all machines; None while one has not answered, or was left out by --limit."""
+    if not machines or not all(machines.get(name) for name in (*machines, *names)):
+        return None
+    return {line for lines in machines.values() for line in lines}
+
+
 def _mounted(stored: t.Iterable[t.Mapping[str, t.Any]], name: str) -> set[str]:
     """Volumes that the deployment has already."""
     own = [unit["content"] for unit in stored if _service_units.owner_of(unit) == name]
@@ -158,7 +165,6 @@ def plan(
     may_build: bool = True,
     present: t.Sequence[t.Mapping[str, t.Any]] = (),
     removes: bool = False,
-    timeout: int = 0,
 ) -> Plan:
     """Read compose files.
 
@@ -173,7 +179,6 @@ def plan(
     :arg may_build: whether all machines that need an image can be reached to bring it there
     :arg present: machines that fleet has
     :arg removes: whether the deployment is to be removed
-    :arg timeout: seconds for which the play waits for a replica, 0 for any time
     """
     wrong: list[str] = []
     proxies = _service_problems.typed("proxy", proxies, wrong)
@@ -210,9 +215,8 @@ def plan(
             {**_listening(machines or {}, own), **_published(stored, model["name"])},
             {str(entry.get("service")) for proxy in proxies for entry in proxy.get("listen") or []},
             _mounted(stored, model["name"]),
-            {line for lines in machines.values() for line in lines} if machines and all(machines.values()) else None,
+            _volumes(machines or {}, cluster.group(host.values["fleet_group"])),
             may_build,
-            timeout,
         ),
     )
     unset = sorted({match[1] for text in said if (match := _UNSET.search(text))})

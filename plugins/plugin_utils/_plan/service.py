@@ -20,6 +20,7 @@ Said = t.Mapping[str, t.Sequence[str]]
 class Plan(changes.Changes):
     """The changes, and when each is made. C(files) are those that units need; C(file_groups) those to tidy afterwards.
 
+    :ivar timeout: seconds for which the play waits for a replica
     :ivar look: whether machines have to be asked what they have
     :ivar prepare: whether anything has to be done before units go to fleet
     :ivar finish: whether anything has to be done when they are up
@@ -30,6 +31,7 @@ class Plan(changes.Changes):
     """
 
     group: str = ""
+    timeout: int = 0
     look: bool = False
     prepare: bool = False
     finish: bool = False
@@ -116,6 +118,7 @@ def plan(
         files=[file for file in wanted.files if file not in last],
         file_groups=sorted({*wanted.file_groups, *([f"{group}/"] if wanted.files else [])}),
         group=group,
+        timeout=max([values["service_timeout"], *(int(float(one.get("start_timeout") or 0)) for one in services)]),
         look=look,
         prepare=bool(look or wanted.packages or wanted.names or wanted.files),
         finish=bool(last or wanted.certificates["old"] or environment_files or composed.get("outdated")),

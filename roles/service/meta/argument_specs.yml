@@ -53,7 +53,8 @@ argument_specs:
         choices: [present, absent]
         default: present
       service_timeout:
-        description: Timeout per replica, in seconds. Restarts whenever another replica becomes ready.
+        description: Timeout per replica, in seconds, or the longest C(start_timeout) of a service if that is more. Restarts
+          whenever another replica becomes ready.
         type: int
         default: 300
       service_rollback:

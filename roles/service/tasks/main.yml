@@ -32,13 +32,13 @@
     - name: Bring the units to fleet and wait until they are up
       flotilla.cluster.fleet_unit:
         units: "{{ __service_plan.units }}"
-        timeout: "{{ service_timeout }}"
+        timeout: "{{ __service_plan.timeout }}"
   rescue:
     # Without a failed task the host was lost that spoke. fleet goes on with what it was told.
     - name: Bring back what there was
       flotilla.cluster.fleet_unit:
         units: "{{ __service_plan.back }}"
-        timeout: "{{ service_timeout }}"
+        timeout: "{{ __service_plan.timeout }}"
       register: __service_returned
       # the reason for all of this is told below
       failed_when: false

@@ -62,6 +62,10 @@ def test_a_compose_file_of_an_earlier_deployment_in_the_play_does_not_count() ->
     assert planned([], composed={"name": "other", "services": [DB]}).units == []
 
 
+def test_the_play_waits_as_long_as_a_service_may_take() -> None:
+    assert [planned([{**WEB, "start_timeout": seconds}]).timeout for seconds in (60, "900")] == [300, 900]
+
+
 def test_absent_removes_all() -> None:
     gone = planned([WEB], {"service_state": "absent"}, stored=stored(planned([WEB])))
     assert {unit["state"] for unit in gone.units} == {"absent"}
