@@ -10,10 +10,10 @@ import dataclasses
 import typing as t
 
 from .. import _variables
-from . import distributions, docker, etcd, firewall, fleet, member, pki, preflight
+from . import docker, etcd, firewall, fleet, member, pki, preflight
 from .etcd import Access
 from .etcd_start import strangers
-from .hosts import Cluster, Controller, Host, address
+from .hosts import Cluster, Controller, Host
 from .settings import Bootstrap
 
 
@@ -79,43 +79,6 @@ def _concerned(role: str, host: Host, cluster: Cluster, current: str, report: bo
 
 
 # --- before anything is changed -------------------------------------------------------------------------------------
-
-
-def _entry(host: Host, cluster: Cluster, roles: t.Collection[str], errors: t.Sequence[str]) -> dict[str, t.Any]:
-    """A host as preflight takes it."""
-    asked = Bootstrap.of(host.values)
-    is_member = host.name in cluster.group(host.values["etcd_group"])
-    variables = ["bootstrap_address", *(["pki_address"] if "pki" in roles else [])]
-    # role etcd judges its members by itself
-    variables += ["etcd_address"] if is_member and "etcd" not in roles else []
-    ports = asked.ports
-    if ports is None:
-        own = [host.values[f"etcd_{kind}_port"] for kind in ("client", "peer", "metrics")] if is_member else []
-        ports = [{"port": port, "unit": "etcd.service"} for port in own if port]
-    return {
-        "host": host.facts,
-        "hostname": asked.hostname,
-        "addresses": {variable: address(host, variable) for variable in variables},
-        "ports": ports,
-        "errors": errors,
-        "asked_at": host.facts.get("asked_at"),
-        **({"answered_at": host.answered_at} if host.answered_at else {}),
-    }
-
-
-def _preflight(
-    hosts: t.Sequence[Host], cluster: Cluster, roles: t.Collection[str], errors: t.Mapping[str, t.Sequence[str]]
-) -> list[str]:
-    asked = Bootstrap.of(hosts[0].values)
-    group = hosts[0].values["etcd_group"] if asked.etcd_group is None else asked.etcd_group
-    return preflight.problems(
-        {host.name: _entry(host, cluster, roles, errors[host.name]) for host in hosts},
-        etcd_group=group,
-        etcd_members=cluster.group(group),
-        etcd_allow_even=hosts[0].values["etcd_allow_even"] or "etcd" in roles,
-        systems=distributions.ACCEPTED if asked.systems is None else asked.systems,
-        clock_tolerance=asked.clock_tolerance,
-    )
 
 
 def _left(host: Host, cluster: Cluster, roles: t.Collection[str]) -> t.Iterator[str]:
@@ -290,7 +253,8 @@ def plan(
             wrong[host.name] += host.errors.get(role) or (part.problems if part else [])
     if base and hosts:
         asked = [] if current else [hosts[0].values[name] for name in ("etcd_group", "fleet_group")]
-        problems = [*preflight.group_problems(asked, cluster.groups)] or _preflight(hosts, cluster, roles, wrong)
+        misspelt = list(preflight.group_problems(asked, cluster.groups))
+        problems = misspelt or preflight.problems(hosts, cluster, roles, wrong)
     else:
         problems = preflight.together((name, text) for name, texts in wrong.items() for text in texts)
     at_rest = any(part.etcd is not None and part.etcd.at_rest for part in parts.values())

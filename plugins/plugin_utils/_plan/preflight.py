@@ -12,7 +12,11 @@ import ipaddress
 import re
 import typing as t
 
-Hosts = t.Mapping[str, t.Mapping[str, t.Any]]
+from . import distributions
+from .hosts import Cluster, Host, address
+from .settings import Bootstrap
+
+Hosts = t.Sequence[Host]
 Problem = tuple[str, str]  # host, sentence
 
 LABEL = re.compile(r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", re.IGNORECASE)
@@ -28,9 +32,9 @@ def _version(text: str) -> tuple[int, ...]:
     return tuple(int(part) for part in re.findall(r"\d+", text)[:3])
 
 
-def system_problems(host: t.Mapping[str, t.Any], systems: t.Mapping[str, t.Any]) -> t.Iterator[str]:
+def system_problems(host: Host, systems: t.Mapping[str, t.Any]) -> t.Iterator[str]:
     """Operating system and init of one host."""
-    release = host["os"]
+    release = host.facts["os"]
     accepted = systems.get(release["id"]) or []
     versions = [str(version) for version in (accepted if isinstance(accepted, list) else [accepted])]
     if systems and release["version_id"] not in versions:
@@ -42,22 +46,22 @@ def system_problems(host: t.Mapping[str, t.Any], systems: t.Mapping[str, t.Any])
             " To try this one at your own risk, set bootstrap_systems: {}"
             + ("." if versions else ", and bootstrap_package_names for packages that Debian calls otherwise.")
         )
-    if host["init"] != "systemd":
-        yield f"process 1 is {host['init']}, not systemd; fleet and the roles need a host booted with systemd."
+    if host.facts["init"] != "systemd":
+        yield f"process 1 is {host.facts['init']}, not systemd; fleet and the roles need a host booted with systemd."
 
 
-def python_problems(host: t.Mapping[str, t.Any], lowest: str) -> t.Iterator[str]:
+def python_problems(host: Host, lowest: str) -> t.Iterator[str]:
     """Python of one host."""
-    if _version(host["python"]) < _version(lowest):
+    if _version(host.facts["python"]) < _version(lowest):
         yield (
-            f"Python is {host['python']}, but modules need {lowest} or newer;"
+            f"Python is {host.facts['python']}, but modules need {lowest} or newer;"
             " point ansible_python_interpreter at a newer one."
         )
 
 
-def machine_id_problems(host: t.Mapping[str, t.Any]) -> t.Iterator[str]:
+def machine_id_problems(host: Host) -> t.Iterator[str]:
     """Form of the machine-id of one host."""
-    machine_id = host["machine_id"]
+    machine_id = host.facts["machine_id"]
     if not MACHINE_ID.match(machine_id) or not machine_id.strip("0"):
         yield (
             f"the machine-id is {machine_id!r}, but it must be 32 hexadecimal digits, not all zero; run"
@@ -77,33 +81,33 @@ def hostname_problems(name: str) -> t.Iterator[str]:
 def _by_address(addresses: t.Mapping[str, str]) -> dict[str, str]:
     """Addresses and the variables that give them, joined; one slip usually reaches several variables."""
     variables_of: dict[str, list[str]] = {}
-    for variable, address in sorted(addresses.items()):
-        variables_of.setdefault(address, []).append(variable)
-    return {address: " and ".join(variables) for address, variables in variables_of.items()}
+    for variable, value in sorted(addresses.items()):
+        variables_of.setdefault(value, []).append(variable)
+    return {value: " and ".join(variables) for value, variables in variables_of.items()}
 
 
-def address_problems(host: t.Mapping[str, t.Any], addresses: t.Mapping[str, str]) -> t.Iterator[str]:
+def address_problems(host: Host, addresses: t.Mapping[str, str]) -> t.Iterator[str]:
     """Addresses at which one host is said to be reached."""
-    for address, variables in _by_address(addresses).items():
-        shown = f"{variables} {address!r}"
-        if not address:
+    for value, variables in _by_address(addresses).items():
+        shown = f"{variables} {value!r}"
+        if not value:
             yield f"the address is not known: set {variables}, or ansible_host to an IP address."
             continue
         try:
-            parsed = ipaddress.ip_address(address)
+            parsed = ipaddress.ip_address(value)
         except ValueError:
             yield f"{shown} is not an IP address; give one like 192.0.2.11 or 2001:db8::11, without a port."
             continue
         if parsed.is_loopback or parsed.is_unspecified or parsed.is_multicast or parsed.is_link_local:
             yield f"{shown} cannot be reached by other hosts; give an address of its network card."
-        elif not any(ipaddress.ip_address(own.split("%")[0]) == parsed for own in host["addresses"]):
+        elif not any(ipaddress.ip_address(own.split("%")[0]) == parsed for own in host.facts["addresses"]):
             yield (
-                f"{shown} is not an address of the host ({', '.join(host['addresses']) or 'it has none'});"
+                f"{shown} is not an address of the host ({', '.join(host.facts['addresses']) or 'it has none'});"
                 f" set {variables} to the one at which the other hosts reach it."
             )
 
 
-def port_problems(host: t.Mapping[str, t.Any], ports: t.Sequence[t.Mapping[str, t.Any]]) -> t.Iterator[str]:
+def port_problems(host: Host, ports: t.Sequence[t.Mapping[str, t.Any]]) -> t.Iterator[str]:
     """Ports of one host that are claimed twice or held by something else."""
     claims: dict[tuple[str, int], set[str]] = collections.defaultdict(set)
     for claim in ports:
@@ -116,7 +120,7 @@ def port_problems(host: t.Mapping[str, t.Any], ports: t.Sequence[t.Mapping[str, 
             yield f"{shown} is wanted by {' and by '.join(sorted(units))}; give each a port of its own."
         holders = {
             (entry["process"] or "an unknown process", entry["pid"], entry["unit"])
-            for entry in host.get("listening", [])
+            for entry in host.facts.get("listening", [])
             if entry["proto"] == proto and entry["port"] == port and entry["unit"] not in units
         }
         for process, pid, unit in sorted(holders):
@@ -127,16 +131,16 @@ def port_problems(host: t.Mapping[str, t.Any], ports: t.Sequence[t.Mapping[str, 
             )
 
 
-def clock_offset(entry: t.Mapping[str, t.Any]) -> float:
+def clock_offset(host: Host) -> float:
     """Seconds by which a host's clock is surely ahead of the controller's (below 0: behind).
 
     The host read its clock at some moment between asking and answer; so long as its reading lies in between, nothing
     can be said against it, however long the host took.
     """
-    time = float(entry["host"]["time"])
-    if time > float(entry["answered_at"]):
-        return time - float(entry["answered_at"])
-    return min(0.0, time - float(entry["asked_at"]))
+    time = float(host.facts["time"])
+    if time > host.answered_at:
+        return time - host.answered_at
+    return min(0.0, time - float(host.facts["asked_at"]))
 
 
 # --- hosts beside each other ----------------------------------------------------------------------------------
@@ -153,8 +157,8 @@ def _same(values: t.Mapping[str, str]) -> list[tuple[str, list[str]]]:
 
 def shared_machine_ids(hosts: Hosts) -> t.Iterator[str]:
     """Hosts with one machine-id; a machine that is in the inventory twice is told from a clone by its boot-id."""
-    for machine_id, names in _same({name: entry["host"]["machine_id"] for name, entry in hosts.items()}):
-        boots = {hosts[name]["host"]["boot_id"] for name in names}
+    for machine_id, names in _same({host.name: host.facts["machine_id"] for host in hosts}):
+        boots = {host.facts["boot_id"] for host in hosts if host.name in names}
         if len(boots) == 1:
             yield (
                 f"{', '.join(names)}: they are one and the same machine (machine-id {machine_id}, same boot);"
@@ -169,29 +173,32 @@ def shared_machine_ids(hosts: Hosts) -> t.Iterator[str]:
 
 def shared_names(hosts: Hosts) -> t.Iterator[str]:
     """Hosts with one name."""
-    for name, names in _same({name: _hostname(entry) for name, entry in hosts.items()}):
+    for name, names in _same({host.name: _hostname(host) for host in hosts}):
         yield f"{', '.join(names)}: they share the host name {name!r}; set bootstrap_hostname for each, or rename them."
-    for name, names in _same({name: name for name in hosts}):
+    for name, names in _same({host.name: host.name for host in hosts}):
         yield f"{', '.join(names)}: their names in the inventory differ only in case ({name}); rename all but one."
 
 
-def shared_addresses(hosts: Hosts) -> t.Iterator[str]:
-    """Hosts that are said to be reached at one address."""
+def shared_addresses(addresses: t.Mapping[str, t.Mapping[str, str]]) -> t.Iterator[str]:
+    """Hosts that are said to be reached at one address.
+
+    :arg addresses: by host and variable
+    """
     users: dict[str, dict[str, set[str]]] = {}
-    for name, entry in hosts.items():
-        for variable, address in (entry.get("addresses") or {}).items():
-            if address:
-                users.setdefault(address.lower(), {}).setdefault(variable, set()).add(name)
-    for address, by_variable in users.items():
+    for name, own in addresses.items():
+        for variable, value in own.items():
+            if value:
+                users.setdefault(value.lower(), {}).setdefault(variable, set()).add(name)
+    for value, by_variable in users.items():
         shared = [variable for variable, names in sorted(by_variable.items()) if len(names) > 1]
         names = sorted({name for variable in shared for name in by_variable[variable]})
         if names:
-            yield f"{', '.join(names)}: they have the same {' and '.join(shared)}, {address}; give each its own."
+            yield f"{', '.join(names)}: they have the same {' and '.join(shared)}, {value}; give each its own."
 
 
 def clock_problems(hosts: Hosts, tolerance: float) -> t.Iterator[Problem | str]:
     """Clocks that are off. When all are off alike, it is the controller's that is wrong."""
-    offsets = {name: clock_offset(entry) for name, entry in hosts.items() if "answered_at" in entry}
+    offsets = {host.name: clock_offset(host) for host in hosts if host.answered_at}
     wrong = {name: offset for name, offset in offsets.items() if abs(offset) > tolerance}
     if len(wrong) > 1 and len(wrong) == len(hosts) and max(wrong.values()) - min(wrong.values()) <= tolerance:
         offset = min(wrong.values(), key=abs)
@@ -212,11 +219,10 @@ def clock_problems(hosts: Hosts, tolerance: float) -> t.Iterator[Problem | str]:
 
 def other_etcd_problems(hosts: Hosts, members: t.Sequence[str]) -> t.Iterator[Problem]:
     """Members on whose hosts the etcd of something else runs."""
-    for name in members:
-        data = hosts[name]["host"].get("other_etcd") if name in hosts else ""
-        if data:
+    for host in hosts:
+        if host.name in members and (data := host.facts.get("other_etcd")):
             yield (
-                name,
+                host.name,
                 f"etcd.service runs there already, for something else: it has {data}. Take the host out of the group"
                 " of etcd members, or move that data away and run 'systemctl disable --now etcd.service'.",
             )
@@ -252,8 +258,29 @@ def group_problems(wanted: t.Iterable[str], groups: t.Iterable[str]) -> t.Iterat
 # --- all together ----------------------------------------------------------------------------------------------
 
 
-def _hostname(entry: t.Mapping[str, t.Any]) -> str:
-    return str(entry.get("hostname") or entry["host"]["hostname"])
+def _hostname(host: Host) -> str:
+    return str(host.values["bootstrap_hostname"] or host.facts["hostname"])
+
+
+def _is_member(host: Host, cluster: Cluster) -> bool:
+    return host.name in cluster.group(host.values["etcd_group"])
+
+
+def _addresses(host: Host, cluster: Cluster, roles: t.Collection[str]) -> dict[str, str]:
+    """Where other hosts are to reach a host, by the variable that says so."""
+    variables = ["bootstrap_address", *(["pki_address"] if "pki" in roles else [])]
+    # role etcd judges its members by itself
+    variables += ["etcd_address"] if _is_member(host, cluster) and "etcd" not in roles else []
+    return {variable: address(host, variable) for variable in variables}
+
+
+def _ports(host: Host, cluster: Cluster) -> list[dict[str, t.Any]]:
+    """The ports that a host needs, each with its unit."""
+    asked = Bootstrap.of(host.values).ports
+    if asked is not None:
+        return asked
+    ports = [host.values[f"etcd_{kind}_port"] for kind in ("client", "peer", "metrics")]
+    return [{"port": port, "unit": "etcd.service"} for port in ports if port and _is_member(host, cluster)]
 
 
 def together(problems: t.Iterable[Problem]) -> list[str]:
@@ -270,57 +297,58 @@ def refusal(problems: t.Iterable[str], begun: bool) -> str:
     :arg begun: whether the play may have changed something before
     """
     listed = "\n".join(f"- {problem}" for problem in problems)
-    return f"{'' if begun else 'Nothing was changed. '}This has to be put right first:\n{listed}"
+    return f"{'' if begun else 'Nothing was changed. '}Preflight failed:\n{listed}"
 
 
-def _host_problems(name: str, entry: t.Mapping[str, t.Any], systems: t.Mapping[str, t.Any]) -> t.Iterator[Problem]:
-    host = entry["host"]
-    if host.get("user_id"):
+def _host_problems(
+    host: Host,
+    cluster: Cluster,
+    addresses: t.Mapping[str, str],
+    systems: t.Mapping[str, t.Any],
+    errors: t.Iterable[str],
+) -> t.Iterator[str]:
+    if user := host.facts.get("user_id"):
         # who is not root does not see enough of the host to judge the rest
         yield (
-            name,
-            f"modules run as user {host['user_id']}, not as root; set ansible_become: true for a user who may use sudo"
-            " (with --ask-become-pass if that asks for a password), or log in as root.",
+            f"modules run as user {user}, not as root; set ansible_become: true for a user who may use sudo"
+            " (with --ask-become-pass if that asks for a password), or log in as root."
         )
         return
-    checks = (
-        system_problems(host, systems),
-        python_problems(host, PYTHON),
-        machine_id_problems(host),
-        hostname_problems(_hostname(entry)),
-        address_problems(host, entry.get("addresses") or {}),
-        port_problems(host, entry.get("ports") or []),
-        entry.get("errors") or [],
-    )
-    for check in checks:
-        for sentence in check:
-            yield name, str(sentence)
+    yield from system_problems(host, systems)
+    yield from python_problems(host, PYTHON)
+    yield from machine_id_problems(host)
+    yield from hostname_problems(_hostname(host))
+    yield from address_problems(host, addresses)
+    yield from port_problems(host, _ports(host, cluster))
+    yield from errors
 
 
 def problems(
-    hosts: Hosts,
-    etcd_group: str = "etcd",
-    etcd_members: t.Sequence[str] = (),
-    etcd_allow_even: bool = False,
-    systems: t.Mapping[str, t.Any] | None = None,
-    clock_tolerance: float = 5,
+    hosts: Hosts, cluster: Cluster, roles: t.Collection[str], errors: t.Mapping[str, t.Sequence[str]]
 ) -> list[str]:
     """Everything that is wrong with hosts, each in one sentence; hosts with the same problem share one.
 
-    :arg hosts: by name in the inventory, each with C(host), what M(flotilla.cluster.host_info) returned, and perhaps
-        C(hostname) it is to get, C(addresses) by the variable that gives them, C(ports) that it needs as C(port),
-        C(proto) and C(unit), C(errors) found before, C(asked_at) and C(answered_at) of the controller's clock
-    :arg systems: accepted versions by the id of os-release; without any all are
+    :arg hosts: those that were looked at; the variables of the first one say what holds for all
+    :arg roles: names of the roles that the play runs
+    :arg errors: what those have found, by host
     """
-    of_hosts = [problem for name, entry in hosts.items() for problem in _host_problems(name, entry, systems or {})]
-    of_hosts += other_etcd_problems(hosts, etcd_members)
-    clocks = list(clock_problems(hosts, float(clock_tolerance)))
+    values, asked = hosts[0].values, Bootstrap.of(hosts[0].values)
+    group = values["etcd_group"] if asked.etcd_group is None else asked.etcd_group
+    systems = distributions.ACCEPTED if asked.systems is None else asked.systems
+    addresses = {host.name: _addresses(host, cluster, roles) for host in hosts}
+    of_hosts = [
+        (host.name, sentence)
+        for host in hosts
+        for sentence in _host_problems(host, cluster, addresses[host.name], systems, errors.get(host.name, ()))
+    ]
+    of_hosts += other_etcd_problems(hosts, cluster.group(group))
+    clocks = list(clock_problems(hosts, float(asked.clock_tolerance)))
     of_hosts += [problem for problem in clocks if not isinstance(problem, str)]
     return [
-        *etcd_problems(etcd_group, etcd_members, etcd_allow_even),
+        *etcd_problems(group, cluster.group(group), values["etcd_allow_even"] or "etcd" in roles),
         *shared_machine_ids(hosts),
         *shared_names(hosts),
-        *shared_addresses(hosts),
+        *shared_addresses(addresses),
         *(problem for problem in clocks if isinstance(problem, str)),
         *together(of_hosts),
     ]

@@ -7,51 +7,45 @@
 from __future__ import annotations
 
 import copy
+import dataclasses
 import typing as t
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import preflight
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
+from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
 
 NOW = 1_800_000_000.0
 SYSTEMS = {"debian": ["12", "13"], "ubuntu": ["22.04", "24.04"]}
 MEMBERS = ["core-01", "core-02", "core-03"]
 
 
-def host(number: int, **more: t.Any) -> dict[str, t.Any]:
-    """A host that is fine, and what is wanted of it; `more` goes over what host_info says."""
+DEFAULTS = planned.host(bootstrap_systems=SYSTEMS).values
+
+
+def host(number: int, **more: t.Any) -> Host:
+    """A host that is fine, whose facts and variables a test may change; `more` goes over what host_info says."""
     address = f"192.0.2.{10 + number}"
-    found = {
-        "os": {"id": "debian", "version_id": "12", "codename": "bookworm", "pretty_name": "Debian GNU/Linux 12"},
-        "python": "3.11.2",
-        "machine_id": f"{number:032x}",
-        "boot_id": f"boot-{number}",
-        "hostname": f"core-{number:02}",
-        "init": "systemd",
-        "time": NOW,
-        "addresses": [address, f"2001:db8::{number}", "fe80::1%eth0"],
-        "listening": [
-            {"proto": "tcp", "port": 22, "address": "0.0.0.0", "process": "sshd", "pid": 1, "unit": "ssh.service"}
-        ],
-    }
-    return {
-        "host": {**found, **more},
-        "hostname": "",
-        "addresses": {"etcd_address": address},
-        "ports": [{"port": 2379, "unit": "etcd.service"}, {"port": 2380, "unit": "etcd.service", "proto": "tcp"}],
-        "asked_at": NOW - 0.5,
-        "answered_at": NOW + 0.5,
-        "errors": [],
-    }
+    ssh = {"proto": "tcp", "port": 22, "address": "0.0.0.0", "process": "sshd", "pid": 1, "unit": "ssh.service"}
+    addresses = [address, f"2001:db8::{number}", "fe80::1%eth0"]
+    facts = planned.facts(number, addresses=addresses, listening=[ssh], asked_at=NOW - 0.5, **more)
+    values = {**DEFAULTS, "ansible_host": None, "bootstrap_address": address, "etcd_address": address}
+    return Host(f"core-{number:02}", values, facts, answered_at=NOW + 0.5)
 
 
-def three() -> dict[str, dict[str, t.Any]]:
+def three() -> dict[str, t.Any]:
     return {f"core-{number:02}": host(number) for number in (1, 2, 3)}
 
 
-def problems(hosts: dict[str, t.Any], **more: t.Any) -> list[str]:
-    before = copy.deepcopy(hosts)
-    found: list[str] = preflight.problems(hosts, **{"etcd_members": MEMBERS, "systems": SYSTEMS, **more})
-    assert hosts == before, "a decision leaves its input alone"
+def problems(hosts, etcd_members=MEMBERS, roles=(), errors=None, **variables: t.Any) -> list[str]:
+    """What is wrong when all hosts have these variables."""
+    named = {
+        name: dataclasses.replace(one, name=name, values={**one.values, **variables}) for name, one in hosts.items()
+    }
+    before = copy.deepcopy(named)
+    cluster = Cluster(named, {"etcd": etcd_members}, list(named))
+    found: list[str] = preflight.problems(list(named.values()), cluster, roles, errors or {})
+    assert named == before, "a decision leaves its input alone"
     return found
 
 
@@ -61,7 +55,7 @@ def test_good_hosts_have_no_problem() -> None:
 
 def test_our_own_units_may_hold_their_ports() -> None:
     hosts = three()
-    hosts["core-01"]["host"]["listening"] += [
+    hosts["core-01"].facts["listening"] += [
         {"proto": "tcp", "port": 2379, "address": "::", "process": "etcd", "pid": 9, "unit": "etcd.service"},
         {"proto": "udp", "port": 2380, "address": "::", "process": "other", "pid": 8, "unit": "other.service"},
     ]
@@ -72,7 +66,7 @@ def test_who_is_not_root_is_told_so_and_nothing_that_only_root_could_see() -> No
     hosts = three()
     holder = {"proto": "tcp", "port": 2379, "address": "::", "process": "", "pid": 0, "unit": ""}
     for entry in hosts.values():
-        entry["host"].update(user_id=1000, listening=[holder])
+        entry.facts.update(user_id=1000, listening=[holder])
     (said,) = problems(hosts)
     assert said.startswith("core-01, core-02, core-03: modules run as user 1000, not as root; set ansible_become: true")
 
@@ -80,7 +74,7 @@ def test_who_is_not_root_is_told_so_and_nothing_that_only_root_could_see() -> No
 def test_the_etcd_of_something_else_is_left_alone() -> None:
     hosts = {**three(), "core-04": host(4, other_etcd="3 keys")}
     assert problems(hosts) == []
-    hosts["core-02"]["host"]["other_etcd"] = "12 keys"
+    hosts["core-02"].facts["other_etcd"] = "12 keys"
     (said,) = problems(hosts)
     assert said.startswith("core-02: etcd.service runs there already, for something else: it has 12 keys.")
 
@@ -148,28 +142,28 @@ def test_the_etcd_of_something_else_is_left_alone() -> None:
 )
 def test_a_host_that_is_not_fine(change: dict[str, t.Any], sentence: str) -> None:
     hosts = three()
-    hosts["core-02"]["host"].update(change)
+    hosts["core-02"].facts.update(change)
     assert problems(hosts) == [f"core-02: {sentence}"]
 
 
 @pytest.mark.parametrize("version", ["3.9", "3.9.0", "3.10.13", "3.13.0rc1", "4.0"])
 def test_newer_pythons_are_fine(version: str) -> None:
     hosts = three()
-    hosts["core-02"]["host"]["python"] = version
+    hosts["core-02"].facts["python"] = version
     assert problems(hosts) == []
 
 
 @pytest.mark.parametrize("name", ["a", "A1", "core-02.example.org", "1", "192", "x" * 63])
 def test_host_names_after_rfc_1123(name: str) -> None:
     hosts = three()
-    hosts["core-02"]["hostname"] = name
+    hosts["core-02"].values["bootstrap_hostname"] = name
     assert problems(hosts) == []
 
 
 @pytest.mark.parametrize("name", ["-a", "a-", "a..b", "a_b", "x" * 64, "ä", "a b", "a.", ".".join(["x" * 60] * 5)])
 def test_names_that_are_no_host_names(name: str) -> None:
     hosts = three()
-    hosts["core-02"]["hostname"] = name
+    hosts["core-02"].values["bootstrap_hostname"] = name
     (problem,) = problems(hosts)
     assert problem.startswith(f"core-02: the name {name!r} is no host name")
 
@@ -203,13 +197,13 @@ def test_names_that_are_no_host_names(name: str) -> None:
 )
 def test_an_address_that_cannot_be(address: str, sentence: str) -> None:
     hosts = three()
-    hosts["core-02"]["addresses"]["etcd_address"] = address
+    hosts["core-02"].values["etcd_address"] = address
     assert problems(hosts) == [f"core-02: {sentence}"]
 
 
 def test_one_wrong_address_in_two_variables_is_told_once() -> None:
     hosts = three()
-    hosts["core-02"]["addresses"] = {"etcd_address": "127.0.0.1", "bootstrap_address": "127.0.0.1"}
+    hosts["core-02"].values.update(etcd_address="127.0.0.1", bootstrap_address="127.0.0.1")
     assert problems(hosts) == [
         "core-02: bootstrap_address and etcd_address '127.0.0.1' cannot be reached by other hosts;"
         " give an address of its network card."
@@ -218,13 +212,14 @@ def test_one_wrong_address_in_two_variables_is_told_once() -> None:
 
 def test_an_address_may_be_written_in_another_way() -> None:
     hosts = three()
-    hosts["core-02"]["addresses"]["etcd_address"] = "2001:0DB8:0:0::2"
+    hosts["core-02"].values["etcd_address"] = "2001:0DB8:0:0::2"
     assert problems(hosts) == []
 
 
 def test_a_port_that_two_units_want() -> None:
     hosts = three()
-    hosts["core-03"]["ports"].append({"port": "2379", "unit": "fleet.service"})
+    wanted = [{"port": 2379, "unit": "etcd.service"}, {"port": "2379", "unit": "fleet.service"}]
+    hosts["core-03"].values["bootstrap_ports"] = wanted
     assert problems(hosts) == [
         "core-03: tcp port 2379 is wanted by etcd.service and by fleet.service; give each a port of its own."
     ]
@@ -233,7 +228,7 @@ def test_a_port_that_two_units_want() -> None:
 @pytest.mark.parametrize("port", [0, -1, 65536])
 def test_a_port_that_does_not_exist(port: int) -> None:
     hosts = three()
-    hosts["core-03"]["ports"] = [{"port": port, "unit": "etcd.service", "proto": "udp"}]
+    hosts["core-03"].values["bootstrap_ports"] = [{"port": port, "unit": "etcd.service", "proto": "udp"}]
     assert problems(hosts) == [f"core-03: udp port {port} for etcd.service does not exist; ports go from 1 to 65535."]
 
 
@@ -242,7 +237,7 @@ def test_a_port_that_does_not_exist(port: int) -> None:
 
 def test_a_cloned_machine() -> None:
     hosts = three()
-    hosts["core-03"]["host"]["machine_id"] = hosts["core-02"]["host"]["machine_id"]
+    hosts["core-03"].facts["machine_id"] = hosts["core-02"].facts["machine_id"]
     assert problems(hosts) == [
         f"core-02, core-03: they share the machine-id {2:032x} (cloned image?). Run"
         " 'systemd-id128 new > /etc/machine-id' on all but one of them and reboot it."
@@ -251,7 +246,7 @@ def test_a_cloned_machine() -> None:
 
 def test_a_machine_that_is_in_the_inventory_twice() -> None:
     hosts = three()
-    hosts["core-03"]["host"].update(machine_id=f"{2:032x}", boot_id="boot-2")
+    hosts["core-03"].facts.update(machine_id=f"{2:032x}", boot_id="boot-2")
     assert problems(hosts) == [
         f"core-02, core-03: they are one and the same machine (machine-id {2:032x}, same boot);"
         " check ansible_host and remove all but one from the inventory."
@@ -260,11 +255,11 @@ def test_a_machine_that_is_in_the_inventory_twice() -> None:
 
 def test_names_that_differ_only_in_case() -> None:
     hosts = three()
-    hosts["core-03"]["host"]["hostname"] = "CORE-02"
+    hosts["core-03"].facts["hostname"] = "CORE-02"
     assert problems(hosts) == [
         "core-02, core-03: they share the host name 'core-02'; set bootstrap_hostname for each, or rename them."
     ]
-    hosts["core-03"]["hostname"] = "core-three"
+    hosts["core-03"].values["bootstrap_hostname"] = "core-three"
     assert problems(hosts) == []
     hosts["CORE-02"] = host(4)
     assert problems(hosts) == [
@@ -275,18 +270,17 @@ def test_names_that_differ_only_in_case() -> None:
 def test_one_address_for_two_hosts_is_told_once() -> None:
     hosts = three()
     for name in ("core-02", "core-03"):
-        hosts[name]["addresses"] = {"etcd_address": "192.0.2.12", "pki_address": "192.0.2.12"}
-        hosts[name]["host"]["addresses"] = ["192.0.2.12"]
-    assert problems(hosts) == [
+        hosts[name].values.update(etcd_address="192.0.2.12", pki_address="192.0.2.12")
+        hosts[name].facts["addresses"] += ["192.0.2.12"]
+    hosts["core-01"].values["pki_address"] = "192.0.2.11"
+    assert problems(hosts, roles=["pki"]) == [
         "core-02, core-03: they have the same etcd_address and pki_address, 192.0.2.12; give each its own."
     ]
 
 
 def test_hosts_with_the_same_problem_share_a_sentence() -> None:
-    hosts = three()
-    for name in ("core-01", "core-03"):
-        hosts[name]["errors"] = ["value of docker_restart must be one of: auto, defer, never, got: perhaps"]
-    assert problems(hosts) == [
+    wrong = ["value of docker_restart must be one of: auto, defer, never, got: perhaps"]
+    assert problems(three(), errors={"core-01": wrong, "core-03": wrong}) == [
         "core-01, core-03: value of docker_restart must be one of: auto, defer, never, got: perhaps"
     ]
 
@@ -296,23 +290,23 @@ def test_hosts_with_the_same_problem_share_a_sentence() -> None:
 
 def test_a_slow_answer_is_no_proof_of_a_wrong_clock() -> None:
     hosts = three()
-    hosts["core-02"].update(asked_at=NOW - 60, answered_at=NOW + 60)
-    hosts["core-02"]["host"]["time"] = NOW - 59
+    hosts["core-02"] = dataclasses.replace(hosts["core-02"], answered_at=NOW + 60)
+    hosts["core-02"].facts.update(asked_at=NOW - 60, time=NOW - 59)
     assert problems(hosts) == []
 
 
 def test_the_tolerance_counts() -> None:
     hosts = three()
-    hosts["core-02"]["host"]["time"] = NOW + 9
-    assert problems(hosts, clock_tolerance=10) == []
-    assert len(problems(hosts, clock_tolerance=8)) == 1
+    hosts["core-02"].facts["time"] = NOW + 9
+    assert problems(hosts, bootstrap_clock_tolerance=10) == []
+    assert len(problems(hosts, bootstrap_clock_tolerance=8)) == 1
 
 
 @pytest.mark.parametrize(("shift", "relation"), [(100, "behind"), (-100, "ahead of")])
 def test_when_all_agree_the_controller_is_wrong(shift: float, relation: str) -> None:
     hosts = three()
     for number, entry in enumerate(hosts.values()):
-        entry["host"]["time"] = NOW + shift + number
+        entry.facts["time"] = NOW + shift + number
     (problem,) = problems(hosts)
     assert problem.startswith("The controller's clock is ")
     assert f" s {relation} those of all hosts, which agree with each other" in problem
@@ -324,9 +318,7 @@ def test_one_host_alone_does_not_outvote_the_controller() -> None:
 
 
 def test_hosts_without_clock_readings_are_not_judged() -> None:
-    hosts = three()
-    for entry in hosts.values():
-        del entry["asked_at"], entry["answered_at"]
+    hosts = {name: dataclasses.replace(one, answered_at=0.0) for name, one in three().items()}
     assert problems(hosts) == []
 
 
@@ -367,7 +359,7 @@ def test_the_number_of_members(count: int, sentence: str | None) -> None:
     assert problems(three(), etcd_members=members) == ([sentence] if sentence else [])
     allowed = problems(three(), etcd_members=members, etcd_allow_even=True)
     assert allowed == ([sentence] if count == 0 else [])
-    assert problems(three(), etcd_members=members, etcd_group="") == []
+    assert problems(three(), etcd_members=members, bootstrap_etcd_group="") == []
 
 
 # --- all at once --------------------------------------------------------------------------------------------------
@@ -375,9 +367,9 @@ def test_the_number_of_members(count: int, sentence: str | None) -> None:
 
 def test_everything_is_named_at_once() -> None:
     hosts = three()
-    hosts["core-01"]["host"].update(init="runit", python="3.6.8")
-    hosts["core-02"]["host"].update(hostname="core-01", time=NOW + 100)
-    hosts["core-03"]["addresses"]["etcd_address"] = "nowhere"
+    hosts["core-01"].facts.update(init="runit", python="3.6.8")
+    hosts["core-02"].facts.update(hostname="core-01", time=NOW + 100)
+    hosts["core-03"].values["bootstrap_address"] = "nowhere"
     found = problems(hosts, etcd_members=["core-01", "core-02"])
     assert len(found) == 6
     for part in ("2 etcd members", "share the host name", "the clock", "process 1", "Python is 3.6.8", "'nowhere'"):

@@ -22,7 +22,6 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts impor
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
 
 OURS = "/opt/flotilla/python"
-NOW = 1_800_000_000.0
 
 
 class System(t.NamedTuple):
@@ -104,20 +103,8 @@ def of_docker(one: Host) -> docker.Plan:
 
 def problems(name: str, **given: t.Any) -> list[str]:
     """What role bootstrap says of a host of that system where all else is fine."""
-    found = {
-        "os": parse_os_release(SYSTEMS[name].release),
-        "python": SYSTEMS[name].python or "3.13.5",
-        "machine_id": f"{1:032x}",
-        "boot_id": "boot-1",
-        "hostname": "core-01",
-        "init": "systemd",
-        "time": NOW,
-        "addresses": ["192.0.2.11"],
-        "listening": [],
-    }
-    entry = {"host": found, "addresses": {"etcd_address": "192.0.2.11"}, "asked_at": NOW, "answered_at": NOW}
-    systems = given.get("bootstrap_systems", distributions.ACCEPTED)
-    return preflight.problems({"core-01": entry}, etcd_members=["core-01"], systems=systems)
+    one = host(1, {"os": parse_os_release(SYSTEMS[name].release), "python": SYSTEMS[name].python or "3.13.5"}, **given)
+    return preflight.problems([one], cluster(one), [], {})
 
 
 @pytest.mark.parametrize("name", ACCEPTED)
