@@ -18,8 +18,8 @@ from ..plugin_utils._plan.hosts import Cluster, Host
 
 #: Files of functions, in plugin_utils/_plan
 ABOUT = [
-    *("cloud_config", "compose", "discovery", "etcd_scale", "etcd_token", "etcd_upgrade"),
-    *("from_git", "netboot", "packages", "reset", "service"),
+    *("cloud_config", "compose", "discovery", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot"),
+    *("packages", "python", "reset", "service"),
 ]
 
 

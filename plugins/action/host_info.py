@@ -25,6 +25,8 @@ class ActionModule(ActionBase):
         """Return what RETURN of the module describes."""
         action: t.Any = self  # ansible-core's plugins have no annotations
         arguments = dict(self._task.args)
+        if results := arguments.pop("installed", None):
+            return {**look.with_installed((task_vars or {})["__flotilla_look"], results), "_ansible_no_log": True}
         assumed, role = arguments.pop("assumed", None), arguments.pop("role", "")
         if not boolean(arguments.pop("settings", False)):
             return {**super().run(tmp, task_vars), **action._execute_module(module_args=arguments, task_vars=task_vars)}

@@ -30,8 +30,8 @@ options:
     description: What to decide about.
     type: str
     choices:
-      [cloud_config, compose, discovery, etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages, reset,
-       service]
+      [cloud_config, compose, discovery, etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages, python,
+       reset, service]
     required: true
   given:
     description: What the function has to know beside variables, by the names of its arguments.

@@ -46,6 +46,12 @@ options:
       - With O(settings) what is taken for granted of a machine that cannot be asked, because it boots for the first
         time later.
     type: dict
+  installed:
+    description:
+      - For the roles of this collection, results of tasks that have installed packages. The host is not asked; the
+        answer is the one that they have registered before, with these packages.
+    type: list
+    elements: dict
   role:
     description: With O(settings) the role that asks. It is returned, to tell hosts that run it from others of the play.
     type: str
@@ -276,15 +282,15 @@ def main() -> None:
             # the action's own
             "settings": {"type": "bool", "default": False},
             "assumed": {"type": "dict"},
+            "installed": {"type": "list", "elements": "dict"},
             "role": {"type": "str", "default": ""},
             "asked_at": {"type": "float"},
         },
         supports_check_mode=True,
     )
     asked_at = module.params.pop("asked_at")
-    module.params.pop("settings")
-    module.params.pop("assumed")
-    module.params.pop("role")
+    for name in ("settings", "assumed", "installed", "role"):
+        module.params.pop(name)
     try:
         host = read_host(**module.params)
     except ValueError as error:

@@ -53,6 +53,16 @@ def test_a_service_can_run_a_release_on_a_host_whose_umask_is_strict(tmp_path: P
     assert modes == {"9": "0o755", "doc": "0o755", "README": "0o644", "etcd": "0o755"}
 
 
+@pytest.mark.parametrize(("name", "reason"), [("etcd.tar.gz", "it was e3b0c44298fc"), ("none", "No such file")])
+def test_an_archive_that_is_not_the_one_asked_for_is_refused(tmp_path: Path, name: str, reason: str) -> None:
+    (tmp_path / "etcd.tar.gz").touch()
+    wanted = {"name": "etcd", "url": str(tmp_path / name), "sha256": "1" * 64, "archive": str(tmp_path / "cache/a")}
+    included = {"name": "flotilla.cluster.bootstrap", "tasks_from": "fetch_release", "rolespec_validate": False}
+    said = run(tmp_path, [{"ansible.builtin.include_role": included}], fails=True, vars={"bootstrap_release": wanted})
+    for part in (reason, "nothing was installed; correct etcd_release_url or etcd_release_sha256"):
+        assert part in " ".join(said.split())
+
+
 def test_hosts_get_certificates_of_their_own_batch_by_batch(tmp_path: Path) -> None:
     told = str(tmp_path / "{{ inventory_hostname }}.json")
     tell = {"content": "{{ __pki_signed.signed | to_json }}", "dest": told, "mode": "0600"}
@@ -144,10 +154,10 @@ def test_one_host_without_its_packages_fails_alone_and_dead_repositories_are_nam
     (tmp_path / "apt-get").chmod(0o755)
     install = tmp_path / "role/tasks/install.yml"
     install.write_text(install.read_text().replace("ansible.builtin.apt:", "apt_stub:"))
+    wanted = "{{ 'nowhere' if inventory_hostname == 'bad' else 'there' }}"
     variables = {
-        "__flotilla_look": {"host": {"packages": {}, "apt_cache_age": 5}},
-        "bootstrap_apt_cache_valid": 10,
-        "__bootstrap_missing": ["{{ 'nowhere' if inventory_hostname == 'bad' else 'there' }}"],
+        "__flotilla_look": {"host": {"packages": {}}},
+        "__bootstrap_install": {"missing": [wanted], "by": "apt", "update_lists": False},
     }
     said = run(
         tmp_path,
@@ -156,7 +166,6 @@ def test_one_host_without_its_packages_fails_alone_and_dead_repositories_are_nam
         fails=True,
         any_errors_fatal=True,
         environment={"PATH": f"{tmp_path}:{os.environ['PATH']}"},
-        vars_files=[str(tmp_path / "role/vars/main.yml")],
     )
     assert said.count("fatal: ") == said.count("fatal: [bad]") == 1
     assert "No package matching 'nowhere' is available" in said

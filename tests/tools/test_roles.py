@@ -66,11 +66,11 @@ def test_public_variables_begin_with_the_roles_name(role: Path) -> None:
 def test_private_variables_begin_with_two_underscores(role: Path) -> None:
     for path in role.glob("vars/*.yml"):
         for name in load(path):
-            assert name.startswith((f"__{role.name}_", "__flotilla_host")), f"{path.name}: {name}"
+            assert name.startswith(f"__{role.name}_"), f"{path.name}: {name}"
 
 
 def test_private_variables_of_other_roles_are_left_alone(role: Path) -> None:
-    shared = {"__flotilla_host", "__flotilla_look", "__flotilla_plan", "__flotilla_roles", "__flotilla_services"}
+    shared = {"__flotilla_look", "__flotilla_plan", "__flotilla_roles", "__flotilla_services"}
     for path in (*role.rglob("*.yml"), *role.rglob("*.j2")):
         names = set(re.findall(r"\b__[a-z]\w*[a-z]\b", path.read_text())) - shared
         assert [name for name in names if not name.startswith(f"__{role.name}_")] == [], path

@@ -10,7 +10,7 @@ import dataclasses
 import typing as t
 
 from .. import _variables
-from . import docker, etcd, firewall, fleet, member, pki, preflight
+from . import docker, etcd, firewall, fleet, member, packages, pki, preflight
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host
@@ -22,6 +22,7 @@ class HostPlan:
     """What one host gets.
 
     :ivar packages: packages of the distribution that it lacks
+    :ivar installation: how it gets them
     :ivar service_packages: those that role P(flotilla.cluster.service#role) has installed on other machines
     :ivar hostname: a new name, "" when it keeps its own
     :ivar etcd_access: how modules reach etcd from there
@@ -32,6 +33,7 @@ class HostPlan:
     """
 
     packages: list[str]
+    installation: packages.Plan
     service_packages: list[str]
     hostname: str
     etcd_access: Access
@@ -186,17 +188,18 @@ def _host_plan(
 ) -> HostPlan:
     asked = Bootstrap.of(host.values)
     wanted = asked.packages + asked.extra_packages if base else []
-    packages = host.missing([*wanted, *(name for part in parts.present for name in part.packages)])
+    missing = host.missing([*wanted, *(name for part in parts.present for name in part.packages)])
     of_services = host.lacking(sorted(cluster.service_packages)) if parts.fleet else []
     hostname = asked.hostname if base and asked.hostname != host.facts.get("hostname") else ""
     due = parts.pki is not None and parts.pki.due
     return HostPlan(
-        packages=packages,
+        packages=missing,
+        installation=packages.installation(host, missing, cluster.check_mode),
         service_packages=of_services,
         hostname=hostname,
         etcd_access=parts.access,
         prepare=bool(
-            packages
+            missing
             or of_services
             or hostname
             or due

@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import re
 import typing as t
 
 from .etcd import BOOTSTRAP_FILE, UNFINISHED
@@ -21,6 +22,20 @@ NEW: dict[str, t.Any] = {
     "os": {"id": "", "version_id": "", "codename": ""},
     "hostname": "",
 }
+
+SET_UP = re.compile(r"^Setting up ([^ :]+)(?::[^ ]+)? \(([^)]+)\)", re.MULTILINE)
+
+
+def with_installed(looked: t.Mapping[str, t.Any], results: t.Iterable[t.Mapping[str, t.Any]]) -> dict[str, t.Any]:
+    """What M(flotilla.cluster.host_info) has returned, with the packages that were installed since.
+
+    :arg results: of apt, which says what it sets up and so saves a second look, or of such a look
+    """
+    packages = dict(looked["host"]["packages"])
+    for result in results:
+        packages.update(SET_UP.findall(result.get("stdout", "")))
+        packages.update(result.get("host", {}).get("packages", {}))
+    return {**looked, "host": {**looked["host"], "packages": packages}}
 
 
 def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:

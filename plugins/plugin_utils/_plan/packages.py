@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What entry point C(packages) of role P(flotilla.cluster.bootstrap#role) installs."""
+"""Which packages role P(flotilla.cluster.bootstrap#role) installs, and how."""
 
 from __future__ import annotations
 
@@ -14,13 +14,31 @@ from .settings import Bootstrap
 
 @dataclasses.dataclass(frozen=True)
 class Plan:
-    """The packages that a host lacks, by the names of its distribution."""
+    """What a host is to get.
+
+    :ivar missing: the packages that it lacks, by the names of its distribution
+    :ivar by: C(apt), C(package) for any other manager, or C(nobody) where check mode cannot ask apt
+    :ivar update_lists: whether apt's lists are too old to install from
+    """
 
     problems: list[str]
     missing: list[str]
+    by: str
+    update_lists: bool
 
 
-def plan(host: Host, _cluster: Cluster, _controller: Controller) -> Plan:
-    """Decide about one host."""
+def installation(host: Host, missing: list[str], check_mode: bool) -> Plan:
+    """How a host gets the packages that it lacks."""
+    if not host.has_apt:
+        return Plan([], missing, "package", False)
+    # The apt module needs python3-apt. It installs that itself, but not in check mode, where it fails instead.
+    blind = check_mode and "python3-apt" not in host.packages
+    age = host.facts.get("apt_cache_age")
+    old = age is None or age > host.values["bootstrap_apt_cache_valid"]
+    return Plan([], missing, "nobody" if blind else "apt", old)
+
+
+def plan(host: Host, cluster: Cluster, _controller: Controller) -> Plan:
+    """Decide about one host, for entry point C(packages)."""
     asked = Bootstrap.of(host.values)
-    return Plan([], host.missing(asked.packages + asked.extra_packages))
+    return installation(host, host.missing(asked.packages + asked.extra_packages), cluster.check_mode)

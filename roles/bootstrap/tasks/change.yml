@@ -2,8 +2,8 @@
 - name: change | Install packages
   ansible.builtin.include_tasks: install.yml
   vars:
-    __bootstrap_missing: "{{ __flotilla_plan.hosts[inventory_hostname].packages }}"
-  when: __bootstrap_missing | length > 0
+    __bootstrap_install: "{{ __flotilla_plan.hosts[inventory_hostname].installation }}"
+  when: __bootstrap_install.missing | length > 0
 
 - name: change | Name the host
   ansible.builtin.hostname:

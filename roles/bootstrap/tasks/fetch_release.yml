@@ -27,10 +27,7 @@
 - name: fetch_release | Refuse an archive that is not the one asked for
   ansible.builtin.fail:
     msg: >-
-      {{ 'the archive at ' ~ bootstrap_release.url ~ ' has another SHA-256 (' ~ (__bootstrap_fetched.msg
-      | regex_search('it was ([0-9a-f]{64})', '\1') | default(['unknown'], true) | first) ~ ') than '
-      ~ bootstrap_release.name ~ '_release_sha256 (' ~ bootstrap_release.sha256
-      ~ '): nothing was installed; correct the one that is wrong' if 'did not match' in __bootstrap_fetched.msg
-      else 'cannot get the archive at ' ~ bootstrap_release.url ~ ' (' ~ __bootstrap_fetched.msg ~ '): correct '
-      ~ bootstrap_release.name ~ '_release_url' }}
+      cannot get an archive with the SHA-256 {{ bootstrap_release.sha256 }} at {{ bootstrap_release.url }}
+      ({{ __bootstrap_fetched.msg }}): nothing was installed; correct {{ bootstrap_release.name }}_release_url or
+      {{ bootstrap_release.name }}_release_sha256
   when: __bootstrap_fetched.state | default('') != 'file' or 'did not match' in __bootstrap_fetched.msg

@@ -1,10 +1,11 @@
 ---
+# What it takes is __bootstrap_install, a decision of _plan/packages.py.
 - name: install | Install what is missing, with dnf or whatever the system has
-  when: not __bootstrap_deb
+  when: __bootstrap_install.by == 'package'
   block:
     - name: install | Install
       ansible.builtin.package:
-        name: "{{ __bootstrap_missing }}"
+        name: "{{ __bootstrap_install.missing }}"
 
     - name: install | Look at what is installed now
       flotilla.cluster.host_info:
@@ -13,15 +14,15 @@
       register: __bootstrap_now
 
 - name: install | Install what is missing, with apt
-  when: __bootstrap_deb and not __bootstrap_blind
+  when: __bootstrap_install.by == 'apt'
   block:
     - name: install | Get new package lists in place of old ones
       ansible.builtin.include_tasks: update.yml
-      when: __bootstrap_lists_old
+      when: __bootstrap_install.update_lists
 
     - name: install | Install from the lists at hand
       ansible.builtin.apt: &apt
-        name: "{{ __bootstrap_missing }}"
+        name: "{{ __bootstrap_install.missing }}"
         install_recommends: false
         # what the machine has stays
         fail_on_autoremove: true
@@ -44,12 +45,11 @@
 
 - name: install | Predict what would be installed
   ansible.builtin.debug:
-    msg: "apt would install {{ __bootstrap_missing | join(', ') }} and what they depend on."
+    msg: "apt would install {{ __bootstrap_install.missing | join(', ') }} and what they depend on."
   changed_when: true
-  when: __bootstrap_blind
+  when: __bootstrap_install.by == 'nobody'
 
 - name: install | Remember what was installed
-  ansible.builtin.set_fact:
-    __flotilla_look: "{{ __flotilla_look | combine({'host': {'packages': __bootstrap_set_up}}, recursive=true) }}" # noqa: var-naming[no-role-prefix]
-  no_log: true # passwords are among the variables
-  when: __bootstrap_set_up | length > 0
+  flotilla.cluster.host_info:
+    installed: ["{{ __bootstrap_now }}", "{{ __bootstrap_apt }}", "{{ __bootstrap_apt_again }}"]
+  register: __flotilla_look # noqa: var-naming[no-role-prefix] all roles share it

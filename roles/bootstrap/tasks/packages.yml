@@ -12,5 +12,5 @@
 - name: packages | Install them
   ansible.builtin.include_tasks: install.yml
   vars:
-    __bootstrap_missing: "{{ __bootstrap_packages.missing }}"
-  when: __bootstrap_missing | length > 0
+    __bootstrap_install: "{{ __bootstrap_packages }}"
+  when: __bootstrap_install.missing | length > 0

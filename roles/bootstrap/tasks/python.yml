@@ -1,5 +1,10 @@
 ---
 # Entry point for hosts that may have no Python: nothing before it may need one. One call where there is a Python.
+- name: python | Decide where it comes from
+  flotilla.cluster.decision:
+    about: python
+  register: __bootstrap_python
+
 - name: python | Bring the archive to the controller
   ansible.builtin.include_tasks: fetch_release.yml
   vars:
@@ -8,16 +13,16 @@
       version: ""
       url: "{{ bootstrap_python_release_url }}"
       sha256: "{{ bootstrap_python_release_sha256 }}"
-      archive: "{{ __bootstrap_python_archive }}"
+      archive: "{{ __bootstrap_python.archive }}"
       directory: "{{ bootstrap_python_directory }}"
-  when: bootstrap_python_release_url is match('https?://')
+  when: __bootstrap_python.download
 
 - name: python | Have a Python
   flotilla.cluster.python_push:
-    archive: "{{ __bootstrap_python_archive | default(omit, true) }}"
+    archive: "{{ __bootstrap_python.archive | default(omit, true) }}"
     sha256: "{{ bootstrap_python_release_sha256 | default(omit, true) }}"
     directory: "{{ bootstrap_python_directory }}"
-    minimum: "{{ __bootstrap_python }}"
+    minimum: "{{ __bootstrap_python.minimum }}"
   register: __bootstrap_pushed
 
 - name: python | Use it for the rest of the play

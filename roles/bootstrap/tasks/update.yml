@@ -18,6 +18,5 @@
   ansible.builtin.debug:
     msg: >-
       WARNING: apt has no new lists of some repositories and goes on with those at hand. Repair these repositories, or remove
-      them from /etc/apt: {{ __bootstrap_updated.stderr_lines | select('match', '[EW]: ') | reject('search', 'Some index files')
-      | map('regex_replace', '^[EW]: (Failed to fetch )?', '') | join('; ') }}
+      them from /etc/apt: {{ __bootstrap_updated.stderr }}
   when: __bootstrap_updated.rc | default(0) != 0
