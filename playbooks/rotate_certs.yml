@@ -50,7 +50,6 @@
     - name: Make new certificates
       ansible.builtin.include_role:
         name: flotilla.cluster.pki
-        tasks_from: work
         rolespec_validate: false
       vars:
         pki_reissue_before: "{{ hostvars[groups[etcd_group | default('etcd')] | first].rotate_certs_since }}"

@@ -13,7 +13,6 @@
 - name: rotate_authorities | Bring them to the hosts
   ansible.builtin.include_role:
     name: flotilla.cluster.pki
-    tasks_from: work
     rolespec_validate: false
 
 - name: rotate_authorities | Restart members that do not know them, one at a time

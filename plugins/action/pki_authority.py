@@ -41,6 +41,7 @@ ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "authority_days": {"type": "int", "default": 3650},
     "days": {"type": "int", "default": 365},
     "requests": {"type": "dict", "default": {}},
+    "requests_in": {"type": "str"},
     "rotation": {"type": "str", "choices": ["trust", "switch", "drop"]},
     "reissue_before": {"type": "str", "default": ""},
 }
@@ -213,6 +214,12 @@ def granted(asker: str, request: t.Mapping[str, t.Any]) -> _pki.Wanted:
     return wanted
 
 
+def registered(variable: str, task_vars: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
+    """The requests that hosts have registered. With C(serial) those before this batch have what they asked for."""
+    results = {name: task_vars["hostvars"].raw_get(name).get(variable) for name in task_vars["ansible_play_batch"]}
+    return {name: result["requests"] for name, result in results.items() if result and "requests" in result}
+
+
 def _blocks(path: str) -> list[bytes]:
     """The certificates in a file, each as text. Raises PkiError when there is none."""
     with open(path, "rb") as handle:
@@ -250,6 +257,8 @@ class ActionModule(ActionBase):
         result = super().run(tmp, task_vars)
         action: t.Any = self  # ansible-core's plugins have no annotations
         _validation, params = action.validate_argument_spec(argument_spec=ARGUMENTS)
+        if params["requests_in"]:
+            params["requests"] = {**params["requests"], **registered(params["requests_in"], task_vars or {})}
         try:
             with contextlib.ExitStack() as held:
                 if not self._task.check_mode:

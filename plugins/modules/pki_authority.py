@@ -55,6 +55,11 @@ options:
       - One that asks for another name or use than the certificate is to have is refused, and nothing is signed.
     type: dict
     default: {}
+  requests_in:
+    description:
+      - Name of the variable in which the hosts of the current batch have registered M(flotilla.cluster.pki_request).
+        Their requests are signed as those of O(requests) are.
+    type: str
   rotation:
     description:
       - Takes O(authorities) one step further in their rotation, instead of all else. A step that was made is not made

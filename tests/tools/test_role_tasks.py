@@ -74,7 +74,7 @@ def test_hosts_get_certificates_of_their_own_batch_by_batch(tmp_path: Path) -> N
         "pki_host_directory": str(tmp_path / "{{ inventory_hostname }}"),
     }
     after = [{"ansible.builtin.copy": tell}]
-    play(tmp_path, "pki", "work", "one,two", serial=1, vars=variables, post_tasks=after)
+    play(tmp_path, "pki", "main", "one,two", serial=1, vars=variables, post_tasks=after)
     for host in ("one", "two"):
         signed = json.loads((tmp_path / f"{host}.json").read_text())
         assert {name: list(found) for name, found in signed.items()} == {host: ["etcd-client"]}

@@ -84,7 +84,6 @@ class Plan:
     """Decisions about one host.
 
     :ivar authorities: names of the authorities to have on the controller
-    :ivar missing: those of them that are still to be made or to be renewed
     :ivar options: options of M(flotilla.cluster.pki_request)
     :ivar due: whether anything was touched on the host, is wanted in another way, or runs out
     :ivar installation: options that bring to the host what was signed for it, {} when nothing was
@@ -95,7 +94,6 @@ class Plan:
     problems: list[str]
     packages: list[str]
     authorities: list[str]
-    missing: list[str]
     options: dict[str, t.Any]
     due: bool
     installation: dict[str, t.Any]
@@ -334,9 +332,9 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
         ],
         packages=settings.packages,
         authorities=authorities,
-        missing=[name for name, text in texts.items() if not text],
         options=options,
-        due=not rests,
+        # only the host knows when its certificates were issued
+        due=not rests or settings.reissue_before != "",
         installation={} if host.signed is None else {**options, "signed": dict(host.signed)},
         services=services,
         warnings=[BY_HAND.format(", ".join(staying))] if staying else [],

@@ -8,9 +8,11 @@
     bootstrap_asking_role: pki
 
 # The first look tells where keys and certificates are as the last run left them.
-- name: Make what is missing
+- name: Install packages, and sign the certificates that are due
   ansible.builtin.include_tasks: make.yml
   when: __flotilla_plan.hosts[inventory_hostname].prepare
 
-- name: Have the host renew them
-  ansible.builtin.import_tasks: renew.yml
+- name: Have the host renew its certificates, or leave that to plays
+  flotilla.cluster.host_service:
+    services: "{{ __pki_plan.services }}"
+  when: __pki_plan.services | length > 0

@@ -14,13 +14,13 @@
     passphrase: "{{ pki_ca_passphrase }}"
     authority_days: "{{ pki_ca_days }}"
     days: "{{ pki_days }}"
-    requests: "{{ __pki_requests }}"
+    requests_in: __pki_result
   register: __pki_signed
   run_once: true
-  when: __pki_plan.missing | length > 0 or __pki_requests.values() | flatten | length > 0
 
 - name: sign | See who gets what
-  ansible.builtin.include_role:
-    name: flotilla.cluster.bootstrap
-    tasks_from: decide
-    rolespec_validate: false
+  flotilla.cluster.cluster_plan:
+    roles: "{{ __flotilla_roles | default(['pki']) }}"
+    by_group: "{{ __flotilla_roles is defined }}"
+  register: __flotilla_plan # noqa: var-naming[no-role-prefix] all roles share it
+  run_once: true

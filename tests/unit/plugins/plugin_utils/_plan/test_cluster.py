@@ -215,9 +215,26 @@ def test_an_authority_that_is_ending_is_as_good_as_missing():
     # the key of one is kept elsewhere
     found = plans.plan(hosts, Memory(**files, **{f"{folder}etcd-client-ca.key": "PRIVATE KEY"}), ROLES)
     (plan,) = found.hosts.values()
-    assert plan.pki.missing == ["etcd-client-ca"]
     assert plan.pki.options["authorities"] == {"etcd-peer-ca": pem, "etcd-client-ca": ""}
     assert plan.pki.due
+
+
+def settled(number: int = 1, seen: t.Mapping[str, t.Any] | None = None, **variables: t.Any) -> Host:
+    """A cluster's only host after a play: it has its packages and certificates, and its member runs."""
+    variables = {"etcd_source": "distribution", **variables}
+    new = decided(cluster(host(number, **variables)))[f"core-{number:02}"]
+    member = {"proto": "tcp", "port": 2380, "address": "0.0.0.0", "process": "etcd", "pid": 9, "unit": "etcd.service"}
+    has = {
+        "packages": dict.fromkeys(new.packages, "3.5.16"),
+        "seals": {"pki": {"intact": True, "wish": new.pki.options["seal"], "until": 2e9}},
+        "listening": [member],
+    }
+    return host(number, {**has, **(seen or {})}, **variables)
+
+
+def test_a_time_to_reissue_by_makes_certificates_due():
+    assert not decided(cluster(settled()))["core-01"].pki.due
+    assert decided(cluster(settled(pki_reissue_before="2026-11-23T18:00:00Z")))["core-01"].pki.due
 
 
 def having(number: int, *paths: str) -> Host:
