@@ -9,7 +9,6 @@
   vars:
     __flotilla_roles: [bootstrap, pki, etcd, docker, fleet, firewall]
     __site: "{{ __flotilla_plan.hosts[inventory_hostname] }}"
-    __site_services: "{{ __flotilla_services.services }}"
   tasks:
     - name: Look at the hosts
       flotilla.cluster.host_info:
@@ -23,10 +22,13 @@
       register: __flotilla_plan
       run_once: true
 
-    # install what is missing, sign certificates, see how etcd starts
-    - name: Prepare the hosts
-      ansible.builtin.include_tasks: tasks/site_prepare.yml
-      when: __site.prepare
+    # One task for three steps: a host that needs none of them pays for one that is skipped.
+    - name: Install what is missing, sign certificates, and let new members of etcd in
+      ansible.builtin.include_tasks: tasks/site_{{ __site_step }}.yml
+      loop: [install, certificates, members]
+      loop_control:
+        loop_var: __site_step
+      when: __site_step in __flotilla_plan.steps
 
     - name: Run etcd, docker and fleet
       flotilla.cluster.host_service:
@@ -34,10 +36,6 @@
         pki: "{{ __site.certificates }}"
       register: __flotilla_services
 
-    - name: Restart members one at a time, and see fleet through
+    - name: Roll members of etcd that have to restart, and wait for fleet
       ansible.builtin.include_tasks: tasks/site_finish.yml
-      when: >-
-        __flotilla_services.pending | length > 0
-        or (__site.etcd is not none and __site.etcd.token_left)
-        or (__site.fleet is not none and (__site.fleet.coreos_due or not __site_services['fleet.service'].ready))
-        or (__site_services['etcd.service'].etcd_auth | default({}, true)).removed | default([]) | length > 0
+      when: __site.due.finish or __flotilla_services.follow_up

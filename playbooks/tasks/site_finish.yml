@@ -6,7 +6,7 @@
     rolespec_validate: false
   when: __site.etcd is not none
 
-- name: site_finish | See fleet through
+- name: site_finish | Make fleet's users, and wait for it
   ansible.builtin.include_role:
     name: flotilla.cluster.fleet
     tasks_from: after

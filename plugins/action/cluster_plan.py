@@ -141,5 +141,7 @@ class ActionModule(ActionBase):
             "advice": plan.warnings,
             "hosts": {name: dataclasses.asdict(host) for name, host in plan.hosts.items()},
             "users": dataclasses.asdict(plan.users) if plan.users else None,
+            "users_later": plan.users_later,
+            "steps": plan.steps,
             "_ansible_no_log": True,
         }

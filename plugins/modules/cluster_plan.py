@@ -87,4 +87,14 @@ users:
   description: The users that fleet has in etcd, when it is among O(roles). Their form can change as well.
   returned: success
   type: dict
+users_later:
+  description: Whether those users are made after the services, as no member of etcd makes them with its own.
+  returned: success
+  type: bool
+steps:
+  description: Those steps of C(site.yml) before the services that any host needs.
+  returned: success
+  type: list
+  elements: str
+  sample: [certificates, install]
 """

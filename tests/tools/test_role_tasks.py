@@ -102,11 +102,11 @@ def test_a_host_sets_no_variables_of_roles(tmp_path: Path) -> None:
 
 def test_hosts_let_in_one_that_joins_before_it_needs_them() -> None:
     """On all hosts, whatever is missing on them."""
-    tasks = yaml.safe_load((ROOT / "playbooks/tasks/site_prepare.yml").read_text())
-    names = [task["name"].partition("| ")[2] for task in tasks]
-    firewall = names.index("Keep the cluster's ports for its hosts")
-    assert tasks[firewall]["when"] == "__site.firewall is not none"
-    assert firewall < names.index("See how members of etcd start")
+    (site,) = yaml.safe_load((ROOT / "playbooks/site.yml").read_text())
+    (steps,) = [task["loop"] for task in site["tasks"] if "loop" in task]
+    files = [ROOT / f"playbooks/tasks/site_{step}.yml" for step in steps]
+    order = [task["when"] for file in files for task in yaml.safe_load(file.read_text())]
+    assert order.index("__site.due.firewall") < order.index("__site.due.start")
 
 
 SYSTEMCTL = """#!/bin/sh

@@ -18,6 +18,45 @@ from .settings import Bootstrap
 
 
 @dataclasses.dataclass(frozen=True)
+class Due:
+    """What site.yml has to do for one host beside its services, in the order in which it does.
+
+    :ivar fetch: download the release of etcd to the controller
+    :ivar token: judge the discovery token that was given
+    :ivar base: install packages, or name the host
+    :ivar service_packages: install what services need on other machines
+    :ivar firewall: load or remove its rules
+    :ivar repository: install docker from its own repository
+    :ivar venv: make a virtual environment for fleet
+    :ivar sign: have certificates signed
+    :ivar keep: install them at once, as a cluster that is there is asked with them
+    :ivar release: install a release of etcd
+    :ivar start: find out how members of etcd start
+    :ivar finish: something after the services, whatever these will say
+    """
+
+    fetch: bool
+    token: bool
+    base: bool
+    service_packages: bool
+    firewall: bool
+    repository: bool
+    venv: bool
+    sign: bool
+    keep: bool
+    release: bool
+    start: bool
+    finish: bool
+
+    @property
+    def steps(self) -> list[str]:
+        """Those of site.yml before the services that have anything to do."""
+        install = (self.fetch, self.token, self.base, self.service_packages, self.firewall, self.repository, self.venv)
+        steps = {"install": any(install), "certificates": self.sign, "members": self.release or self.start}
+        return [step for step, due in steps.items() if due]
+
+
+@dataclasses.dataclass(frozen=True)
 class HostPlan:
     """What one host gets.
 
@@ -27,7 +66,6 @@ class HostPlan:
     :ivar hostname: a new name, "" when it keeps its own
     :ivar etcd_access: how modules reach etcd from there
     :ivar prepare: whether anything is to be done before the services
-    :ivar forms: whether a new etcd comes up, and needs all its members at the same time
     :ivar certificates: what was signed for the host, to be installed with the services; {} when that is done before
     :ivar services: as M(flotilla.cluster.host_service) takes them
     """
@@ -38,7 +76,7 @@ class HostPlan:
     hostname: str
     etcd_access: Access
     prepare: bool
-    forms: bool
+    due: Due
     certificates: dict[str, t.Any]
     services: list[dict[str, t.Any]]
     pki: pki.Plan | None
@@ -53,12 +91,16 @@ class Plan:
     """Everything that is wrong, each in one sentence, what each host gets, and fleet's users of etcd.
 
     :ivar warnings: sentences about what will be wrong one day
+    :ivar steps: those of site.yml that any host needs; all hosts take them, so that they keep their order
+    :ivar users_later: whether role fleet makes the users after the services, as no member does with its own
     """
 
     problems: list[str]
     hosts: dict[str, HostPlan]
     users: fleet.Users | None
     warnings: list[str]
+    steps: list[str]
+    users_later: bool
 
 
 def _concerned(role: str, host: Host, cluster: Cluster, current: str, report: bool = False) -> bool:
@@ -183,33 +225,52 @@ def _services(host: Host, parts: _Parts, together: _Together | None) -> list[dic
     return services + (parts.pki.services if parts.pki else [])
 
 
+def _due(host: Host, parts: _Parts, fetches: bool, forms: bool, base: bool, of_services: bool) -> Due:
+    own, values = parts.etcd, host.values
+    sign = bool(parts.pki and parts.pki.due)
+    return Due(
+        fetch=bool(own and own.release_due and fetches),
+        token=bool(own and own.token_judged and values["etcd_discovery_token"]),
+        base=base,
+        service_packages=of_services,
+        firewall=parts.firewall is not None,
+        repository=bool(parts.docker and parts.docker.repository and parts.docker.repository.due),
+        venv=bool(parts.fleet and parts.fleet.venv),
+        sign=sign,
+        keep=sign and not forms,
+        release=bool(own and own.release_due),
+        start=bool(own and own.unclear),
+        finish=bool((own and own.token_left) or (parts.fleet and parts.fleet.coreos_due)),
+    )
+
+
 def _host_plan(
-    host: Host, parts: _Parts, cluster: Cluster, forms: bool, together: _Together | None, base: bool
+    host: Host,
+    parts: _Parts,
+    cluster: Cluster,
+    controller: Controller,
+    forms: bool,
+    together: _Together | None,
+    base: bool,
 ) -> HostPlan:
+    """:arg forms: whether a new etcd comes up, and needs all its members at the same time"""
     asked = Bootstrap.of(host.values)
     wanted = asked.packages + asked.extra_packages if base else []
     missing = host.missing([*wanted, *(name for part in parts.present for name in part.packages)])
     of_services = host.lacking(sorted(cluster.service_packages)) if parts.fleet else []
     hostname = asked.hostname if base and asked.hostname != host.facts.get("hostname") else ""
-    due = parts.pki is not None and parts.pki.due
+    release = parts.etcd and parts.etcd.release
+    fetches = bool(release and not cluster.check_mode and not controller.exists(release.archive))
+    due = _due(host, parts, fetches, forms, bool(missing or hostname), bool(of_services))
     return HostPlan(
         packages=missing,
         installation=packages.installation(host, missing, cluster.check_mode),
         service_packages=of_services,
         hostname=hostname,
         etcd_access=parts.access,
-        prepare=bool(
-            missing
-            or of_services
-            or hostname
-            or due
-            or (parts.etcd and (parts.etcd.release_due or parts.etcd.idle))
-            or (parts.docker and parts.docker.repository and parts.docker.repository.due)
-            or (parts.fleet and parts.fleet.venv)
-            or parts.firewall
-        ),
-        forms=forms,
-        certificates=parts.pki.installation if parts.pki and forms and due and not cluster.check_mode else {},
+        prepare=bool(due.steps),
+        due=due,
+        certificates=parts.pki.installation if parts.pki and forms and due.sign and not cluster.check_mode else {},
         services=_services(host, parts, together),
         pki=parts.pki,
         etcd=parts.etcd,
@@ -264,9 +325,14 @@ def plan(
     together = _together(parts, cluster, users)
     warnings = [text for part in parts.values() if part.pki for text in part.pki.warnings]
     warnings += [text for host in hosts if not current for text in _left(host, cluster, roles)]
+    plans = {
+        host.name: _host_plan(host, parts[host.name], cluster, controller, at_rest, together, base) for host in hosts
+    }
     return Plan(
         problems,
-        {host.name: _host_plan(host, parts[host.name], cluster, at_rest, together, base) for host in hosts},
+        plans,
         users,
         list(dict.fromkeys(warnings)),
+        steps=sorted({step for one in plans.values() for step in one.due.steps}),
+        users_later=bool(users and users.concerned and not (together and together.users)),
     )

@@ -95,6 +95,10 @@ class Disk:
         )
         self._templates.filters |= {"comment": comment, "to_json": json.dumps}
 
+    def exists(self, path: str) -> bool:
+        """Whether a file is there."""
+        return os.path.exists(os.path.join(self._folder, path))
+
     def text(self, path: str) -> str:
         """Text of a file, "" when it is not there. Raises OSError and UnicodeDecodeError when it cannot be read."""
         if not path:

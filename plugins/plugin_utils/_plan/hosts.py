@@ -96,6 +96,9 @@ class Cluster:
 class Controller(t.Protocol):
     """What decisions need of the controller's disk; a test has one in memory."""
 
+    def exists(self, path: str) -> bool:
+        """Whether a file is there."""
+
     def text(self, path: str) -> str:
         """Text of a file, "" when it is not there."""
 

@@ -2,9 +2,7 @@
 # Entry point for a play that runs several services in one go: everything that comes after the unit. It was not waited
 # for when more hosts take part than work at the same time, because then its etcd may have come up on other hosts later.
 - name: after | Let each part of fleet write its own keys only
-  when:
-    - __fleet_users.wanted or __fleet_users.known
-    - __fleet_users_made is none
+  when: __flotilla_plan.users_later
   block:
     - name: after | Make their users and roles
       flotilla.cluster.etcd_auth:
@@ -27,7 +25,6 @@
       delegate_to: "{{ __fleet_users.asker }}"
       register: __fleet_users_left
       when:
-        - __fleet_users.wanted
         - __fleet_users.option.machines is defined
         # where root's password is known there have been users before
         - not ansible_check_mode or __fleet_users.known
@@ -36,11 +33,12 @@
   ansible.builtin.file:
     path: "{{ __fleet_plan.passwords }}/fleet-machine-{{ item }}"
     state: absent
-  loop: "{{ __fleet_users_removed }}"
+  loop: "{{ __fleet_users_left.removed | default(__fleet_member.etcd_auth.removed) | default([]) }}"
+  vars:
+    __fleet_member: "{{ hostvars[__fleet_users.asker].__flotilla_services.services['etcd.service'] | default({}) }}"
   run_once: true
   delegate_to: localhost
   become: false
-  when: __fleet_users_removed | length > 0
 
 - name: after | Wait for fleet
   flotilla.cluster.host_service:

@@ -7,14 +7,21 @@
   vars:
     bootstrap_asking_role: fleet
 
-- name: Get ready
-  ansible.builtin.include_tasks: ready.yml
-  when: __flotilla_plan.hosts[inventory_hostname].prepare
+- name: Install packages
+  ansible.builtin.include_role:
+    name: flotilla.cluster.bootstrap
+    tasks_from: change
+    rolespec_validate: false
+  when: __flotilla_plan.hosts[inventory_hostname].packages | length > 0
+
+- name: Make a virtual environment
+  ansible.builtin.include_tasks: venv.yml
+  when: __fleet_plan.venv != ''
 
 - name: Run fleet
   flotilla.cluster.host_service:
     services: ["{{ __fleet_plan.service }}"]
   register: __flotilla_services # noqa: var-naming[no-role-prefix] a play may run several roles' services in one task
 
-- name: Finish
+- name: Make its users of etcd, wait for it, and provide what old units expect
   ansible.builtin.import_tasks: after.yml

@@ -67,5 +67,8 @@ class Memory(Disk):
         super().__init__("/nonexistent", keep=False)
         self._texts.update({name.replace("__", "/"): text for name, text in files.items()})
 
+    def exists(self, path: str) -> bool:
+        return bool(self._texts.get(path))
+
     def password(self, directory: str, name: str) -> str:
         return f"password of {name}"

@@ -40,7 +40,8 @@ def test_a_new_cluster():
     for name, plan in hosts.items():
         assert names(plan) == ["etcd.service", "docker.service", "fleet.service", "flotilla-certificates.timer"]
         assert plan.prepare
-        assert plan.forms
+        # certificates come with the services
+        assert (plan.due.sign, plan.due.keep) == (True, False)
         assert {"docker.io", "python3-aiohttp"} <= set(plan.packages)
         # its first member makes the users of fleet as soon as it answers
         assert ("etcd_auth" in plan.services[0]) is (name == "core-01")
@@ -54,6 +55,9 @@ def test_one_variable_says_where_certificates_are():
 
 
 def test_where_hosts_take_turns_fleet_makes_its_users_afterwards():
+    assert not plans.plan(three(), Memory(), ROLES).users_later
+    assert plans.plan(dataclasses.replace(three(), forks=2), Memory(), ROLES).users_later
+    assert not plans.plan(dataclasses.replace(three(fleet_etcd_auth=False), forks=2), Memory(), ROLES).users_later
     hosts = decided(dataclasses.replace(three(), forks=2))
     assert not any("etcd_auth" in plan.services[0] or plan.services[2]["wait"] for plan in hosts.values())
 
@@ -235,6 +239,40 @@ def settled(number: int = 1, seen: t.Mapping[str, t.Any] | None = None, **variab
 def test_a_time_to_reissue_by_makes_certificates_due():
     assert not decided(cluster(settled()))["core-01"].pki.due
     assert decided(cluster(settled(pki_reissue_before="2026-11-23T18:00:00Z")))["core-01"].pki.due
+
+
+def due_for(one: Host, disk: Memory | None = None, **more: t.Any) -> tuple[set[str], list[str]]:
+    plan = plans.plan(cluster(one, **more), disk or Memory(), ROLES)
+    assert plan.problems == []
+    return {name for name, due in dataclasses.asdict(plan.hosts[one.name].due).items() if due}, plan.steps
+
+
+@pytest.mark.parametrize(
+    ("seen", "variables", "due", "steps"),
+    [
+        ({}, {}, set(), []),
+        ({"hostname": "old"}, {"bootstrap_hostname": "core-01"}, {"base"}, ["install"]),
+        ({}, {"firewall_enabled": True}, {"firewall"}, ["install"]),
+        ({}, {"fleet_python": "venv"}, {"venv"}, ["install"]),
+        ({"seals": {}}, {}, {"sign", "keep"}, ["certificates"]),
+        ({}, {"etcd_source": "release"}, {"fetch", "release"}, ["install", "members"]),
+        ({}, {"fleet_coreos_compat": True}, {"finish"}, []),
+    ],
+)
+def test_only_what_is_due_is_done(seen, variables, due, steps):
+    assert due_for(settled(1, seen, **variables)) == (due, steps)
+
+
+def test_a_release_is_fetched_once_and_not_in_check_mode():
+    one = settled(etcd_source="release")
+    archive = decided(cluster(one))["core-01"].etcd.release.archive
+    assert due_for(one, Memory(**{archive: "there"})) == due_for(one, check_mode=True) == ({"release"}, ["members"])
+
+
+def test_a_token_is_judged_first_where_it_was_given():
+    asked = {"etcd_bootstrap": "discovery", "etcd_discovery_url": "https://d.example", "etcd_source": "distribution"}
+    assert due_for(host(**asked))[0] & {"token", "start"} == {"start"}
+    assert "token" in due_for(host(**asked, etcd_discovery_token=f"https://d.example/{'ab' * 16}"))[0]
 
 
 def having(number: int, *paths: str) -> Host:
