@@ -69,6 +69,17 @@ def test_private_variables_begin_with_two_underscores(role: Path) -> None:
             assert name.startswith(f"__{role.name}_"), f"{path.name}: {name}"
 
 
+def test_private_variables_are_constants(role: Path) -> None:
+    """Python decides. A short name for a part of its plan decides nothing."""
+    if role.name in ("docker", "etcd", "service"):
+        pytest.skip("it still works values out there")
+    part = re.compile(r"\{\{ __flotilla_plan(\.hosts\[inventory_hostname\])?\.\w+ \}\}")
+    values = load(role / "vars/main.yml")
+    assert [
+        name for name, value in values.items() if templated_anywhere(value) and not part.fullmatch(str(value))
+    ] == []
+
+
 def test_private_variables_of_other_roles_are_left_alone(role: Path) -> None:
     shared = {"__flotilla_look", "__flotilla_plan", "__flotilla_roles", "__flotilla_services"}
     for path in (*role.rglob("*.yml"), *role.rglob("*.j2")):

@@ -27,6 +27,26 @@ Item = t.Mapping[str, t.Any]
 
 
 @dataclasses.dataclass(frozen=True)
+class Member:
+    """What the controller does for a machine that joins the cluster at its first boot.
+
+    :ivar pki_directory: where it makes the machine's keys and certificates
+    :ivar certificates: those, for the user who runs the play
+    :ivar login: how it asks etcd with them
+    :ivar fetch_token: whether it fetches a discovery token; the first member does so for all
+    :ivar judge_token: whether it judges the one that is kept
+    :ivar users_later: whether etcd has users already, so that a play has to make the machine's
+    """
+
+    pki_directory: str
+    certificates: list[dict[str, t.Any]]
+    login: dict[str, t.Any]
+    fetch_token: bool
+    judge_token: bool
+    users_later: bool
+
+
+@dataclasses.dataclass(frozen=True)
 class Plan:
     """Decisions about one machine.
 
@@ -34,6 +54,7 @@ class Plan:
     :ivar secret_files: keys and certificates, as it takes them
     :ivar addresses: values of C($private_ipv4) and its like
     :ivar label: name of the ISO's file system
+    :ivar token_file: where the controller keeps the cluster's discovery token
     """
 
     problems: list[str]
@@ -41,6 +62,8 @@ class Plan:
     secret_files: list[dict[str, str]]
     addresses: dict[str, str]
     label: str
+    token_file: str
+    member: Member | None
 
 
 def problems_of(settings: CloudConfig, host: Host, cluster: Cluster, reached: str) -> t.Iterator[str]:
@@ -204,10 +227,32 @@ def secret_files(request: Values, folder: str, controller: Controller) -> list[d
 # --- all together -----------------------------------------------------------------------------------------------------
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, member: Values | None = None) -> Plan:
+def _token_file(settings: CloudConfig) -> str:
+    return f"{settings.directory}/.discovery-token"
+
+
+def _member(host: Host, cluster: Cluster, controller: Controller, decided: Values, user: str) -> Member:
+    settings, login = CloudConfig.of(host.values), decided["etcd_access"]["login"]
+    folder = f"{settings.directory}/.pki/{host.name}"
+    files = {"ca_cert": "etcd-client-ca.crt", "client_cert": "etcd-client.crt", "client_key": "etcd-client.key"}
+    members = [name for name in cluster.group(host.values["etcd_group"]) if name in cluster.playing]
+    asks = settings.discovery_url != "" and members[:1] == [host.name]
+    kept = controller.exists(_token_file(settings))
+    return Member(
+        pki_directory=folder,
+        certificates=[{**one, "owner": user, "group": user} for one in decided["pki"]["options"]["certificates"]],
+        login={**login, **{option: f"{folder}/{name}" for option, name in files.items()}},
+        fetch_token=asks and (settings.discovery_renew or not kept),
+        judge_token=asks and kept,
+        users_later=bool(decided["fleet"] and host.values["fleet_etcd_auth"] and "username" in login),
+    )
+
+
+def plan(host: Host, cluster: Cluster, controller: Controller, member: Values | None = None, user: str = "") -> Plan:
     """Decide about one machine.
 
     :arg member: what M(flotilla.cluster.cluster_plan) has decided about it, None for a machine of its own
+    :arg user: who runs the play
     """
     settings, reached = CloudConfig.of(host.values), address(host, "cloud_config_address")
     addresses = {"private_ipv4": reached, "public_ipv4": reached}
@@ -217,15 +262,17 @@ def plan(host: Host, cluster: Cluster, controller: Controller, member: Values | 
     own = {"hostname": host.name, **({"packages": packages} if packages else {})}
     config = merge_hash(own, settings.description, list_merge="append")
     problems, files = list(problems_of(settings, host, cluster, reached)), []
-    if member:
+    joins = _member(host, cluster, controller, member, user or "root") if member else None
+    if member and joins:
         config, wrong = combined(of_services(member["services"]), config)
         problems += wrong
-        folder = f"{settings.directory}/.pki/{host.name}"
-        files = secret_files(member["pki"]["options"], folder, controller)
+        files = secret_files(member["pki"]["options"], joins.pki_directory, controller)
     return Plan(
         problems=problems,
         config=config,
         secret_files=files,
         addresses=addresses if settings.addresses is None else settings.addresses,
         label="config-2" if settings.target == "config-drive" else "cidata",
+        token_file=_token_file(settings),
+        member=joins,
     )

@@ -73,6 +73,8 @@ def plan(
     members: t.Sequence[Member],
     running: t.Sequence[Running] | None = None,
     booting: bool = False,
+    joined: t.Sequence[Running] = (),
+    kept_in: str = "",
 ) -> Plan:
     """Judge a token.
 
@@ -80,7 +82,21 @@ def plan(
     :arg members: those that the inventory names, from M(flotilla.cluster.cluster_plan)
     :arg running: those of the cluster that was formed, from M(flotilla.cluster.etcd_cluster_info); None before
     :arg booting: whether members may have registered, as those do that read the token at their first boot
+    :arg joined: with C(booting), members that are up already; once all are, nobody needs the token any more
+    :arg kept_in: with C(booting), the file of role P(flotilla.cluster.cloud_config#role) that has the token
     """
     if "status" not in token:
-        return Plan([str(token.get("msg", "the token cannot be read"))])
-    return Plan(list(_before(token, members, booting) if running is None else _after(token, members, running)))
+        problems = [str(token.get("msg", "the token cannot be read"))]
+    else:
+        problems = list(_before(token, members, booting) if running is None else _after(token, members, running))
+    if not (problems and kept_in):
+        return Plan(problems)
+    if {member["name"] for member in members} <= {member["name"] for member in joined}:
+        return Plan([])
+    return Plan(
+        [
+            f"{kept_in}: {'; '.join(problems)}. For a cluster that is still to be made, set"
+            " cloud_config_discovery_renew, which fetches a new token; to one that runs, members are added by the"
+            " playbook etcd_scale.yml"
+        ]
+    )

@@ -217,6 +217,8 @@ class CloudConfig(Settings):
     ROLE = "cloud_config"
     description: dict[str, t.Any]
     member: bool
+    discovery_url: str
+    discovery_renew: bool
     packages: list[str] | None
     format: str
     target: str

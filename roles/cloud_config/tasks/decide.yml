@@ -11,7 +11,7 @@
     etcd_discovery_protocol: v2
     etcd_discovery_url: "{{ cloud_config_discovery_url }}"
     etcd_discovery_ca: "{{ cloud_config_discovery_ca }}"
-    etcd_discovery_token_file: "{{ __cloud_config_token_file }}"
+    etcd_discovery_token_file: "{{ __cloud_config_plan.token_file }}"
 
 - name: decide | Decide what it gets
   flotilla.cluster.cluster_plan:
@@ -20,3 +20,11 @@
     first_boot: true
   register: __flotilla_plan # noqa: var-naming[no-role-prefix] all roles share it
   run_once: true
+
+- name: decide | Put together what the machine reads
+  flotilla.cluster.decision:
+    about: cloud_config
+    given:
+      member: "{{ __flotilla_plan.hosts[inventory_hostname] }}"
+      user: "{{ lookup('ansible.builtin.env', 'USER') }}"
+  register: __cloud_config_plan

@@ -16,7 +16,7 @@ import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import lint
 from ansible_collections.flotilla.cluster.plugins.module_utils._host.model import TreeSpec
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cloud_config
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host, three
 
 PROGRAM = {"app/__init__.py": "", "app/main.py": "print('hello')\n"}
 SERVICE = {
@@ -132,6 +132,8 @@ def test_keys_come_with_their_certificates_and_authorities():
     member = {
         "services": SERVICES,
         "packages": ["docker.io"],
+        "fleet": None,
+        "etcd_access": {"login": {}},
         "pki": {"options": {"directory": "/etc/flotilla/pki", "certificates": certificates}},
     }
     files = {f"/seeds/.pki/core-01/{name}": name for name in ("ca.crt", "a.crt", "a.key")}
@@ -147,6 +149,40 @@ def test_keys_come_with_their_certificates_and_authorities():
     assert "packages" not in planned(member, packages=[]).config
     assert "packages" not in planned(member, format="ignition").config
     assert planned(member).secret_files == []
+
+
+def joining(name="core-01", files=(), login=None, playing=None, **variables):
+    """What the controller does for one of three members."""
+    hosts = three(beside="cloud_config", cloud_config_directory="/seeds", **variables)
+    hosts = dataclasses.replace(hosts, playing=playing or hosts.playing)
+    options = {"directory": "/pki", "certificates": [{"name": "a", "authority": "ca", "owner": "etcd"}]}
+    member = {"services": SERVICES, "packages": [], "pki": {"options": options}, "fleet": {"venv": ""}}
+    member["etcd_access"] = {"login": login or {}}
+    return cloud_config.plan(hosts.hosts[name], hosts, Memory(**dict.fromkeys(files, "x")), member, "me").member
+
+
+@pytest.mark.parametrize(
+    ("given", "fetch", "judge"),
+    [
+        ({}, True, False),
+        ({"files": ["/seeds/.discovery-token"]}, False, True),
+        ({"files": ["/seeds/.discovery-token"], "cloud_config_discovery_renew": True}, True, True),
+        ({"name": "core-02"}, False, False),
+        ({"name": "core-02", "playing": ["core-02", "core-03"]}, True, False),
+        ({"cloud_config_discovery_url": ""}, False, False),
+    ],
+)
+def test_the_first_member_of_the_play_cares_for_the_token(given, fetch, judge):
+    member = joining(**{"cloud_config_discovery_url": "https://d.example", **given})
+    assert (member.fetch_token, member.judge_token) == (fetch, judge)
+
+
+def test_the_controller_has_the_keys_of_a_member_and_asks_etcd_with_them():
+    member = joining(login={"username": "root", "client_key": "/pki/etcd-client.key"})
+    assert member.certificates == [{"name": "a", "authority": "ca", "owner": "me", "group": "me"}]
+    assert (member.login["username"], member.login["client_key"]) == ("root", "/seeds/.pki/core-01/etcd-client.key")
+    assert member.users_later
+    assert not joining().users_later
 
 
 def test_a_machine_of_its_own():

@@ -72,3 +72,10 @@ def test_each_member_is_compared_by_id_name_and_url():
         "core-02 (https://192.0.2.12:2380) has not registered with the token that the cluster was formed with",
         "core-02 (https://192.0.2.99:2380) registered with the token and is no host of the inventory",
     ]
+
+
+def test_a_token_of_documents_may_be_gone_once_all_members_have_joined():
+    gone, asked = {"msg": "the token is unknown"}, {"booting": True, "kept_in": "/seeds/token"}
+    assert judged(gone, joined=ALL, **asked) == judged(token(), **asked) == []
+    (problem,) = judged(gone, joined=ALL[:2], **asked)
+    assert problem.startswith("/seeds/token: the token is unknown. For a cluster that is still to be made, set")
