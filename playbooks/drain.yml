@@ -7,28 +7,32 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Refuse names that are no machines
-      ansible.builtin.import_tasks: tasks/drain_chosen.yml
+    - name: Decide which machines are meant
+      flotilla.cluster.decision:
+        about: drain
+        given:
+          hosts: "{{ drain_hosts | default('') }}"
+      register: __drain
+      run_once: true
 
     # Only those that are meant are asked: another one may be lost, and that be the reason for all of this.
     - name: Ask fleet for its machines
       flotilla.cluster.fleet_machine_info:
       register: __drain_seen
-      when: inventory_hostname in __drain_chosen
+      when: inventory_hostname in __drain.hosts
 
     - name: Refuse to leave units without any machine
-      ansible.builtin.fail:
-        msg: "no machine would be left for units besides {{ __drain_chosen | join(', ') }}: undrain another one first, or add one"
-      vars:
-        __drain_addresses: "{{ hostvars | flotilla.cluster.cluster_members(__drain_chosen, 'fleet_public_ip') | map(attribute='address') }}"
-      when:
-        - inventory_hostname in __drain_chosen
-        - __drain_seen.machines | rejectattr('draining') | rejectattr('primary_ip', 'in', __drain_addresses) | length == 0
+      flotilla.cluster.decision:
+        about: drain
+        given:
+          hosts: "{{ __drain.hosts }}"
+          machines: "{{ __drain_seen.machines }}"
+      when: inventory_hostname in __drain.hosts
 
     - name: Name volumes that have no backup
       ansible.builtin.include_tasks: tasks/unsaved_volumes.yml
-      when: inventory_hostname in __drain_chosen
+      when: inventory_hostname in __drain.hosts
 
     - name: Drain
       ansible.builtin.import_tasks: tasks/drain_machine.yml
-      when: inventory_hostname in __drain_chosen
+      when: inventory_hostname in __drain.hosts

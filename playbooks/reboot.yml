@@ -3,7 +3,7 @@
 # and the next machine has its turn when this one is back. A lock in etcd keeps other runs out.
 #   ansible-playbook -i INVENTORY flotilla.cluster.reboot                    those that ask for it (/run/reboot-required)
 #   ... -e reboot_always=true                                                all of them
-#   ... -e reboot_upgrade=true                                               after an upgrade of all packages
+#   ... -e reboot_upgrade=true                                               after an upgrade of all packages, with apt
 # Others: reboot_timeout (600 s for a machine to come back), drain_timeout (300 s), --limit for some of the machines.
 # A run that was killed is finished by the next one on the same controller. From elsewhere that waits until its lock has ended
 # by itself, or goes on at once with reboot_owner: the name of the run that has the lock, which the refusal tells.
@@ -14,16 +14,6 @@
   any_errors_fatal: true
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __flotilla_plan.hosts[inventory_hostname].etcd_access.patient | default({}) }}"
-  vars:
-    __reboot_lock: /flotilla/reboot/lock
-    # on a machine that was drained by this playbook, until it is used again
-    __reboot_mark: "/flotilla/reboot/drained/{{ inventory_hostname }}"
-    __reboot_lock_seconds: "{{ (reboot_timeout | default(600) | int + drain_timeout | default(300) | int) * 2 }}"
-    __reboot_member: "{{ inventory_hostname in groups[etcd_group] | default([]) }}"
-    __reboot_machine: "{{ inventory_hostname in groups[fleet_group | default('machines')] | default([]) }}"
-    __reboot_addresses: >-
-      {{ hostvars | flotilla.cluster.cluster_members(groups[fleet_group | default('machines')] | default([]), 'fleet_public_ip')
-      | map(attribute='address') }}
   tasks:
     - name: Know the members of etcd
       ansible.builtin.import_role:
@@ -32,14 +22,31 @@
         rolespec_validate: false
 
     - name: Look whether the machine asks for a reboot
-      ansible.builtin.stat:
-        path: /run/reboot-required
-      register: __reboot_asked
+      flotilla.cluster.host_info:
+        ports: false
+        look_at:
+          reboot_required: /run/reboot-required
+      register: __reboot_host
 
-    - name: Look whether a run before has left it drained
+    - name: Look who has the lock, and whether a run before has left the machine drained
       flotilla.cluster.etcd_kv_info:
-        keys: ["{{ __reboot_mark }}", "{{ __reboot_lock }}"]
-      register: __reboot_seen
+        prefixes: [/flotilla/reboot/]
+      register: __reboot_notes
+
+    - name: Decide whether it has its turn
+      flotilla.cluster.decision:
+        about: reboot
+        given:
+          variables:
+            reboot_always: "{{ reboot_always | default(false) }}"
+            reboot_upgrade: "{{ reboot_upgrade | default(false) }}"
+            reboot_timeout: "{{ reboot_timeout | default(600) }}"
+            drain_timeout: "{{ drain_timeout | default(300) }}"
+          seen: "{{ __reboot_host.host }}"
+          notes: "{{ __reboot_notes.kvs }}"
+          owner: "{{ reboot_owner | default(lookup('flotilla.cluster.this_run'), true) }}"
+          ended: "{{ query('flotilla.cluster.this_run', *__reboot_notes.data.values()) }}"
+      register: __reboot
 
     # In check mode, in which upgrades are looked for, the module for apt leaves the lists alone.
     - name: Get new package lists
@@ -47,7 +54,7 @@
         name: flotilla.cluster.bootstrap
         tasks_from: update
         rolespec_validate: false
-      when: reboot_upgrade | default(false) | bool
+      when: __reboot.upgrade
 
     - name: Look for upgrades
       ansible.builtin.apt:
@@ -55,12 +62,8 @@
         lock_timeout: 300
       check_mode: true
       register: __reboot_upgrades
-      when: reboot_upgrade | default(false) | bool
+      when: __reboot.upgrade
 
     - name: Reboot it
       ansible.builtin.include_tasks: tasks/reboot_machine.yml
-      when: >-
-        reboot_always | default(false) | bool or __reboot_asked.stat.exists or __reboot_upgrades is changed
-        or __reboot_marked
-      vars:
-        __reboot_marked: "{{ __reboot_mark in __reboot_seen.data }}"
+      when: __reboot.due or __reboot_upgrades is changed

@@ -17,11 +17,30 @@
   vars: &roles
     __flotilla_roles: [pki, etcd]
   tasks:
-    - name: Look at all hosts
-      ansible.builtin.import_tasks: tasks/rotate_whole.yml
+    - name: Begin now or go on with what was begun, and refuse a play without all hosts
+      flotilla.cluster.decision:
+        about: rotation
+        given:
+          before: "{{ rotate_certs_before | default('') }}"
+          now: "{{ now(utc=true, fmt='%Y-%m-%dT%H:%M:%SZ') }}"
+      register: __rotation
+      run_once: true
 
-    - name: Note the time
-      ansible.builtin.import_tasks: tasks/rotate_time.yml
+    - name: Look at the hosts
+      ansible.builtin.import_tasks: tasks/look.yml
+
+    - name: See that the cluster is healthy
+      ansible.builtin.import_tasks: tasks/rotate_gate.yml
+
+    - name: Note when it began
+      ansible.builtin.copy:
+        content: "{{ __rotation.since }}\n"
+        dest: "{{ __rotation.note }}"
+        mode: "0600"
+      delegate_to: localhost
+      become: false
+      run_once: true
+      when: rotate_certs_before is not defined
 
     - name: Make new authorities and have all hosts trust them, too
       ansible.builtin.import_tasks: tasks/rotate_authorities.yml
@@ -52,7 +71,7 @@
         name: flotilla.cluster.pki
         rolespec_validate: false
       vars:
-        pki_reissue_before: "{{ hostvars[groups[etcd_group | default('etcd')] | first].rotate_certs_since }}"
+        pki_reissue_before: "{{ __rotation.since }}"
 
     - name: See that all members take them
       ansible.builtin.import_tasks: tasks/rotate_gate.yml
@@ -81,7 +100,7 @@
 
     - name: Forget when it began
       ansible.builtin.file:
-        path: "{{ __flotilla_look.settings.pki_directory }}/.rotation"
+        path: "{{ __rotation.note }}"
         state: absent
       delegate_to: localhost
       become: false

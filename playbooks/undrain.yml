@@ -7,10 +7,15 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Refuse names that are no machines
-      ansible.builtin.import_tasks: tasks/drain_chosen.yml
+    - name: Decide which machines are meant
+      flotilla.cluster.decision:
+        about: drain
+        given:
+          hosts: "{{ drain_hosts | default('') }}"
+      register: __drain
+      run_once: true
 
     - name: Undrain
       flotilla.cluster.fleet_machine:
         drained: false
-      when: inventory_hostname in __drain_chosen
+      when: inventory_hostname in __drain.hosts

@@ -23,31 +23,28 @@
       ansible.builtin.meta: end_play
       when: ansible_play_hosts | length < ansible_play_hosts_all | length
 
-    - name: Refuse a unit that is on none of them
-      ansible.builtin.fail:
-        msg: >-
-          {{ volume_unit }} is on none of {{ ansible_play_hosts | difference(__volume_silent) | join(', ') }}: {{
-          __volume_silent | join(', ') ~ ' did not answer, so run this again when it is back' if __volume_silent
-          else 'give the whole name of a unit that `fleetctl list-units` shows, such as db@1.service' }}
-      when: ansible_play_hosts | map('extract', hostvars) | map(attribute='__volume_found.stdout', default='') | select | length == 0
+    - name: Decide where to restore, or refuse a unit that is on none of them
+      flotilla.cluster.decision:
+        about: volume_restore
+        gather: [__volume_found]
+        given:
+          unit: "{{ volume_unit }}"
+          again: "{{ volume_again | default(false) | bool }}"
+      register: __volume
       run_once: true
 
     - name: Tell what will be replaced
       ansible.builtin.debug:
-        msg: >-
-          {{ volume_unit }} on {{ inventory_hostname }}: {{ __volume_backup.folders | join(', ') }}
-          {{ 'have been restored already from' if __volume_done else 'will be replaced by' }} {{ __volume_backup.told }}
-      when: __volume_found.stdout | default('') | length > 0
+        msg: "{{ __volume.told[inventory_hostname] }}"
+      when: inventory_hostname in __volume.told
 
     - name: Restore it
-      when:
-        - __volume_found.stdout | default('') | length > 0
-        - not __volume_done
+      when: inventory_hostname in __volume.backups
       block:
         # from here on the unit does not start without it, also when this play is interrupted
         - name: Choose the backup
           ansible.builtin.command:
-            argv: [fleetctl, volumes, choose, "{{ volume_unit }}", "{{ __volume_backup.id }}"]
+            argv: [fleetctl, volumes, choose, "{{ volume_unit }}", "{{ __volume.backups[inventory_hostname] }}"]
           changed_when: true
 
         - name: Restart the replica, which restores it
@@ -58,10 +55,5 @@
         # else one that was made later would be the newest, and come back with another machine
         - name: Have it saved as the newest backup
           ansible.builtin.command:
-            argv: [systemctl, start, --no-block, "{{ volume_unit | regex_replace('^([^@]+)(@.*)?[.]service$', '\\1-backup\\2.service') }}"]
+            argv: [systemctl, start, --no-block, "{{ __volume.saver }}"]
           changed_when: true
-  vars:
-    __volume_silent: >-
-      {{ ansible_play_hosts | map('extract', hostvars) | selectattr('__volume_found.unreachable', 'defined') | map(attribute='inventory_hostname') }}
-    __volume_backup: "{{ __volume_found.stdout | from_json }}"
-    __volume_done: "{{ __volume_backup.is_there and not volume_again | default(false) | bool }}"

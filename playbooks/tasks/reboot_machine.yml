@@ -8,79 +8,67 @@
 - name: reboot_machine | See that all machines are in the fleet
   flotilla.cluster.fleet_machine_info:
   register: __reboot_fleet
-  until: __reboot_addresses | difference(__reboot_fleet.machines | map(attribute='primary_ip')) | length == 0
+  until:
+    - __reboot_fleet.machines | length >= __reboot.machines
+    - __reboot.addresses is subset(__reboot_fleet.machines | map(attribute='primary_ip'))
   retries: 30
   delay: 2
-  when: __reboot_machine
+  when: __reboot.machine
 
-# Only who says so goes on with the lock of another run, unless that has ended for sure.
-- name: reboot_machine | Give this run a name of its own
-  ansible.builtin.set_fact:
-    __reboot_owner: "{{ reboot_owner | default(lookup('flotilla.cluster.this_run'), true) }}"
-
-# It must not exist, or still be that of the run with this very name, or of one that was killed here.
 - name: reboot_machine | Take the lock
   flotilla.cluster.etcd_kv:
-    keys:
-      - key: "{{ __reboot_lock }}"
-        value: "{{ __reboot_owner }}"
-        ttl: "{{ __reboot_lock_seconds | int }}"
-        if_revision: "{{ __reboot_own_lock | map(attribute='mod_revision') | first | default(0) }}"
+    keys: ["{{ __reboot.lock }}"]
     on_mismatch: skip
   register: __reboot_locked
-  vars:
-    __reboot_held: "{{ __reboot_seen.kvs | selectattr('key', 'eq', __reboot_lock) }}"
-    __reboot_own_lock: >-
-      {{ __reboot_held | selectattr('value', 'in', [__reboot_owner] + query('flotilla.cluster.this_run', *__reboot_held | map(attribute='value'))) }}
 
 - name: reboot_machine | Refuse while another run reboots machines
   when: __reboot_locked.left_alone | length > 0
   block:
     - name: reboot_machine | Look which one does
       flotilla.cluster.etcd_kv_info:
-        keys: ["{{ __reboot_lock }}"]
+        keys: ["{{ __reboot.lock.key }}"]
       register: __reboot_holder
 
     - name: reboot_machine | Refuse
       ansible.builtin.fail:
         msg: >-
-          {{ __reboot_other }} reboots or updates machines of this cluster and has the lock {{ __reboot_lock }}: wait until that is over.
+          {{ __reboot_other }} reboots or updates machines of this cluster and has the lock {{ __reboot.lock.key }}: wait until that is over.
           If that run was killed, or that machine is gone for good, go on with -e reboot_owner={{ __reboot_other }}, or wait until the lock ends by itself
       vars:
-        __reboot_other: "{{ __reboot_holder.data[__reboot_lock] | default('a run that has just ended') }}"
+        __reboot_other: "{{ __reboot_holder.data[__reboot.lock.key] | default('a run that has just ended') }}"
 
 - name: reboot_machine | Reboot it with the lock
   block:
     - name: reboot_machine | Look whether it is drained already
       flotilla.cluster.fleet_machine:
       register: __reboot_before
-      when: __reboot_machine
+      when: __reboot.machine
 
     # A machine that somebody else has drained stays so.
     - name: reboot_machine | Note that this playbook drains it
       flotilla.cluster.etcd_kv:
         keys:
-          - key: "{{ __reboot_mark }}"
-            value: "{{ __reboot_owner }}"
+          - key: "{{ __reboot.mark }}"
+            value: "{{ __reboot.lock.value }}"
       when:
-        - __reboot_machine
+        - __reboot.machine
         - not __reboot_before.machine.draining
 
     - name: reboot_machine | Drain it
       ansible.builtin.import_tasks: drain_machine.yml
-      when: __reboot_machine
+      when: __reboot.machine
 
     - name: reboot_machine | Have another member of etcd lead
       flotilla.cluster.etcd_member:
         name: "{{ etcd_name }}"
         state: follower
-      when: __reboot_member
+      when: __reboot.member
 
     - name: reboot_machine | Upgrade its packages
       ansible.builtin.apt:
         upgrade: dist
         lock_timeout: 300
-      when: reboot_upgrade | default(false) | bool
+      when: __reboot.upgrade
 
     - name: reboot_machine | Look whether it still asks for a reboot
       ansible.builtin.stat:
@@ -90,15 +78,15 @@
     # A container has the kernel's boot id, so its first process is looked at as well.
     - name: reboot_machine | Reboot
       ansible.builtin.reboot:
-        reboot_timeout: "{{ reboot_timeout | default(600) }}"
+        reboot_timeout: "{{ __reboot.timeout }}"
         boot_time_command: cut -d ' ' -f 22 /proc/1/stat | cat /proc/sys/kernel/random/boot_id -
-      when: reboot_always | default(false) | bool or __reboot_asked_now.stat.exists
+      when: __reboot.always or __reboot_asked_now.stat.exists
 
     - name: reboot_machine | Wait until etcd is whole again
       flotilla.cluster.etcd_cluster_info:
         members: "{{ __flotilla_plan.hosts[inventory_hostname].etcd_access.names }}"
         wait: true
-        timeout: "{{ reboot_timeout | default(600) }}"
+        timeout: "{{ __reboot.timeout }}"
       when: not ansible_check_mode
 
     - name: reboot_machine | Wait until it is in the fleet again
@@ -108,19 +96,19 @@
       retries: 60
       delay: 2
       when:
-        - __reboot_machine
+        - __reboot.machine
         - not ansible_check_mode
 
     - name: reboot_machine | Let it be used again
       flotilla.cluster.fleet_machine:
         drained: false
       when:
-        - __reboot_machine
-        - not __reboot_before.machine.draining or __reboot_marked
+        - __reboot.machine
+        - not __reboot_before.machine.draining or __reboot.marked
 
     - name: reboot_machine | Note that it is used again
       flotilla.cluster.etcd_kv:
-        keys: ["{{ __reboot_mark }}"]
+        keys: ["{{ __reboot.mark }}"]
         state: absent
   # Also after a failure, so that the next run may finish this; not when the machine has not come back.
   always:
@@ -128,7 +116,7 @@
       flotilla.cluster.etcd_kv:
         keys:
           # it may have ended meanwhile, and be another run's now
-          - key: "{{ __reboot_lock }}"
-            if_value: "{{ __reboot_owner }}"
+          - key: "{{ __reboot.lock.key }}"
+            if_value: "{{ __reboot.lock.value }}"
         state: absent
         on_mismatch: skip

@@ -7,7 +7,7 @@
     passphrase: "{{ __flotilla_look.settings.pki_ca_passphrase }}"
     authority_days: "{{ __flotilla_look.settings.pki_ca_days }}"
     rotation: "{{ rotate_certs_step }}"
-    reissue_before: "{{ hostvars[groups[etcd_group | default('etcd')] | first].rotate_certs_since }}"
+    reissue_before: "{{ __rotation.since }}"
   run_once: true
 
 - name: rotate_authorities | Bring them to the hosts

@@ -18,8 +18,8 @@ from ..plugin_utils._plan.hosts import Cluster, Host
 
 #: Files of functions, in plugin_utils/_plan
 ABOUT = [
-    *("cloud_config", "compose", "discovery", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot"),
-    *("packages", "python", "reset", "service"),
+    *("cloud_config", "compose", "discovery", "drain", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git"),
+    *("netboot", "packages", "python", "reboot", "reset", "rotation", "service", "status", "volume_restore"),
 ]
 
 
@@ -41,6 +41,10 @@ def _lines(variables: t.Mapping[str, t.Any], result: str) -> dict[str, list[str]
     """What a command has printed on each host of the play, by the name of its result; nothing of lost ones."""
     results = {name: variables["hostvars"].raw_get(name).get(result) for name in variables["ansible_play_hosts_all"]}
     return {name: list((one or {}).get("stdout_lines", ())) for name, one in results.items()}
+def gathered(names: t.Sequence[str], variables: t.Mapping[str, t.Any]) -> dict[str, dict[str, t.Any]]:
+    """What each host of the play has registered under these names, also one that has failed since."""
+    known = {host: variables["hostvars"].raw_get(host) for host in variables["ansible_play_hosts_all"]}
+    return {host: {name: own[name] for name in names if name in own} for host, own in known.items()}
 
 
 class ActionModule(ActionBase):
@@ -58,6 +62,7 @@ class ActionModule(ActionBase):
                 "about": {"type": "str", "required": True, "choices": ABOUT},
                 "given": {"type": "dict", "default": {}},
                 "said": {"type": "dict", "default": {}},
+                "gather": {"type": "list", "elements": "str"},
                 "refuse": {"type": "bool", "default": True},
             }
         )
@@ -73,6 +78,8 @@ class ActionModule(ActionBase):
         playing = variables["ansible_play_hosts"]
         hosts = Cluster(Hosts(host, variables["hostvars"]), variables["groups"], playing, check_mode=check_mode)
         disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode)
+        if asked["gather"]:
+            asked["given"] = {**asked["given"], "gathered": gathered(asked["gather"], variables)}
         try:
             # what only this decision needs is loaded by nobody else
             decide = importlib.import_module(f"{controller.__package__}.{about}").plan

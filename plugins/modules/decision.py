@@ -30,8 +30,8 @@ options:
     description: What to decide about.
     type: str
     choices:
-      [cloud_config, compose, discovery, etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages, python,
-       reset, service]
+      [cloud_config, compose, discovery, drain, etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages,
+       python, reboot, reset, rotation, service, status, volume_restore]
     required: true
   given:
     description: What the function has to know beside variables, by the names of its arguments.
@@ -43,6 +43,10 @@ options:
         that it has printed, by the names of the hosts.
     type: dict
     default: {}
+  gather:
+    description: Names of registered variables that the function has to know of all hosts of the play.
+    type: list
+    elements: str
   refuse:
     description: Whether to fail when something is wrong, with all of it in one message.
     type: bool

@@ -80,6 +80,13 @@ def after(machine: Machine, todo: Plan) -> Machine:
     return machine._replace(metadata=metadata, draining=draining)
 
 
+def with_names(text: str, machines: t.Iterable[Machine]) -> str:
+    """A text of fleetd in which machines are called as people know them."""
+    for machine in machines:
+        text = text.replace(machine.id, machine.name or machine.id[:8])
+    return text
+
+
 def own_id(path: str = MACHINE_ID) -> str:
     """The id of the machine that this runs on.
 
@@ -100,7 +107,8 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
     """The module's result."""
     check_seconds("timeout", params["timeout"])
     with closing(fleet_client(params)) as client:
-        machine = choose(client.machines(), params["machine"] or own_id())
+        machines = client.machines()
+        machine = choose(machines, params["machine"] or own_id())
         todo = plan(machine, params["drained"], params["metadata"])
         wanted = after(machine, todo)
         result: dict[str, t.Any] = {
@@ -117,7 +125,8 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
             client.set_drain(machine.id, todo.drain)
         if params["drained"] and params["wait"]:
             # also when it was draining before: whoever began that may not have waited
-            result["homeless"] = wait_until_empty(client, machine.id, params["timeout"])
+            homeless = wait_until_empty(client, machine.id, params["timeout"])
+            result["homeless"] = {unit: with_names(reason, machines) for unit, reason in homeless.items()}
         return result
 
 

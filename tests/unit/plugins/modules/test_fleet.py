@@ -743,7 +743,7 @@ def test_a_drain_waits_until_the_machine_is_empty_and_names_what_has_no_place(
     monkeypatch.setattr(_fleet_machine, "_GRACE_SECONDS", 0.0)
     homeless = unit("b.service", currentState="inactive", reason=reason, machineID=machine)
     server = api(
-        one_machine(),
+        one_machine(name="core-01"),
         Exchange("POST", f"/fleet/v1/machines/{M1}/drain", status=204),
         on_machine("a.service", "b.service"),
         no_events(),
@@ -756,7 +756,7 @@ def test_a_drain_waits_until_the_machine_is_empty_and_names_what_has_no_place(
     )
     result = run_module("fleet_machine", endpoint=server.url, machine="f1", drained=True, _ansible_diff=True)
     assert (result["changed"], result["machine"]["draining"]) == (True, True)
-    assert result["homeless"] == {"b.service": reason}
+    assert result["homeless"] == {"b.service": reason.replace(M1, "core-01")}
     assert (result["diff"]["before"]["draining"], result["diff"]["after"]["draining"]) == (False, True)
 
 

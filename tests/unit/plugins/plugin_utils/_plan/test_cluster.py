@@ -232,6 +232,7 @@ def settled(number: int = 1, seen: t.Mapping[str, t.Any] | None = None, **variab
         "packages": dict.fromkeys(new.packages, "3.5.16"),
         "seals": {"pki": {"intact": True, "wish": new.pki.options["seal"], "until": 2e9}},
         "listening": [member],
+        "paths": {name: {"kind": "directory", "text": "", "target": ""} for name in ("etcd_data", "etcd_log")},
     }
     return host(number, {**has, **(seen or {})}, **variables)
 

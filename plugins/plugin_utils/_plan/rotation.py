@@ -1,0 +1,39 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Since when playbook rotate_certs.yml replaces certificates, and why it does not begin."""
+
+from __future__ import annotations
+
+import dataclasses
+
+from .hosts import Cluster, Controller, Host
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """Decisions about the cluster.
+
+    :ivar since: what was issued before this time is replaced
+    :ivar note: the file that keeps that time, so that the next run finishes one that was killed
+    """
+
+    problems: list[str]
+    since: str
+    note: str
+
+
+def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now: str) -> Plan:
+    """Decide for all hosts.
+
+    :arg before: C(rotate_certs_before), "" to begin now or to go on with what was begun
+    """
+    groups = [host.values["etcd_group"], host.values["fleet_group"]]
+    left_out = dict.fromkeys(name for group in groups for name in cluster.group(group) if name not in cluster.playing)
+    partial = (
+        f"{', '.join(left_out)} of the groups {' and '.join(groups)} take no part in this play: run it without --limit,"
+        " as all hosts have to trust one another all the while"
+    )
+    note = f"{host.values['pki_directory']}/.rotation"
+    return Plan([partial] if left_out else [], before or controller.text(note).strip() or now, note)

@@ -1,0 +1,54 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""On which machines playbook volume_restore.yml puts the volumes of a replica back."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import re
+import typing as t
+
+from .hosts import Cluster, Controller, Host, Values
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """Decisions about all machines.
+
+    :ivar told: what becomes of the volumes, by the hosts that have the replica
+    :ivar backups: ids of the backups to restore, by host
+    :ivar saver: the unit that makes backups of the replica
+    """
+
+    problems: list[str]
+    told: dict[str, str]
+    backups: dict[str, str]
+    saver: str
+
+
+def plan(
+    _host: Host, _cluster: Cluster, _controller: Controller, gathered: t.Mapping[str, Values], unit: str, again: bool
+) -> Plan:
+    """Decide for all hosts.
+
+    :arg gathered: by host C(__volume_found), the result of C(fleetctl volumes find), without output where the unit is not
+    :arg again: whether to restore what was restored already
+    """
+    answers = {name: own["__volume_found"] for name, own in gathered.items()}
+    found = {name: json.loads(answer["stdout"]) for name, answer in answers.items() if answer.get("stdout")}
+    if not found:
+        silent = [name for name, answer in answers.items() if answer.get("unreachable")]
+        asked = ", ".join(name for name in answers if name not in silent)
+        cure = "give the whole name of a unit that `fleetctl list-units` shows, such as db@1.service"
+        if silent:
+            cure = f"{', '.join(silent)} did not answer, so run this again when it is back"
+        return Plan([f"{unit} is on none of {asked}: {cure}"], {}, {}, "")
+    backups = {name: backup["id"] for name, backup in found.items() if again or not backup["is_there"]}
+    told = {}
+    for name, backup in found.items():
+        fate = "will be replaced by" if name in backups else "have been restored already from"
+        told[name] = f"{unit} on {name}: {', '.join(backup['folders'])} {fate} {backup['told']}"
+    return Plan([], told, backups, re.sub(r"^([^@]+)(@.*)?[.]service$", r"\1-backup\2.service", unit))

@@ -1,0 +1,114 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What reboot.yml, drain.yml, volume_restore.yml and rotate_certs.yml do, and what they refuse."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+
+import pytest
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import drain, reboot, rotation, volume_restore
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, facts, host, three
+
+THREE = three()
+FIRST = THREE.hosts["core-01"]
+ASKS = {"paths": {"reboot_required": {"kind": "file"}}}
+
+
+def rebooted(seen=None, notes=(), hosts=THREE, **variables):
+    # from the command line all values are texts
+    asked = {"reboot_always": "false", "reboot_upgrade": False, "reboot_timeout": "600", "drain_timeout": 300}
+    return reboot.plan(FIRST, hosts, Memory(), asked | variables, facts(1, **seen or {}), notes, "me", ["killed"])
+
+
+def note(key, value="other"):
+    return {"key": key, "value": value, "mod_revision": 7}
+
+
+def test_a_machine_has_its_turn_when_it_asks_is_told_to_or_was_left_drained():
+    assert not rebooted().due
+    assert not rebooted(notes=[note(reboot.DRAINED + "core-02")]).due
+    assert rebooted(ASKS).due
+    assert rebooted(reboot_always="yes").due
+    left = rebooted(notes=[note(reboot.DRAINED + "core-01")])
+    assert (left.due, left.marked, left.always) == (True, True, False)
+
+
+@pytest.mark.parametrize(("holder", "revision"), [(None, 0), ("other", 0), ("me", 7), ("killed", 7)])
+def test_the_lock_is_taken_over_only_from_the_same_run_or_a_killed_one(holder, revision):
+    plan = rebooted(notes=[note(reboot.LOCK, holder)] if holder else [])
+    assert plan.lock == {"key": "/flotilla/reboot/lock", "value": "me", "ttl": 1800, "if_revision": revision}
+
+
+def test_a_machine_that_is_known_by_name_alone_is_counted():
+    plan = rebooted(hosts=cluster(FIRST, host(2, ansible_host="core-02.example")))
+    assert (plan.machines, plan.addresses) == (2, ["192.0.2.11"])
+
+
+def test_what_a_reboot_refuses():
+    fedora = {"package_format": "rpm", "os": {"pretty_name": "Fedora Linux 41"}}
+    assert rebooted(fedora).problems == rebooted(reboot_upgrade=True).problems == []
+    timeout, upgrade = rebooted(fedora, reboot_upgrade="true", reboot_timeout="10m").problems
+    assert "reboot_timeout" in timeout
+    assert upgrade.startswith("reboot_upgrade works with apt only, and core-01 has Fedora Linux 41: upgrade")
+
+
+@pytest.mark.parametrize("hosts", ["core-01, core-03,", ["core-01", "core-03"]])
+def test_machines_to_drain_are_a_list_or_have_commas(hosts):
+    assert drain.plan(FIRST, THREE, Memory(), hosts) == drain.Plan([], ["core-01", "core-03"])
+
+
+@pytest.mark.parametrize("hosts", ["", [], "core-01,nowhere", 3])
+def test_names_that_are_no_machines(hosts):
+    (problem,) = drain.plan(FIRST, THREE, Memory(), hosts).problems
+    assert problem == f"drain_hosts is {json.dumps(hosts)}: give one or more of core-01, core-02, core-03"
+
+
+def test_one_machine_has_to_stay_in_use():
+    machines = [{"primary_ip": f"192.0.2.1{number}", "draining": number == 3} for number in (1, 2, 3)]
+    assert drain.plan(FIRST, THREE, Memory(), "core-01", machines).problems == []
+    (problem,) = drain.plan(FIRST, THREE, Memory(), "core-01,core-02", machines).problems
+    assert problem.startswith("no machine would be left for units besides core-01, core-02: undrain")
+
+
+def restored(unit="db@1.service", again=False, **answers):
+    gathered = {name: {"__volume_found": answer} for name, answer in answers.items()}
+    return volume_restore.plan(FIRST, THREE, Memory(), gathered, unit, again)
+
+
+def backup(is_there):
+    return {"stdout": json.dumps({"id": "b1", "told": "that of noon", "folders": ["/a", "/b"], "is_there": is_there})}
+
+
+def test_volumes_are_restored_once_unless_that_is_asked_for():
+    answers = {"a": backup(False), "b": backup(True), "c": {"stdout": ""}, "d": {"unreachable": True}}
+    plan = restored(**answers)
+    assert (plan.backups, plan.saver) == ({"a": "b1"}, "db-backup@1.service")
+    assert plan.told == {
+        "a": "db@1.service on a: /a, /b will be replaced by that of noon",
+        "b": "db@1.service on b: /a, /b have been restored already from that of noon",
+    }
+    plan = restored("logs.service", again=True, **answers)
+    assert (plan.backups, plan.saver) == ({"a": "b1", "b": "b1"}, "logs-backup.service")
+
+
+def test_a_unit_that_is_nowhere():
+    (problem,) = restored(a={"stdout": ""}).problems
+    assert problem.startswith("db@1.service is on none of a: give the whole name")
+    (problem,) = restored(a={"stdout": ""}, b={"unreachable": True}).problems
+    assert problem.startswith("db@1.service is on none of a: b did not answer")
+
+
+def test_a_rotation_goes_on_with_what_was_begun():
+    begun = Memory(**{"/srv/.pki/flotilla/.rotation": "then\n"})
+    asked = ((Memory(), ""), (begun, ""), (begun, "own"))
+    assert [rotation.plan(FIRST, THREE, disk, before, "now").since for disk, before in asked] == ["now", "then", "own"]
+
+
+def test_a_rotation_needs_all_hosts():
+    assert rotation.plan(FIRST, THREE, Memory(), "", "now").problems == []
+    (problem,) = rotation.plan(FIRST, dataclasses.replace(THREE, playing=["core-01"]), Memory(), "", "now").problems
+    assert problem.startswith("core-02, core-03 of the groups etcd and machines take no part in this play")
