@@ -97,17 +97,23 @@
       delegate_to: "{{ __status_machine }}"
       run_once: true
       changed_when: false
-      # upstream's cannot tell
+      # a fleet that does not answer is in the report already
       failed_when: false
       check_mode: false
 
     - name: Put it together
-      ansible.builtin.set_fact:
-        __status: >-
-          {{ hostvars | flotilla.cluster.cluster_status(ansible_play_hosts_all, ansible_play_hosts,
-             __status_etcd, __status_machines, __status_units, moves=__status_moves, reboots=__status_reboots,
-             others=groups[fleet_group | default('machines')] | default([]) | difference(ansible_play_hosts_all),
-             advice=__flotilla_plan.advice) }}
+      flotilla.cluster.decision:
+        about: status
+        gather: [__flotilla_look, __status_docker, __status_member, __status_rules, __status_restarts]
+        given:
+          etcd: "{{ __status_etcd }}"
+          machines: "{{ __status_machines }}"
+          units: "{{ __status_units }}"
+          moves: "{{ __status_moves }}"
+          reboots: "{{ __status_reboots }}"
+          advice: "{{ __flotilla_plan.advice }}"
+        refuse: false
+      register: __status
       run_once: true
 
     - name: Report

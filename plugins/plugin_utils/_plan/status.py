@@ -2,104 +2,21 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
+"""The report of playbook status.yml: what etcd, fleet, docker and the hosts say of a cluster."""
+
 from __future__ import annotations
 
-DOCUMENTATION = r"""
----
-name: cluster_status
-short_description: Puts together what etcd, fleet, docker and the hosts say of a cluster
-version_added: 1.0.0
-author:
-  - flotilla.cluster contributors (@flotilla-cluster)
-description:
-  - Makes the report of the playbook C(status.yml) out of what its tasks have found. Whatever could not be asked is a
-    problem in the report.
-options:
-  _input:
-    description:
-      - Variables of all hosts, with C(__flotilla_look), C(__status_docker), C(__status_rules), C(__status_restarts)
-        and C(__status_member) of those that could be asked.
-    type: dict
-    required: true
-  wanted:
-    description: Names of all hosts.
-    type: list
-    elements: str
-    required: true
-  there:
-    description: Names of those that could be asked.
-    type: list
-    elements: str
-    required: true
-  etcd:
-    description: Result of M(flotilla.cluster.etcd_cluster_info).
-    type: dict
-    required: true
-  machines:
-    description: Result of M(flotilla.cluster.fleet_machine_info).
-    type: dict
-    required: true
-  units:
-    description: Result of M(flotilla.cluster.fleet_unit_info).
-    type: dict
-    required: true
-  moves:
-    description: Result of C(fleetctl rebalance --format=json), when that was asked.
-    type: dict
-  reboots:
-    description: Result of M(flotilla.cluster.etcd_kv_info) for the notes of C(reboot.yml), below C(/flotilla/reboot/).
-    type: dict
-    default: {}
-  others:
-    description: Names of machines of the inventory that the play leaves out.
-    type: list
-    elements: str
-    default: []
-  advice:
-    description: What M(flotilla.cluster.cluster_plan) says that will be wrong one day.
-    type: list
-    elements: str
-    default: []
-"""
-
-EXAMPLES = r"""
----
-- name: Put it together
-  ansible.builtin.set_fact:
-    report: "{{ hostvars | flotilla.cluster.cluster_status(wanted, there, etcd, machines, units) }}"
-"""
-
-RETURN = r"""
-_value:
-  description: The report.
-  type: dict
-  contains:
-    problems:
-      description: What is wrong, one sentence each.
-      type: list
-      elements: str
-    warnings:
-      description: What will fail before long or could be better, one sentence each with the cure.
-      type: list
-      elements: str
-    members:
-      description: Members of etcd.
-      type: list
-      elements: dict
-    hosts:
-      description: Hosts with their machine in the fleet and docker.
-      type: list
-      elements: dict
-    units:
-      description: Units with the machines on which they are.
-      type: list
-      elements: dict
-"""
-
+import dataclasses
 import datetime
 import errno
 import json
 import typing as t
+
+from ...module_utils._unit import file as unit_file
+from ...module_utils._unit.option import UnitOption
+from ...module_utils._unit.records import HAS_RUN
+from .hosts import Cluster, Controller, Host
+from .reboot import DRAINED, LOCK
 
 Record = t.Mapping[str, t.Any]
 
@@ -108,6 +25,25 @@ MANY_RESTARTS = 3
 RECENT = 60.0
 # those that the cluster is made of
 SERVICES = ("docker.service", "etcd.service", "fleet.service")
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """The report.
+
+    :ivar problems: what is wrong, one sentence each; whatever could not be asked is among it
+    :ivar advice: what will fail before long or could be better, one sentence each with the cure
+    :ivar members: of etcd
+    :ivar hosts: with their machine in the fleet and docker
+    :ivar units: with the machines on which they are
+    """
+
+    problems: list[str]
+    advice: list[str]
+    members: list[Record]
+    hosts: list[dict[str, t.Any]]
+    units: list[dict[str, t.Any]]
+    time: str
 
 
 def _failed(result: Record, what: str) -> list[str]:
@@ -181,16 +117,12 @@ def unit_of(unit: Record, hosts: Record, looping: Record) -> dict[str, t.Any]:
 
 def _is_bad(unit: Record, places: t.Sequence[Record]) -> bool:
     """Whether a unit is not as wanted; one that is only starting may become so."""
-    from ..module_utils._unit import file as _unit_file
-    from ..module_utils._unit import records as _unit_records
-    from ..module_utils._unit.option import UnitOption
-
     if any(place["active"] == "failed" for place in places) or any(state["error"] for state in unit["states"]):
         return True
     if unit["desired_state"] != "launched" or "@." in unit["name"]:
         return False
-    once = _unit_file.runs_once(UnitOption(**option) for option in unit["options"])
-    if once and unit["reason"] == _unit_records.HAS_RUN:
+    once = unit_file.runs_once(UnitOption(**option) for option in unit["options"])
+    if once and unit["reason"] == HAS_RUN:
         return False
     # between two tries: it has ended before it was up, or again and again since
     if any(place["sub"] == "auto-restart" or (place["active"] == "inactive" and not once) for place in places):
@@ -252,9 +184,9 @@ def uneven(moves: Record | None) -> list[str]:
 
 def _reboot_problems(hosts: t.Sequence[Record], reboots: Record) -> t.Iterator[str]:
     """Machines that C(reboot.yml) has drained, and not let be used again."""
-    owner = reboots.get("/flotilla/reboot/lock")
+    owner = reboots.get(LOCK)
     for host in hosts:
-        if not host["draining"] or f"/flotilla/reboot/drained/{host['name']}" not in reboots:
+        if not host["draining"] or DRAINED + host["name"] not in reboots:
             continue
         if owner:
             yield (
@@ -285,24 +217,36 @@ def _warnings(machines: t.Iterable[Record], names: Record) -> t.Iterator[str]:
         yield from (text if text.startswith("etcd") else f"{name}: {text}" for text in machine.get("warnings") or [])
 
 
-def cluster_status(
-    hostvars: Record,
-    wanted: t.Sequence[str],
-    there: t.Sequence[str],
+def plan(
+    first: Host,
+    cluster: Cluster,
+    _controller: Controller,
+    gathered: Record,
     etcd: Record,
     machines: Record,
     units: Record,
     moves: Record | None = None,
     reboots: Record | None = None,
-    others: t.Sequence[str] = (),
     advice: t.Sequence[str] = (),
     now: float | None = None,
-) -> dict[str, t.Any]:
-    """Return what RETURN describes; C(now) is in seconds since the epoch."""
+) -> Plan:
+    """Put together what the tasks of the playbook have found.
+
+    :arg gathered: what each host has registered
+    :arg etcd: result of M(flotilla.cluster.etcd_cluster_info)
+    :arg machines: result of M(flotilla.cluster.fleet_machine_info)
+    :arg units: result of M(flotilla.cluster.fleet_unit_info)
+    :arg moves: result of C(fleetctl rebalance --format=json)
+    :arg reboots: result of M(flotilla.cluster.etcd_kv_info) for the notes of C(reboot.yml)
+    :arg advice: of M(flotilla.cluster.cluster_plan)
+    :arg now: seconds since the epoch
+    """
+    there = cluster.playing
+    others = set(cluster.group(first.values["fleet_group"])) - set(gathered)
     moment = datetime.datetime.now(datetime.timezone.utc).timestamp() if now is None else now
     by_id = {machine["id"]: machine for machine in machines.get("machines") or []}
-    hosts = [_host(name, hostvars[name], name in there, by_id) for name in wanted]
-    names = {str(looked_at(hostvars[name]).get("machine_id")): name for name in wanted}
+    hosts = [_host(name, gathered[name], name in there, by_id) for name in gathered]
+    names = {str(looked_at(gathered[name]).get("machine_id")): name for name in gathered}
     looping = {host["name"]: host["looping"] for host in hosts}
     judged = [unit_of(unit, names, looping) for unit in units.get("units") or []]
     problems = [*_failed(etcd, "etcd"), *(f"etcd: {text}" for text in etcd.get("problems") or [])]
@@ -310,35 +254,27 @@ def cluster_status(
     for host in hosts:
         problems += _host_problems(host, not machines.get("failed"))
     # a host that did not answer, or was not asked, may be any of them
-    if not others and all(looked_at(hostvars[name]) for name in wanted):
+    if not others and all(looked_at(gathered[name]) for name in gathered):
         problems += _strangers(by_id.values(), names, units.get("units") or [])
     problems += [*_failed(reboots or {}, "etcd"), *_reboot_problems(hosts, (reboots or {}).get("data") or {})]
     for unit in judged:
         if unit["bad"]:
             states = ", ".join(f"{_word(place)} on {place['host']}" for place in unit["places"]) or "on no machine"
             problems.append(f"unit {unit['name']} is {states}" + (f": {unit['reason']}" if unit["reason"] else ""))
-    return {
-        "problems": problems,
-        "warnings": [
+    return Plan(
+        problems=problems,
+        advice=[
             *advice,
             *_warnings(by_id.values(), names),
             *(
                 f"{name}: {text}"
                 for name in there
-                for text in (hostvars[name].get("__status_member") or {}).get("findings") or []
+                for text in (gathered[name].get("__status_member") or {}).get("findings") or []
             ),
             *uneven(moves),
         ],
-        "members": list(etcd.get("members") or []),
-        "hosts": hosts,
-        "units": judged,
-        "time": f"{datetime.datetime.fromtimestamp(moment, datetime.timezone.utc):%Y-%m-%d %H:%M} UTC",
-    }
-
-
-class FilterModule:
-    """Filters of this file."""
-
-    def filters(self) -> dict[str, t.Callable[..., t.Any]]:
-        """Return the filters by name."""
-        return {"cluster_status": cluster_status}
+        members=list(etcd.get("members") or []),
+        hosts=hosts,
+        units=judged,
+        time=f"{datetime.datetime.fromtimestamp(moment, datetime.timezone.utc):%Y-%m-%d %H:%M} UTC",
+    )

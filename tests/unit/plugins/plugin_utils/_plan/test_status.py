@@ -7,14 +7,23 @@
 from __future__ import annotations
 
 import copy
+import dataclasses
 import json
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.filter.cluster_status import cluster_status
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import status as report
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
 
 NOW = 1_800_000_000.0
 IDS = {"core-01": "f1" + "0" * 30, "core-02": "f2" + "0" * 30}
 DOCKER = {"ServerVersion": "20.10.24", "Driver": "overlay2", "ContainersRunning": 2, "Containers": 3, "Images": 1}
+
+
+def cluster_status(hostvars, wanted, there, others=(), **given):
+    """The report of a play for the hosts that are wanted, of which some are there."""
+    cluster = Cluster({}, {"machines": [*wanted, *others]}, there)
+    first, gathered = Host(wanted[0], {"fleet_group": "machines"}), {name: hostvars[name] for name in wanted}
+    return dataclasses.asdict(report.plan(first, cluster, None, gathered, **given))
 
 
 def host(name, **docker):
@@ -214,11 +223,11 @@ def test_uneven_machines_are_no_problem_but_worth_a_word(seen):
     moves = [{"name": f"web@{number}.service", "source": "a", "target": "b"} for number in range(4)]
     status = cluster_status(**seen, moves={"rc": 0, "stdout": json.dumps(moves)}, now=NOW)
     assert status["problems"] == []
-    assert status["warnings"] == [
+    assert status["advice"] == [
         "units are unevenly spread over the machines: 'fleetctl rebalance --apply' would move 4 of them"
     ]
     for answer in ({"rc": 0, "stdout": "[]"}, {"rc": 1, "stdout": "unknown command"}, {"msg": "no such program"}):
-        assert cluster_status(**seen, moves=answer, now=NOW)["warnings"] == []
+        assert cluster_status(**seen, moves=answer, now=NOW)["advice"] == []
 
 
 def test_a_host_of_etcd_alone_needs_no_fleet_and_no_docker(seen):
@@ -232,7 +241,7 @@ def test_what_will_fail_is_told_by_machines_and_for_members_that_are_none(seen):
     seen["hostvars"]["core-02"]["__status_member"] = {"findings": ["the certificate x ends on 2027-01-02"]}
     status = cluster_status(**seen, advice=["core-03 runs fleet"], now=NOW)
     assert status["problems"] == []
-    assert status["warnings"] == [
+    assert status["advice"] == [
         "core-03 runs fleet",
         "core-01: the disk of / is 90% full",
         "etcd 3.4.23 is older",
