@@ -14,6 +14,7 @@ from . import docker, etcd, firewall, fleet, member, packages, pki, preflight
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host
+from .packages import Plan as Installation
 from .settings import Bootstrap
 
 
@@ -71,7 +72,7 @@ class HostPlan:
     """
 
     packages: list[str]
-    installation: packages.Plan
+    installation: Installation
     service_packages: list[str]
     hostname: str
     etcd_access: Access

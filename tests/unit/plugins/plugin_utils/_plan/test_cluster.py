@@ -227,7 +227,14 @@ def settled(number: int = 1, seen: t.Mapping[str, t.Any] | None = None, **variab
     """A cluster's only host after a play: it has its packages and certificates, and its member runs."""
     variables = {"etcd_source": "distribution", **variables}
     new = decided(cluster(host(number, **variables)))[f"core-{number:02}"]
-    member = {"proto": "tcp", "port": 2380, "address": "0.0.0.0", "process": "etcd", "pid": 9, "unit": "etcd.service"}
+    member = {
+        "proto": "tcp",
+        "port": 2380,
+        "address": f"192.0.2.{10 + number}",
+        "process": "etcd",
+        "pid": 9,
+        "unit": "etcd.service",
+    }
     has = {
         "packages": dict.fromkeys(new.packages, "3.5.16"),
         "seals": {"pki": {"intact": True, "wish": new.pki.options["seal"], "until": 2e9}},
