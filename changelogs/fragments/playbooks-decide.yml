@@ -7,6 +7,7 @@ minor_changes:
   - module pki_authority - ``requests_in`` signs what the hosts of a play have registered.
   - module host_service - returns ``follow_up``.
 bugfixes:
+  - role etcd - no longer fails with ``KeyError`` on ansible-core 2.18 when it runs alone or for rotate_certs.yml.
   - playbook reboot.yml - no longer waits in vain for machines that the inventory knows by a DNS name alone.
   - role pki - ``pki_reissue_before`` counts in site.yml, too.
 removed_features:

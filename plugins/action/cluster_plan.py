@@ -118,7 +118,9 @@ class ActionModule(ActionBase):
         )
         disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode)
         current = "" if asked["by_group"] else variables["inventory_hostname"]
-        options = etcd.Options(None, asked["upgrade"], asked["only"], asked["first_boot"], not asked["refuse"])
+        # ansible-core 2.18 makes "" of a template that gives none
+        only = [name for name in asked["only"] or () if name] or None
+        options = etcd.Options(None, asked["upgrade"], only, asked["first_boot"], not asked["refuse"])
         warnings: list[str] = []
         try:
             plan = cluster.plan(hosts, disk, asked["roles"], current, options)
