@@ -43,6 +43,16 @@ options:
     type: str
     choices: [saved, verified, restored]
     default: saved
+  keep:
+    description:
+      - How many snapshots stay in the folder of O(path). The oldest are removed once O(path) is saved or verified.
+      - O(path) counts as the newest, and stays even with V(0). Without this option nothing is removed.
+    type: int
+  keep_patterns:
+    description: Shell patterns for the names of the files that O(keep) counts and removes.
+    type: list
+    elements: str
+    default: ['*.snapshot']
   data_dir:
     description: Data directory of the member that is restored. It has to exist; the data get its owner.
     type: path
@@ -71,9 +81,10 @@ options:
 
 EXAMPLES = r"""
 ---
-- name: Save a snapshot
+- name: Save a snapshot, and keep the six before it
   flotilla.cluster.etcd_snapshot:
     path: /var/backups/etcd/today.snapshot
+    keep: 7
 
 - name: Make sure that it is whole
   flotilla.cluster.etcd_snapshot:
@@ -107,6 +118,11 @@ sha256:
   description: SHA-256 of the whole file in hexadecimal digits, "" when check mode saved none.
   returned: success
   type: str
+removed:
+  description: Paths of the snapshots that were too many.
+  returned: with O(keep)
+  type: list
+  elements: str
 member:
   description: URL of the member that was asked.
   returned: with O(state=saved)
@@ -131,7 +147,7 @@ from ansible.module_utils.basic import AnsibleModule
 
 from ..module_utils._etcd.client import ETCD_ARGUMENTS, ETCD_REQUIRED_TOGETHER
 from ..module_utils._etcd.cluster import EtcdClusterClient, member_opener
-from ..module_utils._etcd.snapshot import Snapshot, choose, is_restored, parse_restore, restore, save, verify
+from ..module_utils._etcd.snapshot import Snapshot, choose, is_restored, parse_restore, prune, restore, save, verify
 from ..module_utils._http import answer
 from ..module_utils._http_errors import OptionError
 
@@ -152,15 +168,24 @@ def saved(params: dict[str, t.Any], check: bool) -> dict[str, t.Any]:
     return {**_shown(snapshot, True), **more}
 
 
+def _pruned(result: dict[str, t.Any], params: dict[str, t.Any], check: bool) -> dict[str, t.Any]:
+    if params["keep"] is None:
+        return result
+    removed = prune(params["path"], params["keep"], params["keep_patterns"], check)
+    return {**result, "changed": result["changed"] or bool(removed), "removed": removed}
+
+
 def run(module: AnsibleModule) -> dict[str, t.Any]:
     params = module.params
     if not params["path"].startswith("/"):
         raise OptionError(f"path is {params['path']!r}; give an absolute path")
+    if (params["keep"] or 0) < 0:
+        raise OptionError(f"keep is {params['keep']}; give the number of snapshots that stay")
     if params["state"] == "saved":
-        return saved(params, module.check_mode)
+        return _pruned(saved(params, module.check_mode), params, module.check_mode)
     snapshot = verify(params["path"])
     if params["state"] == "verified":
-        return _shown(snapshot, False)
+        return _pruned(_shown(snapshot, False), params, module.check_mode)
     wanted = parse_restore(params)
     if is_restored(wanted, snapshot):
         return _shown(snapshot, False)
@@ -179,6 +204,8 @@ def main() -> None:
             **ETCD_ARGUMENTS,
             "path": {"type": "path", "required": True},
             "state": {"type": "str", "choices": ["saved", "verified", "restored"], "default": "saved"},
+            "keep": {"type": "int"},
+            "keep_patterns": {"type": "list", "elements": "str", "default": ["*.snapshot"]},
             "data_dir": {"type": "path"},
             "name": {"type": "str"},
             "initial_cluster": {"type": "dict"},

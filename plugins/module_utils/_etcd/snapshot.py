@@ -10,6 +10,7 @@ readable for anyone but its owner, and never in a message.
 
 from __future__ import annotations
 
+import glob
 import hashlib
 import json
 import os
@@ -128,6 +129,29 @@ def save(source: EtcdClusterClient, path: str) -> Snapshot:
             " exists and has room"
         ) from error
     return Snapshot(path, snapshot.size, snapshot.sha256)
+
+
+def prune(path: str, keep: int, patterns: t.Sequence[str], check: bool) -> list[str]:
+    """Removes the oldest files beside a snapshot, and returns their paths. It stays itself, whatever clocks have said.
+
+    :param keep: how many stay, the snapshot included
+    """
+    folder, own = os.path.split(path)
+    matches = {match for pattern in patterns for match in glob.glob(os.path.join(glob.escape(folder), pattern))}
+    others = [
+        one for one in matches if os.path.basename(one) != own and os.path.isfile(one) and not os.path.islink(one)
+    ]
+    try:
+        surplus = sorted(others, key=os.path.getmtime, reverse=True)[max(keep - 1, 0) :]
+        if not check:
+            for old in surplus:
+                os.unlink(old)
+    except OSError as error:
+        raise SnapshotError(
+            f"{error.filename} cannot be removed: {os.strerror(error.errno or 0).lower()}; remove it by hand, or"
+            " leave out keep"
+        ) from error
+    return surplus
 
 
 @dataclass(frozen=True)

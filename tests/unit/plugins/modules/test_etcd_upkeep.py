@@ -10,6 +10,7 @@ import base64
 import dataclasses
 import hashlib
 import json
+import os
 import threading
 
 import pytest
@@ -111,6 +112,7 @@ def test_a_stream_that_breaks_off_is_told(run_module, serve, tmp_path):
     [
         ({"path": "here"}, "give an absolute path"),
         ({"path": "/nonexistent/x", "state": "verified"}, "cannot be read: no such file or directory"),
+        ({"path": "/x", "keep": -1}, "keep is -1"),
         ({"path": "/x", "state": "restored"}, "all of the following are missing"),
     ],
 )
@@ -122,6 +124,32 @@ def test_bad_options_are_told(run_module, monkeypatch, tmp_path, options, words)
         assert "msg" in result
     else:
         assert words in result["msg"]
+
+
+@pytest.mark.parametrize(
+    ("options", "content", "removed"),
+    [
+        ({}, WHOLE, ""),
+        ({"keep": 4}, WHOLE, ""),
+        ({"keep": 2}, WHOLE, "ac"),
+        ({"keep": 0}, WHOLE, "abc"),
+        ({"keep": 1, "keep_patterns": ["a*", "b*", "b.snapshot"]}, WHOLE, "ab"),
+        ({"keep": 1, "_ansible_check_mode": True}, WHOLE, ""),
+        ({"keep": 1}, PAGES, ""),
+    ],
+    ids=["unasked", "few", "oldest", "none", "patterns", "check mode", "damaged"],
+)
+def test_the_oldest_snapshots_make_way_for_a_whole_one(run_module, tmp_path, options, content, removed):
+    folder = tmp_path / "[copies]"
+    folder.mkdir()
+    # by its time the new one is the oldest
+    for age, name in enumerate(["b.snapshot", "c.snapshot", "a.snapshot", "notes", "new.snapshot"]):
+        (folder / name).write_bytes(content)
+        os.utime(folder / name, (100 - age, 100 - age))
+    before = set(folder.iterdir())
+    result = run_module("etcd_snapshot", path=str(folder / "new.snapshot"), state="verified", **options)
+    assert sorted(path.name for path in before - set(folder.iterdir())) == [f"{name}.snapshot" for name in removed]
+    assert result.get("changed", False) == (bool(removed) or "_ansible_check_mode" in options)
 
 
 def test_a_restore_needs_the_member_in_the_cluster(run_module, tmp_path):
