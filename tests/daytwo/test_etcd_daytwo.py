@@ -13,6 +13,7 @@ import json
 import os
 import time
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 from daytwo.lab import OUTPUT, Lab, unchanged, words
@@ -65,6 +66,7 @@ def test_an_upgrade_under_load(lab: Lab, minor: str) -> None:
     with lab.written(f"upgrade to {minor}"):
         lab.play("etcd_upgrade.yml")
     assert lab.versions() == [lab.release["etcd_release_version"]] * 3
+    assert [lab.on(host, "systemctl cat etcd | grep SNAPSHOT_COUNT= || :") for host in HOSTS] == [""] * 3
     assert unchanged(lab.play("cluster.yml"))
 
 
@@ -94,10 +96,26 @@ def test_the_check_tells_what_runs_out_and_who_is_down(lab: Lab) -> None:
 
 def test_a_member_that_lost_its_disk_is_replaced_under_load(lab: Lab) -> None:
     lab.on(HOSTS[1], "systemctl kill --signal KILL etcd; systemctl stop etcd; rm -rf /var/lib/etcd/member")
+    assert 'etcd_replace_host is "": give' in words(lab.play("etcd_replace.yml", fails=True)).replace("\\", "")
+    lab.play("etcd_replace.yml", more=["--check"], etcd_replace_host=HOSTS[1])
     with lab.written("replace"):
         lab.play("etcd_replace.yml", etcd_replace_host=HOSTS[1])
     assert "is a healthy member" in words(lab.play("etcd_replace.yml", fails=True, etcd_replace_host=HOSTS[1]))
     assert unchanged(lab.play("cluster.yml"))
+
+
+def test_old_snapshots_are_removed(lab: Lab) -> None:
+    copies = lab.folder / "kept"
+    copies.mkdir()
+    for name in ("another-1", "flotilla-1"):
+        (copies / f"{name}.snapshot").touch()
+    backup: dict[str, Any] = {"etcd_backup_fetch_to": str(copies), "etcd_backup_keep": 1}
+    lab.play("etcd_backup.yml", more=["--check"], etcd_backup_fetch_keep=1, **backup)
+    lab.play("etcd_backup.yml", etcd_backup_fetch_keep=0, **backup)
+    assert len(list(copies.iterdir())) == 3
+    lab.play("etcd_backup.yml", etcd_backup_fetch_keep=1, **backup)
+    (newest,) = lab.on(HOSTS[0], "ls /var/backups/flotilla/etcd").split()
+    assert sorted(path.name for path in copies.iterdir()) == ["another-1.snapshot", newest]
 
 
 def test_a_cluster_is_restored(lab: Lab) -> None:
@@ -109,6 +127,7 @@ def test_a_cluster_is_restored(lab: Lab) -> None:
     assert snapshot.stat().st_mode & 0o777 == 0o600
     lab.etcdctl("put /marker after")
     restore = {"etcd_restore_snapshot": str(snapshot)}
+    assert "etcd_restore_snapshot is not set" in words(lab.play("etcd_restore.yml", fails=True))
     assert "set etcd_confirm to flotilla" in words(lab.play("etcd_restore.yml", fails=True, **restore))
     begun = time.monotonic()
     lab.play("etcd_restore.yml", etcd_confirm="flotilla", **restore)
@@ -122,6 +141,12 @@ def test_one_survivor_is_made_a_cluster_again(lab: Lab) -> None:
     assert "nothing to recover" in words(lab.play("etcd_recover.yml", fails=True, **recover))
     for host in HOSTS[1:]:
         lab.on(host, "systemctl kill --signal KILL etcd; systemctl stop etcd; rm -rf /var/lib/etcd/member*")
+    for wrong, told in (
+        ({"etcd_recover_survivor": "nobody"}, "give the host whose data are to be kept"),
+        ({"etcd_recover_survivor": HOSTS[1]}, f"{HOSTS[1]} has no data of a member"),
+        ({"etcd_confirm": ""}, "set etcd_confirm to flotilla"),
+    ):
+        assert told in words(lab.play("etcd_recover.yml", fails=True, **{**recover, **wrong}))
     lab.play("etcd_recover.yml", **recover)
     assert lab.etcdctl("get --print-value-only /marker").strip() == "before"
     assert lab.etcdctl("member list").count("started") == 3

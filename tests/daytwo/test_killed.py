@@ -93,7 +93,7 @@ def test_a_survivor_that_is_half_recovered(lab: Lab) -> None:
     for host in HOSTS[1:]:
         lab.on(host, WIPE)
     # its data are all that there are; then it leads, and one of the others has been added
-    for task in ("recover | Start it", "join | Start it"):
+    for task in ("recover | Start it as a cluster of one", "join | Start it"):
         lab.killed(task, "etcd_recover.yml", **recover)
         said = words(lab.play("cluster.yml", fails=True))
         assert f"etcd_recover.yml -e etcd_recover_survivor={HOSTS[0]} was killed while it changed the data" in said

@@ -54,6 +54,11 @@ def test_a_backup_while_the_first_host_is_down(lab: Lab) -> None:
     assert lab.on(HOSTS[1], "ls /var/backups/flotilla/etcd").split() == [snapshot.name]
 
 
+def test_the_check_names_the_host_that_is_down(lab: Lab) -> None:
+    said = lab.play("etcd_check.yml", fails=True, inventory=lab.of_members(*HOSTS[:3]))
+    assert f"{HOSTS[0]}: it cannot be looked at" in words(said)
+
+
 def test_a_new_machine_in_the_place_of_one_that_is_gone(lab: Lab) -> None:
     """It has never had etcd; the other one is still in the inventory."""
     now = lab.of_members(*HOSTS[1:])

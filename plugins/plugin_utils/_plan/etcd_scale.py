@@ -21,7 +21,6 @@ from .settings import Pki
 class Plan:
     """Decisions about all members.
 
-    :ivar member_of: for each host of the group that is a member, or comes in the place of one, that member
     :ivar first: members that leave before any host joins: they do not answer, and only a whole cluster takes new ones
     :ivar join: hosts of the group that have no vote yet
     :ivar stop: hosts outside of the group whose member leaves, or has left
@@ -29,7 +28,6 @@ class Plan:
     """
 
     problems: list[str]
-    member_of: dict[str, Running]
     first: list[str]
     join: list[str]
     stop: list[str]
@@ -68,13 +66,11 @@ def plan(
     """
     group, port, remove = (host.values[f"etcd_{name}"] for name in ("group", "peer_port", "scale_remove"))
     others = members_of(cluster, [name for name in cluster.group("all") if name not in cluster.group(group)], port)
-    known = {member["host"]: member_of(member, running, port) for member in members}
     voting = {url for item in running if item["joined"] and not item["learner"] for url in item["peer_urls"]}
     leaving = [item for item in running if item["joined"] and item["name"] in remove]
     left = {url for item in leaving for url in item["peer_urls"]}
     return Plan(
         problems=list(problems_of(members, running, port, remove, group)),
-        member_of={name: item for name, item in known.items() if item is not None},
         first=[item["name"] for item in leaving if not item["version"]],
         join=[member["host"] for member in members if peer_url(member, port) not in voting],
         # the name is all that is left of one that a run which was killed has removed

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import collections
 import ipaddress
+import json
 import re
 import typing as t
 
 from ...module_utils._etcd.versions import discovery_problem, flag_problems
 from .etcd_programs import Release
+from .hosts import Cluster, Host
 from .settings import Etcd
 
 Member = t.Mapping[str, str]
@@ -200,3 +202,21 @@ def problems(
             f" etcd_heartbeat_interval ({settings.heartbeat_interval})"
         )
     return sentences
+
+
+def choice_problems(host: Host, cluster: Cluster, variable: str, meant: str) -> list[str]:
+    """Judge a variable that has to name a host of the group."""
+    name, group = host.values[variable], host.values["etcd_group"]
+    if name not in cluster.group(group):
+        return [f"{variable} is {json.dumps(name)}: give {meant}, one of {', '.join(cluster.group(group))}"]
+    if name not in cluster.playing:
+        return [f"{variable} is {name}, which has failed in this play: mend what is told above, and run again"]
+    return []
+
+
+def unconfirmed(host: Host, loss: str) -> list[str]:
+    """Who gives up data has to name the cluster."""
+    token = host.values["etcd_token"]
+    if host.values["etcd_confirm"] == token:
+        return []
+    return [f"{loss}: set etcd_confirm to {token} if that is what you want"]

@@ -28,25 +28,23 @@
   run_once: true
 
 - name: check | Put together what was found
-  ansible.builtin.set_fact:
-    __etcd_check_findings: >-
-      {%- set found = __etcd_check_cluster.findings | list -%}
-      {%- for host in ansible_play_hosts_all -%}
-      {%-   for finding in (hostvars[host].__etcd_check_host | default({})).findings
-            | default(['it cannot be looked at, see above']) -%}
-      {%-     set _ = found.append(host ~ ': ' ~ finding) -%}
-      {%-   endfor -%}
-      {%- endfor -%}
-      {{ found }}
+  flotilla.cluster.decision:
+    about: etcd_check
+    given:
+      of_cluster: "{{ __etcd_check_cluster.findings }}"
+      of_hosts: "{{ dict(ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars, ['__etcd_check_host', 'findings']))) }}"
+      wanted: "{{ ansible_play_hosts_all }}"
+    refuse: false
+  register: __etcd_checked
   run_once: true
 
 - name: check | Tell what was found
   ansible.builtin.debug:
-    msg: "{{ __etcd_check_findings or ['nothing runs out'] }}"
+    msg: "{{ __etcd_checked.problems or ['nothing runs out'] }}"
   run_once: true
 
 - name: check | Fail if there is anything
   ansible.builtin.fail:
-    msg: "findings: {{ __etcd_check_findings | length }}, each of them told above"
-  when: __etcd_check_findings | length > 0
+    msg: "findings: {{ __etcd_checked.problems | length }}, each of them told above"
+  when: __etcd_checked.problems | length > 0
   run_once: true

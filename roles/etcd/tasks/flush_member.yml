@@ -1,5 +1,6 @@
 ---
-# In /run, so that nothing is left of it after a boot.
+# In /run, so that nothing is left of it after a boot. Not by host_service: the whole service would bring the new version,
+# and a part of it would be recorded as a change to somebody else's etcd.
 - name: flush_member | Make the folder
   ansible.builtin.file:
     path: "{{ __etcd_flush_file | dirname }}"
@@ -34,7 +35,7 @@
 # More than twelve transactions, each an entry of the log.
 - name: flush_member | Write more entries than that
   flotilla.cluster.etcd_kv:
-    keys: "{{ dict(__etcd_flush_keys | product([__etcd_stamp])) }}"
+    keys: "{{ dict(__etcd_flush_keys | product([now(true, __etcd_time_format)])) }}"
   vars:
     __etcd_flush_keys: >-
       {{ range(1700) | map('string') | map('regex_replace', '^(.*)$', '/flotilla/flush/\1') }}
@@ -60,10 +61,7 @@
   diff: false
 
 - name: flush_member | Set the count back for the next start
-  ansible.builtin.file:
-    path: "{{ __etcd_flush_file }}"
-    state: absent
-
-- name: flush_member | Have systemd see it
-  ansible.builtin.systemd_service:
-    daemon_reload: true
+  flotilla.cluster.host_service:
+    name: etcd.service
+    absent: ["{{ __etcd_flush_file }}"]
+    restart: defer

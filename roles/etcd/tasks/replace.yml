@@ -3,23 +3,9 @@
 - name: replace | Look at all hosts
   ansible.builtin.include_tasks: whole.yml
 
-- name: replace | Refuse a host that is no member
-  ansible.builtin.fail:
-    msg: >-
-      etcd_replace_host is {{ etcd_replace_host | to_json }}: give the name of a host of the group {{ etcd_group }}
-      ({{ groups[etcd_group] | join(', ') }})
-  when: etcd_replace_host not in groups[etcd_group]
-  run_once: true
-
 - name: replace | Put another member in its place
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __etcd_access.patient }}"
-  vars:
-    __etcd_list: "{{ hostvars[ansible_play_hosts | first].__etcd_seen.members }}"
-    # by its name, too, as a new machine may have another address than the one that is gone
-    __etcd_it: "{{ __etcd_scaled.member_of[etcd_replace_host] | default({}) }}"
-    __etcd_works: "{{ __etcd_it.version | default('') != '' and not __etcd_it.learner }}"
-    __etcd_url: "{{ __etcd_plan.by_host[etcd_replace_host].peer_url }}"
   block:
     - name: replace | Look at the cluster, and at what the host has
       flotilla.cluster.etcd_cluster_info:
@@ -28,34 +14,23 @@
         timeout: 15
       register: __etcd_seen
 
-    - name: replace | See which member each host is
+    - name: replace | Decide what becomes of the old member, or refuse where nothing is to be replaced
       flotilla.cluster.decision:
-        about: etcd_scale
+        about: etcd_replace
         given:
-          members: "{{ __etcd_plan.members }}"
-          running: "{{ __etcd_list }}"
-        refuse: false
-      register: __etcd_scaled
-      run_once: true
-
-    - name: replace | Refuse where nothing is to be replaced
-      ansible.builtin.fail:
-        msg: >-
-          {{ 'no member of etcd answers, so none can be replaced: start etcd on the hosts that have data, or, when the majority'
-          ~ ' of them is gone for good, use etcd_recover.yml' if __etcd_list | length == 0 else
-          etcd_replace_host ~ ' is a healthy member: there is nothing to replace. If its disk is to be changed, stop its etcd'
-          ~ ' first (systemctl stop etcd).' }}
-      when: __etcd_list | length == 0 or (__etcd_works and __etcd_url in __etcd_it.peer_urls)
+          members: "{{ __etcd_plan.by_host }}"
+          seen: "{{ dict(ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars, '__etcd_seen'))) }}"
+      register: __etcd_replacement
       run_once: true
 
     # It has all data, and only its address is another one.
     - name: replace | Move a member that works
-      when: __etcd_works
+      when: __etcd_replacement.moves
       block:
         - name: replace | Tell the others its address
           flotilla.cluster.etcd_member:
-            id: "{{ __etcd_it.id }}"
-            peer_urls: ["{{ __etcd_url }}"]
+            id: "{{ __etcd_replacement.old_id }}"
+            peer_urls: ["{{ __etcd_plan.by_host[etcd_replace_host].peer_url }}"]
           run_once: true
 
         - name: replace | Run it there
@@ -65,21 +40,19 @@
             - not ansible_check_mode
 
     - name: replace | Make a new member
-      when: not __etcd_works
+      when: not __etcd_replacement.moves
       block:
         - name: replace | Remove the old member
           flotilla.cluster.etcd_member:
-            id: "{{ __etcd_it.id }}"
+            id: "{{ __etcd_replacement.old_id }}"
             state: absent
-          # one that was added and waits for its host is the new one already
-          when: __etcd_it.id is defined and __etcd_it.joined and not __etcd_it.learner
+          when: __etcd_replacement.removes
           run_once: true
 
         - name: replace | Keep what the host has of the old member beside
           when:
             - inventory_hostname == etcd_replace_host
-            - __etcd_seen.local.data
-            - __etcd_it.id is undefined or not __etcd_it.learner
+            - __etcd_replacement.sets_aside
             - not ansible_check_mode
           block:
             - name: replace | Stop its etcd
@@ -89,7 +62,7 @@
 
             - name: replace | Move its data
               ansible.builtin.command:
-                argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/member", "{{ etcd_data_dir }}/member.replaced-{{ __etcd_stamp }}"]
+                argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/member", "{{ etcd_data_dir }}/member.replaced-{{ now(true, __etcd_time_format) }}"]
                 removes: "{{ etcd_data_dir }}/member"
 
         - name: replace | Join the new member

@@ -4,13 +4,13 @@
 - name: restore | Look at all hosts
   ansible.builtin.include_tasks: whole.yml
 
-- name: restore | Ask to be sure
-  ansible.builtin.fail:
-    msg: >-
-      {{ 'etcd_restore_snapshot is not set: give the path of a snapshot on the controller' if etcd_restore_snapshot == '' else
-      'this replaces all data of the etcd cluster ' ~ etcd_token ~ ' by those of ' ~ etcd_restore_snapshot
-      ~ ', and units of fleet that are not in there stop: set etcd_confirm to ' ~ etcd_token ~ ' if that is what you want' }}
-  when: etcd_restore_snapshot == '' or etcd_confirm != etcd_token
+- name: restore | Decide about the new cluster, or refuse what nobody has confirmed
+  flotilla.cluster.decision:
+    about: etcd_restore
+    given:
+      members: "{{ __etcd_plan.members }}"
+      time: "{{ now(true, __etcd_time_format) }}"
+  register: __etcd_new
   run_once: true
 
 - name: restore | Verify the snapshot
@@ -41,11 +41,6 @@
     group: root
     mode: "0600"
 
-- name: restore | Note the name of the new cluster
-  ansible.builtin.set_fact:
-    __etcd_new_token: "{{ etcd_token }}-{{ __etcd_stamp }}"
-  run_once: true
-
 - name: restore | Drop what an earlier run left half done
   ansible.builtin.file:
     path: "{{ etcd_data_dir }}/.new/member"
@@ -57,8 +52,8 @@
     state: restored
     data_dir: "{{ etcd_data_dir }}/.new"
     name: "{{ etcd_name }}"
-    initial_cluster: "{{ dict(__etcd_access.names | zip(__etcd_plan.members | map(attribute='peer_url'))) }}"
-    token: "{{ __etcd_new_token }}"
+    initial_cluster: "{{ __etcd_new.initial_cluster }}"
+    token: "{{ __etcd_new.token }}"
     bump_revision: "{{ etcd_restore_bump_revision | default(omit) }}"
     programs: "{{ [__etcd_plan.programs ~ '/etcdutl', __etcd_plan.programs ~ '/etcdctl'] }}"
 
@@ -81,7 +76,7 @@
 
     - name: restore | Keep the old data beside
       ansible.builtin.command:
-        argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/member", "{{ etcd_data_dir }}/member.before-{{ __etcd_new_token }}"]
+        argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/member", "{{ etcd_data_dir }}/member.before-{{ __etcd_new.token }}"]
         removes: "{{ etcd_data_dir }}/member"
 
     - name: restore | Put the new data in their place

@@ -68,7 +68,7 @@
 
     - name: scale | Keep what it had beside
       ansible.builtin.command:
-        argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/member", "{{ etcd_data_dir }}/member.removed-{{ __etcd_stamp }}"]
+        argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/member", "{{ etcd_data_dir }}/member.removed-{{ now(true, __etcd_time_format) }}"]
         removes: "{{ etcd_data_dir }}/member"
       delegate_to: "{{ item }}"
       loop: "{{ __etcd_stopping }}"

@@ -39,9 +39,8 @@ WAITING = {"name": "", "joined": False, "learner": True, "version": ""}
 
 
 def test_members_that_are_those_of_the_group():
-    members = {"core-01": RUNNING[0], "core-02": RUNNING[1], "core-03": RUNNING[2]}
     found = decided(THREE, RUNNING)
-    assert (found.problems, found.member_of, found.first, found.join, found.stop) == ([], members, [], [], [])
+    assert (found.problems, found.first, found.join, found.stop) == ([], [], [], [])
 
 
 def test_who_leaves_loses_the_authority_that_it_signed_with():
@@ -56,7 +55,6 @@ def test_hosts_without_a_vote_join():
     found = decided([*THREE, 4], running)
     assert found.join == ["core-02", "core-03", "core-04"]
     assert found.problems == []
-    assert found.member_of == dict(zip(["core-01", "core-02", "core-03"], running))
 
 
 def test_a_member_that_is_gone_makes_way_for_the_one_that_comes():
@@ -70,7 +68,6 @@ def test_a_member_that_is_gone_makes_way_for_the_one_that_comes():
 def test_a_machine_that_has_the_name_of_one_that_is_gone():
     running = [member(1), member(2), member(4, name="core-03", version="")]
     found = decided(THREE, running)
-    assert found.member_of["core-03"] == running[2]
     assert found.problems == [
         "core-03 is a member at https://192.0.2.14:2380, and in the inventory at https://192.0.2.13:2380: run"
         " etcd_replace.yml -e etcd_replace_host=core-03 first"

@@ -1,0 +1,42 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Which cluster of etcd is made of a snapshot."""
+
+from __future__ import annotations
+
+import dataclasses
+import typing as t
+
+from .etcd_start import Member
+from .etcd_values import unconfirmed
+from .hosts import Cluster, Controller, Host
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """The new cluster, as M(flotilla.cluster.etcd_snapshot) takes it.
+
+    :ivar token: a name that no cluster had, so that no member of the old one can join
+    """
+
+    problems: list[str]
+    initial_cluster: dict[str, str]
+    token: str
+
+
+def plan(host: Host, cluster: Cluster, controller: Controller, members: t.Sequence[Member], time: str) -> Plan:
+    """All hosts of the group become its members.
+
+    :arg members: those that the inventory names, from M(cluster_plan)
+    :arg time: the present one, as it stands in names
+    """
+    snapshot, token = host.values["etcd_restore_snapshot"], host.values["etcd_token"]
+    problems = [] if snapshot else ["etcd_restore_snapshot is not set: give the path of a snapshot on the controller"]
+    loss = (
+        f"this replaces all data of the etcd cluster {token} by those of {snapshot}, and units of fleet that are not in"
+        " there stop"
+    )
+    peers = {member["name"]: member["peer_url"] for member in members}
+    return Plan(problems or unconfirmed(host, loss), peers, f"{token}-{time}")
