@@ -80,12 +80,13 @@ def test_no_way_back(lab: Lab) -> None:
 
 def test_the_check_tells_what_runs_out_and_who_is_down(lab: Lab) -> None:
     assert "nothing runs out" in lab.play("etcd_check.yml")
-    said = " ".join(
-        lab.play("etcd_check.yml", fails=True, etcd_check_certificate_days=364, etcd_check_disk=0.0001).split()
-    )
+    # No limit makes a new certificate a finding. A member reads this one only when it starts.
+    authority = "/etc/flotilla/pki/etcd-peer-ca.crt"
+    lab.on(HOSTS[2], f"mv {authority} /root/away")
+    said = words(lab.play("etcd_check.yml", fails=True, etcd_check_disk=0.0001))
+    lab.on(HOSTS[2], f"mv /root/away {authority}")
+    assert f"{HOSTS[2]}: the certificate {authority} cannot be read" in said
     for host in HOSTS:
-        assert f"{host}: the certificate of https://" in said
-        assert f"{host}: the certificate /etc/flotilla/pki/etcd-peer.crt ends on " in said
         assert f"{host}: the disk of /var/lib/etcd is " in said
     lab.on(HOSTS[2], "systemctl stop etcd")
     said = " ".join(lab.play("etcd_check.yml", fails=True).split())
