@@ -3,7 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A cluster that an older commit made: site.yml of today takes it over, and nothing that runs there is restarted.
 
-Part of make test-etcd, as root: one host with etcd, docker and fleet. TAKEOVER_FROM names another commit.
+Part of make test-etcd, as root: three hosts with etcd, docker and fleet, a unit of its own and a service of role
+service. TAKEOVER_FROM names another commit.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from pathlib import Path
 
 import pytest
 from daytwo.lab import ROOT, Lab, unchanged
+from support.deployed import wait
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
 
@@ -24,8 +26,8 @@ ExecStartPre=-/usr/bin/docker rm --force stays
 ExecStart=/usr/bin/docker run --name stays flotilla/busybox:1 sleep 100000
 """
 RUNS = (
-    "systemctl show --property Id,InvocationID etcd.service docker.service containerd.service stays.service;"
-    " docker inspect --format '{{.Id}} {{.State.StartedAt}}' stays"
+    "systemctl show --property Id,InvocationID etcd.service docker.service containerd.service stays.service 'web@*';"
+    " docker ps --quiet | xargs docker inspect --format '{{.Name}} {{.Id}} {{.State.StartedAt}}' | sort"
 )
 
 
@@ -45,7 +47,7 @@ def old_tree(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def lab(tmp_path: Path) -> Iterator[Lab]:
-    made = Lab(tmp_path, os.environ.get("ETCD_CLUSTER", "etcdtake"), "dt-", count=1)
+    made = Lab(tmp_path, os.environ.get("ETCD_CLUSTER", "etcdtake"), "dt-")
     try:
         made.up()
         yield made
@@ -55,9 +57,14 @@ def lab(tmp_path: Path) -> Iterator[Lab]:
 
 def test_nothing_restarts(lab: Lab, old_tree: Path) -> None:
     lab.play("site.yml", tree=old_tree)
-    host = lab.hosts[0]
-    lab.on(host, f"cat >/root/stays.service <<'END'\n{UNIT}END\nfleetctl start --block-attempts 60 /root/stays.service")
-    before = lab.on(host, RUNS)
-    lab.play("site.yml")
-    assert lab.on(host, RUNS) == before
+    lab.play("service.yml", tree=old_tree)
+    start = f"cat >/root/stays.service <<'END'\n{UNIT}END\nfleetctl start --block-attempts 60 /root/stays.service"
+    lab.on(lab.hosts[0], start)
+    wait("four containers", 60, lambda: sum(len(lab.on(host, "docker ps --quiet").split()) for host in lab.hosts) == 4)
+    before = [lab.on(host, RUNS) for host in lab.hosts]
+    assert all("Id=web@" in one for one in before)
+    assert not unchanged(lab.play("site.yml")), "the old play has not run the old collection"
     assert unchanged(lab.play("site.yml"))
+    assert [lab.on(host, RUNS) for host in lab.hosts] == before
+    assert lab.on(lab.hosts[0], "fleetctl list-units --no-legend --fields sub").split() == ["running"] * 4
+    assert lab.get(8090, "/hostname")
