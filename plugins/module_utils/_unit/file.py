@@ -2,7 +2,6 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# This file is private to the collection: nothing outside flotilla.cluster may import it.
 """Unit files: text to options and back, their hash, and what their [X-Fleet] section asks for.
 
 The one parser of fleetd, fleetctl and the modules. It reads what go-systemd (upstream fleet's

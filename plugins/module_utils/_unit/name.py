@@ -2,7 +2,6 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# This file is private to the collection: nothing outside flotilla.cluster may import it.
 """What a unit name may be, and the parts it is made of.
 
 ``<prefix>.<type>``, ``<prefix>@.<type>`` (a template) or ``<prefix>@<instance>.<type>`` (an

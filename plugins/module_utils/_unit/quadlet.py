@@ -2,7 +2,6 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# This file is private to the collection: nothing outside flotilla.cluster may import it.
 """Quadlets: files of which podman's generator makes services, and how they name each other.
 
 A machine gets a Quadlet with the parts that it names, as one list of options: those of ``data.volume`` stand in
