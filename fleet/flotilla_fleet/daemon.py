@@ -32,19 +32,19 @@ from .agent.fencing import LATER, fence, fence_later, must_fence
 from .api.access import NO_TLS
 from .api.app import make_app, make_runner
 from .api.connections import TlsSite
+from .api.registry import Registry
 from .cluster_guard import ClusterGuard, accept
 from .config import Config, ConfigError, Login, load, logins
 from .engine.engine import Engine
+from .engine.notices import KINDS
+from .engine.notifier import Notifier
 from .files import Cipher, FileStore
 from .health import HealthCheck, watch_replicas
 from .keys import Keys
 from .metrics import Metrics
 from .model import Machine
-from .notices import KINDS
-from .notifier import Notifier
 from .presence import LeaseLost, Presence, booted, now, trusted_until
 from .reboot import Members, Rebooter
-from .registry import Registry
 from .remote_exec import Executor
 from .sd_notify import notify
 from .services import LEASE_SECONDS, ServiceRegistry

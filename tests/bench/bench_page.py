@@ -31,9 +31,9 @@ from simulated import SimulatedCluster, machine  # noqa: E402
 from support.etcd import EtcdProcess, binary  # noqa: E402
 
 from flotilla_fleet.api.app import make_app, make_runner  # noqa: E402
+from flotilla_fleet.api.registry import Registry  # noqa: E402
 from flotilla_fleet.etcd import Etcd  # noqa: E402
 from flotilla_fleet.keys import Keys  # noqa: E402
-from flotilla_fleet.registry import Registry  # noqa: E402
 
 KEYS = Keys("/page/")
 LIVE = "document.querySelector('body[data-live]')"

@@ -26,6 +26,7 @@ sys.path[:0] = [str(ROOT / "fleet"), str(ROOT / "tests")]
 
 from support.etcd import EtcdProcess, binary  # noqa: E402
 
+from flotilla_fleet.api.registry import Registry  # noqa: E402
 from flotilla_fleet.engine.engine import Engine  # noqa: E402
 from flotilla_fleet.etcd import MAX_TXN_OPS, Etcd, op_put  # noqa: E402
 from flotilla_fleet.keys import Keys  # noqa: E402
@@ -38,7 +39,6 @@ from flotilla_fleet.model import (  # noqa: E402
     encode_state,
     encode_unit,
 )
-from flotilla_fleet.registry import Registry  # noqa: E402
 from flotilla_fleet.state_files import StateFiles  # noqa: E402
 from flotilla_fleet.unit.file import parse_unit  # noqa: E402
 

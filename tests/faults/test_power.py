@@ -13,7 +13,7 @@ from faults.oracle import Wanted, require
 from localhosts.system import write_file
 
 from flotilla_fleet.engine.engine import BOOT_SECONDS
-from flotilla_fleet.notices import SOON
+from flotilla_fleet.engine.notices import SOON
 
 LATE = 10
 """Seconds after the start of etcd at which a host gets its address, or its disk."""

@@ -13,13 +13,13 @@ from contextlib import suppress
 from pathlib import Path
 
 from flotilla_fleet.agent.agent import Agent
+from flotilla_fleet.api.registry import Registry
 from flotilla_fleet.cluster_guard import ClusterGuard
 from flotilla_fleet.engine.engine import Engine
 from flotilla_fleet.etcd import KV, Etcd, EtcdError, Json, RangeResult, TxnResult
 from flotilla_fleet.keys import Keys
 from flotilla_fleet.model import Assignment, JobState, Machine, encode_assignment
 from flotilla_fleet.presence import Lease, Presence, now
-from flotilla_fleet.registry import Registry
 from flotilla_fleet.state_files import StateFiles
 from flotilla_fleet.systemd import ActiveState, Ended, SystemdError
 from flotilla_fleet.unit.file import parse_unit

@@ -11,7 +11,8 @@ import time
 from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
-from flotilla_fleet import notices
+from flotilla_fleet.api.registry import Registry
+from flotilla_fleet.engine import notices
 from flotilla_fleet.etcd import Json, op_delete, op_put, write
 from flotilla_fleet.model import (
     JobState,
@@ -24,7 +25,6 @@ from flotilla_fleet.model import (
     encode_target,
     encode_unit,
 )
-from flotilla_fleet.registry import Registry
 from flotilla_fleet.remote_exec import Answer, Request
 from flotilla_fleet.unit.file import parse_unit
 

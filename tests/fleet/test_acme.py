@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import base64
 import datetime
+import socket
 from pathlib import Path
 
 import pytest
@@ -123,3 +124,21 @@ def test_a_certificate_from_elsewhere_is_replaced_before_the_unit_is_up(
     options.put("directory", directory)
     with pytest.raises(CtlError, match="is up" if is_kept else "was asked"):
         acme.acme(Session(options), ["front-acme", str(tmp_path), "a"])
+
+
+@pytest.mark.parametrize(
+    ("sent", "answer"),
+    [
+        (b"HTTP/1.0 200 OK\r\nContent-Length: 4\r\n\r\nword", "word"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 999999999999999\r\n\r\n" + b"x" * 70000, "x" * 65536),
+        (b"SSH-2.0\r\n", None),
+    ],
+    ids=["ours", "endless", "no HTTP"],
+)
+def test_what_a_host_answers(sent: bytes, answer: str | None, monkeypatch: pytest.MonkeyPatch) -> None:
+    near, far = socket.socketpair()
+    with far:
+        far.sendall(sent)
+        monkeypatch.setattr(socket, "create_connection", lambda *_: near)
+        assert acme._answer("192.0.2.1", "shop.example", "/word") == answer
+        assert far.recv(100).startswith(b"GET /word HTTP/1.1\r\nHost: shop.example\r\n")

@@ -15,9 +15,9 @@ from fakes import FakeMachine
 from support.etcd import EtcdProcess
 
 from flotilla_fleet.daemon import metrics_of
+from flotilla_fleet.engine.notifier import Notifier
 from flotilla_fleet.etcd import Etcd, op_put
 from flotilla_fleet.model import JobState, Unit
-from flotilla_fleet.notifier import Notifier
 from flotilla_fleet.unit.file import parse_unit
 from flotilla_fleet.unit.option import UnitOption
 

@@ -16,8 +16,8 @@ from fakes import FakeMachine
 from support.etcd import EtcdProcess, etcd_or_skip
 
 from flotilla_fleet.api.app import make_app, make_runner
+from flotilla_fleet.api.registry import Registry
 from flotilla_fleet.ctl.main import main
-from flotilla_fleet.registry import Registry
 from flotilla_fleet.remote_exec import Answer, Request
 
 WEB = "[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nConflicts=web@*.service\n"

@@ -18,9 +18,10 @@ from memory_etcd import Server as EtcdServer
 from memory_store import MemoryStore
 from world import A, B, C, unit
 
-from flotilla_fleet import member, notifier
-from flotilla_fleet import notices as n
+from flotilla_fleet import member
 from flotilla_fleet.ctl.main import main
+from flotilla_fleet.engine import notices as n
+from flotilla_fleet.engine import notifier
 from flotilla_fleet.engine.engine import Engine
 from flotilla_fleet.engine.image import Image
 from flotilla_fleet.etcd import KV, op_delete, op_put

@@ -23,9 +23,9 @@ from simulated import SimulatedCluster, machine
 from support.etcd import etcd_or_skip
 
 from flotilla_fleet.api.app import make_app, make_runner
+from flotilla_fleet.api.registry import Registry
+from flotilla_fleet.engine.notices import Notice
 from flotilla_fleet.keys import Keys
-from flotilla_fleet.notices import Notice
-from flotilla_fleet.registry import Registry
 from flotilla_fleet.remote_exec import Answer
 
 ROOT = Path(__file__).resolve().parents[2]

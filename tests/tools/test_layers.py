@@ -13,6 +13,9 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
+FLEET = ROOT / "fleet/flotilla_fleet"
+# What launchers on hosts start, and nothing imports.
+ENTRY_POINTS = (FLEET / "daemon.py", FLEET / "etcdctl.py")
 
 
 def imported(path: Path) -> Iterator[Path]:
@@ -22,13 +25,20 @@ def imported(path: Path) -> Iterator[Path]:
             base = path.parents[node.level - 1] if node.level else ROOT / "fleet"
             module = base.joinpath(*(node.module or "").split("."))
             for candidate in (module, *(module / alias.name for alias in node.names)):
-                if candidate.with_suffix(".py").is_file():
-                    yield candidate.with_suffix(".py").resolve()
+                files = (candidate.with_suffix(".py"), candidate / "__init__.py")
+                yield from (
+                    file.resolve() for file in files if file.is_file() and file != path.with_name("__init__.py")
+                )
 
 
 def package(path: Path) -> Path:
     """The folder of a subject that a file is in, or the file itself where it stands beside such folders."""
     return path.parent if path.parent.name.startswith("_") else path
+
+
+def fleet_package(path: Path) -> Path:
+    """The folder that a file of fleet is in. Only entry points may lead from the top to those that build on it."""
+    return path if path in ENTRY_POINTS else path.parent
 
 
 def circle(folder: Path, unit: Callable[[Path], Path] = Path) -> list[str]:
@@ -54,6 +64,7 @@ def test_no_circle(folder: str) -> None:
 
 def test_no_circle_between_folders() -> None:
     assert circle(ROOT / "plugins", package) == []
+    assert circle(FLEET, fleet_package) == []
 
 
 @pytest.mark.parametrize("folder", ["plugins", "fleet", "roles", "tools"])

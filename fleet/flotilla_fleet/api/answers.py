@@ -16,7 +16,7 @@ from typing import Any
 from aiohttp import web
 
 from ..model import INACTIVE, Machine, UnitState
-from ..registry import UnitView
+from .registry import UnitView
 
 Json = dict[str, Any]
 

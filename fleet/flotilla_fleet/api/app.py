@@ -23,13 +23,12 @@ from aiohttp import hdrs, web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from .. import __version__
+from ..engine.notices import Notice
 from ..etcd import EtcdError
 from ..files import FileStore
 from ..metrics import CONTENT_TYPE as METRICS_TYPE
 from ..metrics import Metrics
 from ..model import RecordError
-from ..notices import Notice
-from ..registry import Registry
 from ..services import ServiceRegistry
 from ..unit.name import quote
 from .access import NO_TLS, ORGANIZATION, needed
@@ -37,6 +36,7 @@ from .answers import ApiError, json_answer
 from .connections import CONNECTION, Connections, Listener
 from .files import Files
 from .handlers import BODY_MAX, Handlers
+from .registry import Registry
 from .streams import Streams
 
 log = logging.getLogger(__name__)

@@ -11,15 +11,15 @@ from dataclasses import asdict
 
 from aiohttp import hdrs, web
 
+from ..engine.notices import Notice, show
 from ..model import INACTIVE, LAUNCHED, LOADED, JobState
-from ..notices import Notice, show
-from ..registry import Registry, UnitView
 from ..remote_exec import Request, RequestError, command
 from ..unit.file import unit_hash
 from ..unit.name import is_machine_id, quote
 from . import schema
 from .answers import ApiError, has_reason, json_answer, machine_json, page_answer, state_json, unit_json
 from .connections import CONNECTION
+from .registry import Registry, UnitView
 from .requests import changes_of, check_content_type, decide_put, decode_body, wanted_of
 from .streams import stream_text
 

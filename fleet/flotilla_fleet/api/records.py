@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 
-from .. import notices
+from ..engine import notices
 from ..etcd import KV, WatchEvent
 from ..keys import Keys
 from ..model import decode_machine

@@ -16,13 +16,13 @@ from typing import Any, TypeVar, cast
 from aiohttp import hdrs, web
 
 from ..etcd import EtcdError, WatchEvent
-from ..registry import Event, Registry
 from ..remote_exec import Answer
 from ..services import Announcement, AnnouncementError, ServiceRegistry, check
 from ..unit.name import quote
 from .answers import ApiError
 from .connections import CONNECTION
 from .records import KINDS, records_line
+from .registry import Event, Registry
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

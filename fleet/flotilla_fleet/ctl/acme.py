@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import base64
 import contextlib
-import http.client
 import os
 import re
 import secrets
@@ -30,6 +29,7 @@ from ..limits import Certificate
 from ..sd_notify import notify
 from .errors import CtlError, UsageError
 from .session import Session, tell
+from .wire import Connection, WireError
 
 CHALLENGES = ".well-known/acme-challenge"
 REACHED = 30.0  # seconds in which all proxies have heard where this answers
@@ -114,11 +114,11 @@ def _addresses(host: str) -> list[str]:
 
 
 def _answer(address: str, host: str, path: str) -> str | None:
-    connection = http.client.HTTPConnection(address, 80, timeout=5)
+    connection = Connection(partial(socket.create_connection, (address, 80), 5), host)
     try:
-        connection.request("GET", path, headers={"Host": host})
-        return connection.getresponse().read(1000).decode("utf-8", "replace")
-    except (OSError, http.client.HTTPException):
+        # whoever has that address may answer without end
+        return next(connection.request("GET", path, None, {}).pieces(), b"").decode("utf-8", "replace")
+    except (OSError, WireError):
         return None
     finally:
         connection.close()

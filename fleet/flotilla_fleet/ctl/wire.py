@@ -78,13 +78,15 @@ class Response:
         elif not (length.isascii() and length.isdigit()):
             raise WireError(f"its Content-Length is {length!r}")
         else:
-            yield self._exactly(int(length))
+            yield from self._exactly(int(length))
 
-    def _exactly(self, size: int) -> bytes:
-        data = self._file.read(size)
-        if len(data) != size:
-            raise WireError("the answer broke off")
-        return data
+    def _exactly(self, size: int) -> Iterator[bytes]:
+        """In pieces, so that the size which a stranger names costs no memory."""
+        for left in range(size, 0, -_PIECE):
+            piece = self._file.read(min(left, _PIECE))
+            if len(piece) != min(left, _PIECE):
+                raise WireError("the answer broke off")
+            yield piece
 
     def _chunks(self) -> Iterator[bytes]:
         while True:
@@ -99,7 +101,7 @@ class Response:
                 while self._line():
                     pass
                 return
-            yield self._exactly(size)
+            yield from self._exactly(size)
             if self._line():
                 raise WireError("a chunk is longer than it says")
 

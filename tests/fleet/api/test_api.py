@@ -26,9 +26,9 @@ from memory_store import MACHINES, MemoryStore
 from flotilla_fleet.api import answers, app, handlers, streams
 from flotilla_fleet.api.access import Role, client_of
 from flotilla_fleet.api.connections import Connections
+from flotilla_fleet.api.registry import Event
 from flotilla_fleet.metrics import Metrics
 from flotilla_fleet.model import JobState, Target, Unit, UnitState
-from flotilla_fleet.registry import Event
 from flotilla_fleet.services import ServiceRegistry
 from flotilla_fleet.unit.option import UnitOption
 

@@ -15,6 +15,7 @@ from fakes import SLEEP
 from memory_etcd import MemoryEtcd, Server
 from world import A, B, C
 
+from flotilla_fleet.api.registry import Registry
 from flotilla_fleet.cluster_guard import ClusterGuard, accept
 from flotilla_fleet.engine import engine as engines
 from flotilla_fleet.engine.engine import (
@@ -33,7 +34,6 @@ from flotilla_fleet.etcd import (
 )
 from flotilla_fleet.keys import Keys
 from flotilla_fleet.model import Machine, Target, encode_machine, encode_target
-from flotilla_fleet.registry import Registry
 from flotilla_fleet.state_files import StateFiles
 from flotilla_fleet.unit.file import parse_unit
 

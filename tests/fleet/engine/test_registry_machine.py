@@ -32,6 +32,7 @@ from hypothesis.stateful import (
 from memory_etcd import MemoryEtcd, Server
 
 from flotilla_fleet import etcd as e
+from flotilla_fleet.api.registry import Registry
 from flotilla_fleet.engine import engine as engines
 from flotilla_fleet.engine import scheduler
 from flotilla_fleet.etcd import EtcdError
@@ -50,7 +51,6 @@ from flotilla_fleet.model import (
     encode_state,
 )
 from flotilla_fleet.presence import LeaseLost
-from flotilla_fleet.registry import Registry
 from flotilla_fleet.unit.glob import glob_match
 from flotilla_fleet.unit.option import UnitOption
 

@@ -15,10 +15,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NamedTuple
 
-from .engine.image import Image
-from .model import INACTIVE, Machine, Target, UnitState
-from .unit.file import runs_once
-from .unit.records import Unit
+from ..model import INACTIVE, Machine, Target, UnitState
+from ..unit.file import runs_once
+from ..unit.records import Unit
+from .image import Image
 
 KINDS = ("command", "etcd", "machine", "unit")
 

@@ -19,11 +19,11 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from . import etcd as e
+from .. import etcd as e
+from ..presence import Presence, now
+from ..state_files import write_atomic
 from . import notices as n
-from .engine.engine import Engine
-from .presence import Presence, now
-from .state_files import write_atomic
+from .engine import Engine
 
 log = logging.getLogger(__name__)
 

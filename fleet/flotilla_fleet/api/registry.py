@@ -12,13 +12,13 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass
 
-from . import etcd as e
-from .engine.image import Image
-from .engine.rebalance import Move, rebalance
-from .keys import Keys
-from .model import JobState, Machine, RecordError, Target, Unit, UnitState, decode_unit, encode_unit
-from .remote_exec import Answer, Request, execute
-from .unit.option import UnitOption
+from .. import etcd as e
+from ..engine.image import Image
+from ..engine.rebalance import Move, rebalance
+from ..keys import Keys
+from ..model import JobState, Machine, RecordError, Target, Unit, UnitState, decode_unit, encode_unit
+from ..remote_exec import Answer, Request, execute
+from ..unit.option import UnitOption
 
 PART = 500  # keys that are read together by who wants them all and keeps none
 
