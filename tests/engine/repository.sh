@@ -62,6 +62,9 @@ sign() { gpg --batch --quiet --yes --local-user "$1" "$2" --output "$4" "$3"; }
 for name in docker stranger; do
     gpg --batch --quiet --passphrase '' --quick-generate-key "$name@example.invalid" ed25519 sign never 2>/dev/null
 done
+# docker signs with a subkey
+primary() { gpg --list-keys --with-colons "$1@example.invalid" 2>/dev/null | awk -F: '$1 == "fpr" {print $10; exit}'; }
+gpg --batch --quiet --passphrase '' --quick-add-key "$(primary docker)" ed25519 sign never
 gpg --armor --export docker@example.invalid >"$folder/key.asc"
 gpg --armor --export stranger@example.invalid >"$folder/stranger.asc"
 cd "$folder/www"
@@ -70,4 +73,5 @@ apt-ftparchive -o "APT::FTPArchive::Release::Suite=$suite" -o "APT::FTPArchive::
     -o APT::FTPArchive::Release::Architectures=amd64 -o "APT::FTPArchive::Release::Components=$component" \
     release "dists/$suite" >"$folder/Release"
 sign docker@example.invalid --clearsign "$folder/Release" "dists/$suite/InRelease"
-gpg --list-keys --with-colons docker@example.invalid stranger@example.invalid | awk -F: '$1 == "fpr" {print $10}'
+primary docker
+primary stranger

@@ -83,8 +83,14 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
 
 
 def test_a_key_that_is_not_the_one_expected_is_refused(host: Served) -> None:
-    said = words(host.docker(fails=True, **host.wanted(docker_repository_fingerprint=host.stranger)))
-    assert f"docker_repository_key holds {host.fingerprint}, not just {host.stranger}" in said
+    """The file holds the key that has signed, and the one that is expected."""
+    both = host.folder / "both.asc"
+    both.write_text("".join((host.folder / f"{name}.asc").read_text() for name in ("key", "stranger")))
+    wanted = host.wanted(docker_repository_key=str(both), docker_repository_fingerprint=host.stranger)
+    for more in (["--check"], []):
+        said = words(host.docker(fails=True, more=more, **wanted))
+        assert "apt refuses docker's repository" in said
+        assert f"Signed-By: {host.stranger}" in said
     assert host.says("ls /etc/apt/sources.list.d /etc/apt/keyrings 2>/dev/null | grep -c flotilla || :") == "0"
 
 
@@ -94,7 +100,7 @@ def test_what_somebody_else_has_signed_is_not_installed(host: Served) -> None:
         "docker_repository_fingerprint": host.stranger,
     }
     said = words(host.docker(fails=True, **host.wanted(**strange)))
-    assert f"cannot be had from http://{host.addresses[0]}:{PORT}" in said
+    assert f"URIs: http://{host.addresses[0]}:{PORT}" in said
     assert host.versions() == {}
 
 
@@ -115,6 +121,13 @@ def test_the_version_asked_for_is_installed_and_stays(host: Served) -> None:
     assert "docker-ce" not in host.says("apt-get --simulate upgrade | grep ^Inst || :")
     assert "99:1-1" in host.says("apt-cache madison busybox-static")
     assert "99:1-1" not in host.says("apt-cache policy busybox-static | grep Candidate")
+
+
+def test_a_wrong_fingerprint_leaves_apt_working_where_docker_is_installed(host: Served) -> None:
+    wanted = host.wanted(docker_version=OLD, docker_repository_fingerprint=host.stranger)
+    assert "apt refuses docker's repository" in words(host.docker(fails=True, **wanted))
+    assert host.fingerprint in host.says("cat /etc/apt/sources.list.d/flotilla-docker.sources")
+    assert host.says("apt-get -qq update >/dev/null 2>&1; echo $?") == "0"
 
 
 def test_an_upgrade_restarts_docker_and_no_container_and_goes_back_as_well(host: Served) -> None:

@@ -220,7 +220,7 @@ def _services(host: Host, parts: _Parts, together: _Together | None) -> list[dic
     if parts.member:
         services.append(parts.member.service)
     if parts.docker:
-        services.append(parts.docker.service)
+        services += parts.docker.services
     if parts.fleet:
         services.append({**parts.fleet.service, **({"wait": together.wait} if together else {})})
     return services + (parts.pki.services if parts.pki else [])

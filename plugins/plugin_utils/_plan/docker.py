@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
+import shlex
 import typing as t
 from urllib.parse import urlsplit
 
@@ -30,16 +31,14 @@ File = dict[str, t.Any]
 class Repository:
     """Packages that come from docker's own repository.
 
-    :ivar versions: wanted version by package, "" for the newest
     :ivar due: packages that the host lacks or has in another version
-    :ivar files: what makes the repository, its key and what may come from it known to apt
+    :ivar service: files that make the repository, its key and what may come from it known to apt
     """
 
     suite: str
     packages: list[str]
-    versions: dict[str, str]
     due: list[str]
-    files: list[File]
+    service: dict[str, t.Any]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -49,14 +48,14 @@ class Plan:
     :ivar repository: None when the packages are the distribution's
     :ivar rules_check: how M(flotilla.cluster.host_service) sees that nobody has removed docker's rules from iptables,
         None where it has none
-    :ivar service: the service, as host_service takes it
+    :ivar services: that of the repository and docker itself, as host_service takes them
     """
 
     problems: list[str]
     packages: list[str]
     repository: Repository | None
     rules_check: dict[str, t.Any] | None
-    service: dict[str, t.Any]
+    services: list[dict[str, t.Any]]
 
 
 class Machine:
@@ -74,6 +73,7 @@ class Machine:
         self.in_use = bool(self.present.get("in_use"))
         self.folder = asked.pki_directory or host.values["pki_host_directory"]
         self.file_text = controller.text(asked.daemon_file) if asked.daemon_file else None
+        self.fingerprint = "".join(asked.repository_fingerprint.split()).upper()
         self.wanted = self._wanted()
         self.daemon = docker_files.settings(self._with_tls(), self._defaults(), self.present)
 
@@ -217,22 +217,16 @@ class Machine:
                 f"docker_repository_url is {asked.repository_url}: give a URL such as"
                 " https://mirror.example/docker/debian"
             )
-        wanted = asked.repository_fingerprint.replace(" ", "").upper()
-        if not re.match(r"^[0-9A-F]{40}([0-9A-F]{24})?$", wanted):
+        # with anything else apt reads none of the host's sources any more
+        if not re.fullmatch(r"[0-9A-F]{40}", self.fingerprint):
             yield (
                 f'docker_repository_fingerprint is "{asked.repository_fingerprint}": give all 40 hexadecimal digits of'
                 " the fingerprint"
             )
-        fingerprints = docker_values.openpgp_fingerprints(self.controller.text(asked.repository_key))
-        if not fingerprints:
+        if "-----BEGIN PGP PUBLIC KEY BLOCK-----" not in self.controller.text(asked.repository_key):
             yield (
                 f'docker_repository_key is "{asked.repository_key}", which holds no ASCII-armored key: give the path of'
                 " the key that signs the repository"
-            )
-        elif fingerprints != [wanted]:
-            yield (
-                f"docker_repository_key holds {' and '.join(fingerprints)}, not just {wanted}"
-                " (docker_repository_fingerprint): nothing was changed; correct the one that is wrong"
             )
 
     # --- packages ---------------------------------------------------------------------------------------------------
@@ -268,24 +262,28 @@ class Machine:
         versions |= {"containerd.io": asked.containerd_version} if "containerd.io" in names else {}
         codename = self.host.facts.get("os", {}).get("codename", "")
         suite = codename if asked.repository_suite is None else asked.repository_suite
+        due = docker_values.packages_due(versions, self.host.packages)
+        return Repository(suite, names, due, self._repository_service(suite, versions))
+
+    def _repository_service(self, suite: str, versions: t.Mapping[str, str]) -> dict[str, t.Any]:
+        """Files without a unit, which are needed before there is a docker.service."""
         values = {
             **self.host.values,
             "suite": suite,
-            "origin": urlsplit(asked.repository_url).hostname,
+            "fingerprint": self.fingerprint,
+            "origin": urlsplit(self.asked.repository_url).hostname,
             "pins": {name: re.escape(re.sub("^[0-9]+:", "", version)) for name, version in versions.items()},
         }
-        files = {
-            "/etc/apt/keyrings/flotilla-docker.asc": self.controller.text(asked.repository_key),
-            "/etc/apt/preferences.d/flotilla-docker": self._render("preferences.j2", values),
-            "/etc/apt/sources.list.d/flotilla-docker.sources": self._render("docker.sources.j2", values),
-        }
-        return Repository(
-            suite=suite,
-            packages=names,
-            versions=versions,
-            due=docker_values.packages_due(versions, self.host.packages),
-            files=[{"path": path, "content": text, "restart": False} for path, text in files.items()],
-        )
+        key, source = self.controller.text(self.asked.repository_key), self._render("docker.sources.j2", values)
+        check = self._render("docker-repository.sh.j2", {"key": shlex.quote(key), "source": shlex.quote(source)})
+        files = [
+            # It holds key and source, so it runs whenever one of them changes, and before apt has either.
+            {"path": f"{LIBRARY}/docker-repository", "content": check, "validate": "sh %s"},
+            {"path": "/etc/apt/keyrings/flotilla-docker.asc", "content": key},
+            {"path": "/etc/apt/preferences.d/flotilla-docker", "content": self._render("preferences.j2", values)},
+            {"path": "/etc/apt/sources.list.d/flotilla-docker.sources", "content": source},
+        ]
+        return {"name": "flotilla-docker-repository.service", "state": "stopped", "enabled": False, "files": files}
 
     # --- files --------------------------------------------------------------------------------------------------------
 
@@ -346,14 +344,13 @@ class Machine:
             },
         ]
 
-    def _engine_files(self, repository: Repository | None) -> list[File]:
+    def _engine_files(self) -> list[File]:
         return [
             *([self._in_use_file()] if self.in_use else []),
             self._script("docker-validate"),
             self._daemon_file(),
             *(self._rootless_files() if self.asked.rootless_user else self._live_restore_files()),
             *([self._listen_file()] if self.asked.listen else []),
-            *(repository.files if repository else []),
         ]
 
     def _podman_files(self) -> list[File]:
@@ -434,7 +431,7 @@ class Machine:
             "sockets": [] if asked.rootless_user else ["podman.socket" if self.podman else "docker.socket"],
             "links": [masked] if asked.rootless_user else [],
             "files": [
-                *(self._podman_files() if self.podman else self._engine_files(repository)),
+                *(self._podman_files() if self.podman else self._engine_files()),
                 *self._container_files(),
                 *([self._script("docker-probe")] if asked.probe else []),
                 *registries,
@@ -467,5 +464,5 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
         packages=machine.packages(),
         repository=repository,
         rules_check=machine.rules_check(),
-        service=machine.service(repository),
+        services=[*([repository.service] if repository else []), machine.service(repository)],
     )

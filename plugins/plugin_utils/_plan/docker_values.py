@@ -6,10 +6,7 @@
 
 from __future__ import annotations
 
-import base64
 import collections
-import hashlib
-import io
 import ipaddress
 import json
 import re
@@ -253,63 +250,3 @@ def _fits(version: str, wanted: str) -> bool:
 def packages_due(wanted: t.Mapping[str, t.Any], installed: t.Mapping[str, str]) -> list[str]:
     """Packages that a host lacks or has in another version than the one wanted; "" and None stand for any."""
     return [name for name, version in wanted.items() if not _fits(installed.get(name, ""), str(version or ""))]
-
-
-# --- the key of a repository ----------------------------------------------------------------------------------------
-
-# without the headers of a block, such as "Version: 1"
-BLOCK = re.compile(
-    r"^-----BEGIN PGP PUBLIC KEY BLOCK-----[ \t]*\n(?:[^\n]+: [^\n]*\n)*(.*?)^-----END PGP PUBLIC KEY BLOCK-----",
-    re.DOTALL | re.MULTILINE,
-)
-PUBLIC_KEY = 6  # the tag of a primary key's packet
-
-
-def dearmored(block: str) -> bytes:
-    """What a block holds. A line that begins with "=" is a checksum."""
-    lines = [line.strip() for line in block.splitlines()]
-    return base64.b64decode("".join(line for line in lines if not line.startswith("=")), validate=True)
-
-
-def packets(data: bytes) -> t.Iterator[tuple[int, bytes]]:
-    """Tag and body of each packet (RFC 9580, section 4.2). Raises ValueError for what no key has."""
-    stream = io.BytesIO(data)
-
-    def take(octets: int) -> bytes:
-        taken = stream.read(octets)
-        if len(taken) < octets:
-            raise ValueError("the key ends too early")
-        return taken
-
-    while head := stream.read(1):
-        first, length = head[0], take(1)[0]
-        tag = first & 0x3F
-        if 0x80 <= first < 0xC0 and first & 3 < 3:  # the older form
-            tag >>= 2
-            length = int.from_bytes(bytes([length]) + take((0, 1, 3)[first & 3]), "big")
-        elif first >= 0xC0 and length == 255:
-            length = int.from_bytes(take(4), "big")
-        elif first >= 0xC0 and 192 <= length < 224:
-            length = ((length - 192) << 8) + take(1)[0] + 192
-        elif first < 0xC0 or length >= 224:
-            raise ValueError("a packet has a length that no key has")
-        yield tag, take(length)
-
-
-def fingerprint(body: bytes) -> str:
-    """Fingerprint of a key's packet (RFC 9580, section 5.5.4). Raises ValueError for a version that is too old."""
-    if body[:1] == b"\4":
-        # the standard names this algorithm; what apt trusts is the key, not this sum
-        return hashlib.sha1(b"\x99" + len(body).to_bytes(2, "big") + body).hexdigest().upper()
-    if body[:1] == b"\6":
-        return hashlib.sha256(b"\x9b" + len(body).to_bytes(4, "big") + body).hexdigest().upper()
-    raise ValueError("only keys of versions 4 and 6 are known")
-
-
-def openpgp_fingerprints(text: str) -> list[str]:
-    """Fingerprints of the primary keys in an ASCII-armored text, [] when it holds none."""
-    blocks = BLOCK.findall(text.replace("\r\n", "\n"))
-    try:
-        return [fingerprint(body) for block in blocks for tag, body in packets(dearmored(block)) if tag == PUBLIC_KEY]
-    except ValueError:
-        return []

@@ -36,7 +36,7 @@ argument_specs:
         type: path
         default: ""
       docker_repository_fingerprint:
-        description: Fingerprint of that key, 40 hexadecimal digits. A file with any other key in it is refused.
+        description: Fingerprint of that key, 40 hexadecimal digits. apt trusts only this key of the file, and its subkeys.
         type: str
         default: ""
       docker_repository_packages:

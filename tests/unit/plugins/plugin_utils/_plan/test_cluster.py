@@ -129,6 +129,16 @@ def test_a_value_that_would_stop_a_service_is_refused(name, value, sentence):
     assert sum(sentence in problem for problem in problems) == 1, problems
 
 
+@pytest.mark.parametrize(("fingerprint", "fine"), [("ab12 " * 10, True), ("AB12" * 16, False), ("AB12" * 4, False)])
+def test_apt_gets_no_fingerprint_that_it_cannot_read(fingerprint, fine):
+    asked = {"url": "https://mirror.example/docker", "key": "key", "fingerprint": fingerprint}
+    one = host(1, **{f"docker_repository_{name}": value for name, value in asked.items()})
+    plan = plans.plan(cluster(one), Memory(key="-----BEGIN PGP PUBLIC KEY BLOCK-----"), ["docker"])
+    assert ["give all 40" in problem for problem in plan.problems] == ([] if fine else [True])
+    source = plan.hosts[one.name].services[0]["files"][-1]["content"]
+    assert source.endswith(f"flotilla-docker.asc {'AB12' * 10}\n") is fine
+
+
 def test_types_are_called_as_users_know_them():
     """The values of an inventory are of classes that Ansible derives from Python's."""
     known = DataLoader().load("{fleet_metadata: [rack], docker_registries: [[a]], etcd_client_port: 2026-01-01}")

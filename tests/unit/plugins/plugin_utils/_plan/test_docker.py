@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What role docker refuses, which keys it trusts, which packages it wants, and where it writes credentials."""
+"""What role docker refuses, which packages it wants, and where it writes credentials."""
 
 from __future__ import annotations
 
@@ -13,10 +13,7 @@ import typing as t
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import docker_values
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.docker_files import registry_files, settings
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.docker_values import (
-    openpgp_fingerprints,
-    packages_due,
-)
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.docker_values import packages_due
 
 NETWORKS = {
     "core-01": [
@@ -236,72 +233,6 @@ def test_packages_with_another_version(wanted, installed, due):
         {"docker-ce": wanted, "bash": ""}, {"bash": "5", **({"docker-ce": installed} if installed else {})}
     )
     assert found == (["docker-ce"] if due else [])
-
-
-# --- keys -----------------------------------------------------------------------------------------------------
-
-# made with gpg for this test: an ed25519 key that signs, with a subkey
-FINGERPRINT = "F9B8CA4F2AB7E25E7985E0CCE76C4C2177FBE39D"
-KEY = """-----BEGIN PGP PUBLIC KEY BLOCK-----
-
-mDMEawPboRYJKwYBBAHaRw8BAQdAU+OnGCfhCDjL5TaEJEmNO6fKd+cGsmeRjNzC
-kYt7LR60G1Rlc3QgS2V5IDx0ZXN0QGV4YW1wbGUuY29tPoiQBBMWCAA4FiEE+bjK
-Tyq34l55heDM52xMIXf7450FAmsD26ECGwMFCwkIBwIGFQoJCAsCBBYCAwECHgEC
-F4AACgkQ52xMIXf7453w4wD/RqAEvAmhB4u2LJzCqvnxbAa7x0ZTqQky2EVcx3/S
-zEcA/A7ZiSPo6aecVxNus6ostREoslOFaNOvSmunbAjLCasHuDgEawPboRIKKwYB
-BAGXVQEFAQEHQM9ux0Dh/DkKJmTiBWHVJJjyUVFx6nbEltaLcRrsZpQaAwEIB4h4
-BBgWCAAgFiEE+bjKTyq34l55heDM52xMIXf7450FAmsD26ECGwwACgkQ52xMIXf7
-451fmAEAw307ENxSCGqZSr3mRB+j/48EFEAN198wzqHFBE8A1oEBAMhMtaq3DZFO
-XW5rFczAYvxmBFsgLOfO/TviTR80wjUB
-=aXDx
------END PGP PUBLIC KEY BLOCK-----
-"""
-
-
-def armored(*packets: bytes) -> str:
-    """A block that holds these packets."""
-    body = base64.b64encode(b"".join(packets)).decode()
-    return f"-----BEGIN PGP PUBLIC KEY BLOCK-----\n\n{body}\n-----END PGP PUBLIC KEY BLOCK-----\n"
-
-
-def test_the_fingerprint_is_that_of_gpg():
-    assert openpgp_fingerprints(KEY) == [FINGERPRINT]
-    assert openpgp_fingerprints("a comment\n" + KEY.replace("\n", "\r\n")) == [FINGERPRINT]
-    with_header = KEY.replace("BLOCK-----\n\n", "BLOCK-----\nVersion: 1\n\n", 1)
-    assert openpgp_fingerprints(with_header) == [FINGERPRINT]
-
-
-def test_a_second_key_is_seen_wherever_it_is():
-    body = bytes([4]) + b"\0" * 10
-    old, new = b"\x98" + bytes([len(body)]) + body, b"\xc6" + bytes([len(body)]) + body
-    assert len(openpgp_fingerprints(KEY + KEY)) == 2
-    assert len(openpgp_fingerprints(armored(old, new))) == 2
-    long = bytes([4]) + b"\0" * 300
-    two = b"\xc6" + bytes([192 + ((len(long) - 192) >> 8), (len(long) - 192) & 255]) + long
-    five = b"\xc6\xff" + len(long).to_bytes(4, "big") + long
-    assert len(set(openpgp_fingerprints(armored(two, five, b"\x99" + len(long).to_bytes(2, "big") + long)))) == 1
-    assert len(openpgp_fingerprints(armored(two, five))) == 2
-    assert len(openpgp_fingerprints(armored(b"\xc6" + bytes([len(body)]) + b"\x06" + body[1:]))[0]) == 64
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "",
-        "no key",
-        KEY[:200],
-        KEY.replace("mDME", "!!!!"),
-        armored(b"\x98"),
-        armored(b"\x98\xff\4"),
-        armored(b"\x9b\4"),
-        armored(b"\1\4"),
-        armored(b"\xc6\xe1\4"),
-        armored(b"\x98\1\3"),
-        armored(b"\x98\0"),
-    ],
-)
-def test_what_cannot_be_read_is_no_key(text):
-    assert openpgp_fingerprints(text) == []
 
 
 # --- a docker that is there already -------------------------------------------------------------------------------
