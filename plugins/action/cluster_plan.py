@@ -60,7 +60,8 @@ def obtainable(plan: cluster.Plan) -> tuple[bool, str]:
     wanted = next(host.etcd.wanted for host in plan.hosts.values() if host.etcd)
     if os.path.exists(wanted.archive):
         return True, ""
-    # only a new cluster gets here, and this takes as long to load as all decisions together
+    # Not _http: this has to ask as get_url will, with its redirects, proxies and authorities.
+    # Only a new cluster gets here, and it takes as long to load as all decisions together.
     from ansible.module_utils.urls import open_url
 
     try:

@@ -42,7 +42,7 @@ INVOCATIONS = "systemctl show --property InvocationID --value etcd.service docke
 AGE = """
 PYTHONPATH=/usr/lib/flotilla/pki/current python3 - <<'END'
 import datetime, json
-from _pki import renewal
+from module_utils._pki import renewal
 
 settings = renewal.Settings(**json.load(open("/etc/flotilla/renewal.json")))
 then = datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(days=345)

@@ -39,7 +39,7 @@ DISCONNECT = "ss --kill --no-header state established '( dport = :2379 or dport 
 # What flotilla-certificates.service runs, without the start of a program for each time.
 RENEW = """
 import datetime, json, sys
-from _pki import renewal
+from module_utils._pki import renewal
 
 with open("/etc/flotilla/renewal.json") as file:
     settings = renewal.Settings(**json.load(file))

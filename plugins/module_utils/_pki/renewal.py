@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Renews the certificates of a machine long before they end: python3 -m _pki.renewal SETTINGS
+"""Renews the certificates of a machine long before they end. C(roles/pki/files/renewal.py) starts it.
 
 Members of etcd sign, each with an authority of its own, for themselves and for who sends them a certificate over TCP:
 with --issue it answers what comes on standard input.
@@ -21,9 +21,9 @@ import os
 import random
 import socket
 import sys
-import tempfile
 import typing as t
 
+from .._host import files
 from . import certificates as pki
 
 with contextlib.suppress(ImportError):  # nothing here runs without
@@ -148,17 +148,8 @@ def ask(member: tuple[str, int], pem: bytes) -> bytes:
 
 def write(path: str, content: bytes) -> None:
     """Replace a file that everybody may read, whole."""
-    number, draft = tempfile.mkstemp(dir=os.path.dirname(path), prefix=f".{os.path.basename(path)}-")
-    try:
-        with os.fdopen(number, "wb") as file:
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
-        os.chmod(draft, 0o644)
-        os.replace(draft, path)
-    except BaseException:
-        os.unlink(draft)
-        raise
+    # not under the temporary name that a play uses, which may write the same file meanwhile
+    files.place([(files.stage(f"{path}.renewed", content, 0o644), path)])
 
 
 def renewed(settings: Settings, authority: str, pem: bytes, now: datetime.datetime) -> bytes:
@@ -226,7 +217,3 @@ def main(arguments: t.Sequence[str]) -> int:
     for problem in problems:
         say(problem)
     return 1 if problems else 0
-
-
-if __name__ == "__main__":
-    raise SystemExit(main(sys.argv[1:]))

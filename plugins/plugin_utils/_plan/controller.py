@@ -12,7 +12,7 @@ import json
 import os
 import secrets
 import string
-import tempfile
+import subprocess
 import typing as t
 import zlib
 from pathlib import Path
@@ -20,6 +20,7 @@ from pathlib import Path
 import jinja2
 from ansible.plugins.filter.core import comment
 
+from ...module_utils._host import files
 from .._variables import FOLDER
 
 #: Programs that run on hosts: folders with their files, which are all but compiled ones, by where these go.
@@ -30,7 +31,14 @@ PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
         # a link, which ansible-galaxy drops when it installs from a relative path
         "flotilla_fleet/unit/": ("../plugins/module_utils/_unit", "*.py"),
     },
-    "pki": {"": ("../plugins/module_utils", "_pki/[cr]*.py")},
+    "pki": {
+        "": (
+            "../plugins",
+            *(f"module_utils/_pki/{name}.py" for name in ("certificates", "renewal")),
+            *(f"module_utils/_host/{name}.py" for name in ("before", "command", "files", "model")),
+        ),
+        "_pki/": ("pki/files", "renewal.py"),
+    },
 }
 # A fortieth more than the best, in a quarter of the time.
 LEVEL = 5
@@ -55,17 +63,15 @@ def kept(path: Path, keep: bool) -> str:
 def _made(path: Path, password: str) -> str:
     """Keeps the password, unless somebody else was faster, whose one counts then."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    # complete before it has its name
-    number, draft = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}-")
+    # under a name of its own, and linked: a rename would replace the password of who was faster
+    draft = files.stage(f"{path}.{secrets.token_hex(8)}", f"{password}\n".encode(), 0o600)
     try:
-        with os.fdopen(number, "w", encoding="utf-8") as file:
-            file.write(password + "\n")
-        try:
-            os.link(draft, path)
-        except FileExistsError:
-            return kept(path, True)
+        os.link(draft, path)
+    except FileExistsError:
+        return kept(path, True)
     finally:
         os.unlink(draft)
+    files.sync_folders([str(path.parent)])
     return password
 
 
@@ -123,16 +129,21 @@ class Disk:
             self._passwords[path] = kept(path, self._keep)
         return self._passwords[path]
 
+    def host_keys(self, host: str, path: str) -> str:
+        """The lines of a file of known hosts that are about a host. Raises OSError without ssh-keygen."""
+        done = subprocess.run(["ssh-keygen", "-F", host, "-f", path], capture_output=True, text=True, check=False)
+        return "".join(f"{line}\n" for line in done.stdout.splitlines() if not line.startswith("#"))
+
     def program(self, name: str) -> str:
         """One of M(PROGRAMS), as C(host_service) takes it in C(trees[].packed)."""
         if name not in self._programs:
-            files = {
+            texts = {
                 place + path: Path(FOLDER, folder, path).read_text(encoding="utf-8")
                 for place, (folder, *patterns) in PROGRAMS[name].items()
                 for pattern in patterns
                 for path in glob.glob(pattern, root_dir=os.path.join(FOLDER, folder), recursive=True)
             }
-            packed = zlib.compress(json.dumps(files, sort_keys=True).encode(), LEVEL)
+            packed = zlib.compress(json.dumps(texts, sort_keys=True).encode(), LEVEL)
             self._programs[name] = base64.b64encode(packed).decode()
         return self._programs[name]
 

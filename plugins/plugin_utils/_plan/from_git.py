@@ -9,7 +9,6 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-import subprocess
 import typing as t
 
 from ...module_utils._unit.records import FILES
@@ -100,12 +99,6 @@ def _ssh_host(repository: str) -> str:
     return match["host"].strip("[]") if port == "22" else f"[{match['host'].strip('[]')}]:{port}"
 
 
-def _host_keys(host: str, path: str) -> str:
-    """The lines of a file of known hosts that are about a host."""
-    done = subprocess.run(["ssh-keygen", "-F", host, "-f", path], capture_output=True, text=True, check=False)
-    return "".join(f"{line}\n" for line in done.stdout.splitlines() if not line.startswith("#"))
-
-
 def _problems(
     repository: str, name: str, wanted: t.Sequence[str], secrets: t.Mapping[str, str], host_keys: str
 ) -> t.Iterator[str]:
@@ -166,7 +159,7 @@ def plan(
     name = name or name_of(repository)
     wanted = [kind for kind in PLAYBOOKS if paths.get(kind)]
     ssh = _ssh_host(repository)
-    host_keys = _host_keys(ssh, known_hosts) if ssh else ""
+    host_keys = controller.host_keys(ssh, known_hosts) if ssh else ""
     problems = list(_problems(repository, name, wanted, secrets, host_keys))
     package, problem = _compose_package(host, docker_compose) if wanted == ["compose"] else ([], "")
     problems += [problem] if problem else []

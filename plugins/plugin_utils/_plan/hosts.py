@@ -105,6 +105,9 @@ class Controller(t.Protocol):
     def password(self, directory: str, name: str) -> str:
         """A password that is kept there, and made when it is first asked for."""
 
+    def host_keys(self, host: str, path: str) -> str:
+        """The lines of a file of known hosts that are about a host."""
+
     def program(self, name: str) -> str:
         """What runs on hosts, one of C(controller.PROGRAMS), as C(host_service) takes it in C(trees[].packed)."""
 
