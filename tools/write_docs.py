@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Writes what documentation takes from the sources, each between two markers of its page: variables of roles, commands
-of fleetctl, and what becomes of the keys of compose files."""
+of fleetctl, and what becomes of the keys of compose files. It also keeps the folder of certificates current."""
 
 from __future__ import annotations
 
@@ -154,8 +154,19 @@ def insert(page: str, what: str, text: str) -> str:
     return written
 
 
+def with_pki_directory() -> Iterator[tuple[Path, str]]:
+    """Documentation that names a former folder of certificates, with the present one. Ansible wants it literal."""
+    new = runpy.run_path(str(ROOT / "plugins/module_utils/_pki/directory.py"))["PKI_DIRECTORY"]
+    old = re.findall(r"default: (/\S+)", (ROOT / "plugins/modules/pki_request.py").read_text())[0]
+    for pattern in ("docs/*.md", "roles/*/README.md", "roles/*/meta/*", "plugins/doc_*/*.py", "plugins/modules/*.py"):
+        for path in ROOT.glob(pattern):
+            if old != new and old in path.read_text():
+                yield path, path.read_text().replace(old, new)
+
+
 def pages() -> Iterator[tuple[Path, str]]:
     """All pages with what they should hold."""
+    yield from with_pki_directory()
     parts = [(ROOT / "docs/fleetctl.md", "commands", reference())]
     keys = runpy.run_path(str(ROOT / "plugins/plugin_utils/_compose/keys.py"))["KEYS"]
     parts.append((ROOT / "docs/from-compose.md", "keys", keys_table(keys)))

@@ -21,7 +21,9 @@
             command: [--config.file=/etc/prometheus/prometheus.yml, --storage.tsdb.path=/prometheus]
             announce: 9090
             # the whole folder, as a renewed certificate is another file; the keys of others are for root alone
-            volumes: ["prometheus:/prometheus", "/etc/flotilla/pki:/pki:ro"]
+            volumes:
+              - prometheus:/prometheus
+              - "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}:/pki:ro"
             files:
               - {path: /etc/prometheus/prometheus.yml, content: "{{ lookup('template', 'prometheus.yml.j2') }}"}
               - {path: /etc/prometheus/alerts.yml, content: "{{ lookup('file', 'alerts.yml') }}"}

@@ -21,6 +21,8 @@ import yaml
 from ansible.errors import AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
+from ..module_utils._pki.directory import PKI_DIRECTORY
+
 #: Roles that make a cluster.
 ROLES = ("bootstrap", "pki", "etcd", "docker", "fleet", "firewall")
 #: Roles beside it, whose variables are read only where they run.
@@ -54,7 +56,12 @@ def _read(role: str, *path: str) -> t.Any:
 @functools.cache
 def defaults(role: str) -> dict[str, t.Any]:
     """A role's defaults as they are written, templates and all. None is for what is worked out."""
-    return dict(_read(role, "defaults", "main.yml") or {})
+    # known here without loading a plugin in each worker
+    lookup = "lookup('flotilla.cluster.default_pki_directory')"
+    return {
+        name: value.replace(lookup, repr(PKI_DIRECTORY)) if isinstance(value, str) else value
+        for name, value in (_read(role, "defaults", "main.yml") or {}).items()
+    }
 
 
 def lean(options: Values) -> dict[str, t.Any]:

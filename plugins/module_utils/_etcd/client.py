@@ -18,6 +18,7 @@ import typing as t
 
 from .._http import Deadline, HttpClient, Reply, Tls, base_url, check_seconds
 from .._http_errors import ClusterError, HttpError, OptionError
+from .._pki.directory import PKI_DIRECTORY
 from .refusal import (
     DEADLINE_EXCEEDED,
     FAILED_PRECONDITION,
@@ -34,10 +35,10 @@ from .refusal import (
 # The documentation that belongs to it: plugins/doc_fragments/_etcd.py.
 ETCD_ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "endpoints": {"type": "list", "elements": "str", "default": ["https://127.0.0.1:2379"]},
-    "ca_cert": {"type": "path", "default": "/etc/flotilla/pki/etcd-client-ca.crt"},
-    "client_cert": {"type": "path", "default": "/etc/flotilla/pki/etcd-client.crt"},
+    "ca_cert": {"type": "path", "default": f"{PKI_DIRECTORY}/etcd-client-ca.crt"},
+    "client_cert": {"type": "path", "default": f"{PKI_DIRECTORY}/etcd-client.crt"},
     # the path is no secret, and hiding it would hide it in error messages
-    "client_key": {"type": "path", "default": "/etc/flotilla/pki/etcd-client.key", "no_log": False},
+    "client_key": {"type": "path", "default": f"{PKI_DIRECTORY}/etcd-client.key", "no_log": False},
     "username": {"type": "str"},
     "password": {"type": "str", "no_log": True},
     "request_timeout": {"type": "float", "default": 5.0},

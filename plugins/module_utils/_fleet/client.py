@@ -16,16 +16,17 @@ from urllib.parse import urlencode
 
 from .._http import HttpClient, Reply, Tls, base_url, check_seconds
 from .._http_errors import ClusterError, HttpError, printable
+from .._pki.directory import PKI_DIRECTORY
 from .._unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
 from .._unit.records import Machine, Unit, UnitState
 
 # The documentation that belongs to it: plugins/doc_fragments/_fleet.py.
 FLEET_ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "endpoint": {"type": "str", "default": "unix:///run/fleet.sock"},
-    "ca_cert": {"type": "path", "default": "/etc/flotilla/pki/fleet-api-ca.crt"},
-    "client_cert": {"type": "path", "default": "/etc/flotilla/pki/fleet-api.crt"},
+    "ca_cert": {"type": "path", "default": f"{PKI_DIRECTORY}/fleet-api-ca.crt"},
+    "client_cert": {"type": "path", "default": f"{PKI_DIRECTORY}/fleet-api.crt"},
     # the path is no secret, and hiding it would hide it in error messages
-    "client_key": {"type": "path", "default": "/etc/flotilla/pki/fleet-api.key", "no_log": False},
+    "client_key": {"type": "path", "default": f"{PKI_DIRECTORY}/fleet-api.key", "no_log": False},
     "request_timeout": {"type": "float", "default": 10.0},
 }
 

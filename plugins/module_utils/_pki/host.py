@@ -24,9 +24,10 @@ from .._host.model import Desired, DirectorySpec, FileSpec, Observed, PathState,
 from .._host.plan import plan_host, unknown_owners
 from . import certificates as _pki
 from .certificates import PkiError
+from .directory import PKI_DIRECTORY
 
 ARGUMENTS: dict[str, t.Any] = {
-    "directory": {"type": "path", "default": "/etc/flotilla/pki"},
+    "directory": {"type": "path", "default": PKI_DIRECTORY},
     "authorities": {"type": "dict", "default": {}},
     "certificates": {
         "type": "list",

@@ -18,7 +18,7 @@ discovery_peer_port: 8089
 discovery_data_dir: /var/lib/flotilla/discovery
 
 # Folder of keys and certificates on the host, as role pki fills it. Needed for v3.
-discovery_pki_directory: "{{ pki_host_directory | default('/etc/flotilla/pki') }}"
+discovery_pki_directory: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}"
 
 # Packages of the distribution. They are installed when missing.
 discovery_packages: "{{ ['etcd-server', 'python3-requests'] + (['etcd-discovery'] if discovery_protocol == 'v2' else []) }}"

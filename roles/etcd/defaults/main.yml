@@ -82,7 +82,7 @@ etcd_release_cache: ~/.cache/flotilla/etcd
 etcd_data_dir: /var/lib/etcd
 
 # Folder of keys and certificates on the host, as role pki fills it.
-etcd_pki_directory: "{{ pki_host_directory | default('/etc/flotilla/pki') }}"
+etcd_pki_directory: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}"
 
 # Milliseconds between two heartbeats of the leader.
 etcd_heartbeat_interval: 100

@@ -6,13 +6,13 @@ fleet_etcd_servers:
 fleet_etcd_key_prefix: /_coreos.com/fleet/
 
 # Authority that signed the members' certificates.
-fleet_etcd_cafile: "{{ pki_host_directory | default('/etc/flotilla/pki') }}/etcd-client-ca.crt"
+fleet_etcd_cafile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/etcd-client-ca.crt"
 
 # Certificate that this machine shows to etcd.
-fleet_etcd_certfile: "{{ pki_host_directory | default('/etc/flotilla/pki') }}/etcd-client.crt"
+fleet_etcd_certfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/etcd-client.crt"
 
 # Key of that certificate.
-fleet_etcd_keyfile: "{{ pki_host_directory | default('/etc/flotilla/pki') }}/etcd-client.key"
+fleet_etcd_keyfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/etcd-client.key"
 
 # Whether etcd knows the parts of fleet as users of its own, each of which may write only its own keys. Switches etcd's
 # authentication on; other users of the same etcd need an account then, too. With false it is switched off again.
@@ -48,13 +48,13 @@ fleet_debug: false
 fleet_listen: ""
 
 # Authority whose clients may use the API over TCP.
-fleet_listen_cafile: "{{ pki_host_directory | default('/etc/flotilla/pki') }}/fleet-api-ca.crt"
+fleet_listen_cafile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/fleet-api-ca.crt"
 
 # Certificate of the API.
-fleet_listen_certfile: "{{ pki_host_directory | default('/etc/flotilla/pki') }}/fleet-api.crt"
+fleet_listen_certfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/fleet-api.crt"
 
 # Key of the API's certificate.
-fleet_listen_keyfile: "{{ pki_host_directory | default('/etc/flotilla/pki') }}/fleet-api.key"
+fleet_listen_keyfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/fleet-api.key"
 
 # What a shell runs on one machine when something new needs attention, and when that is over. The text is its standard
 # input, a line each, and as JSON {"text": ...} in the variable FLEET_NOTICES. It runs as a user without rights.

@@ -59,7 +59,7 @@ pki_extra_certificates: []
 pki_users:
 
 # Folder on the hosts.
-pki_host_directory: /etc/flotilla/pki
+pki_host_directory: "{{ lookup('flotilla.cluster.default_pki_directory') }}"
 
 # Packages that pki_request needs on a host. They are installed when missing.
 pki_packages: [python3-cryptography]

@@ -194,9 +194,10 @@ argument_specs:
             description: Login shell.
             type: str
       pki_host_directory:
-        description: Folder on the hosts. All roles and playbooks look there; modules in tasks of your own have to be told.
+        description:
+          - Folder on the hosts. The default is C(/etc/flotilla/pki).
+          - All roles and playbooks look there; modules in tasks of your own have to be told.
         type: path
-        default: /etc/flotilla/pki
       pki_packages:
         description: Packages that pki_request needs on a host. They are installed when missing.
         type: list
