@@ -32,23 +32,26 @@
       # Told below. Not by a rescue: with any_errors_fatal the hosts without a failure would go there, too.
       failed_when: false
 
-    # apt is content with what there is when the preferences allow nothing else.
-    - name: repository | Look at what is installed now
-      flotilla.cluster.host_info:
-        settings: true
-        role: "{{ __flotilla_look.role }}"
-      register: __flotilla_look # noqa: var-naming[no-role-prefix] all roles share it
+# apt is content with what there is when the preferences allow nothing else.
+# In check mode, too: a task that is skipped would register that in place of the look.
+- name: repository | Look at what is installed now
+  flotilla.cluster.host_info:
+    settings: true
+    role: "{{ __flotilla_look.role }}"
+  register: __flotilla_look # noqa: var-naming[no-role-prefix] all roles share it
 
-    - name: repository | Decide anew
-      ansible.builtin.include_role:
-        name: flotilla.cluster.bootstrap
-        tasks_from: decide
-        rolespec_validate: false
+- name: repository | Decide anew
+  ansible.builtin.include_role:
+    name: flotilla.cluster.bootstrap
+    tasks_from: decide
+    rolespec_validate: false
 
-    - name: repository | Tell why it could not be installed
-      ansible.builtin.fail:
-        msg: >-
-          {{ __docker_plan.repository.due | join(', ') or 'docker' }} cannot be had from {{ docker_repository_url }} (suite
-          {{ __docker_plan.repository.suite }}, version {{ docker_version or 'any' }}):
-          {{ __docker_apt.msg | default("it has no such version; 'apt-cache madison docker-ce' on the host lists those that it has") }}
-      when: __docker_apt.msg is defined or __docker_plan.repository.due | length > 0
+- name: repository | Tell why it could not be installed
+  ansible.builtin.fail:
+    msg: >-
+      {{ __docker_plan.repository.due | join(', ') or 'docker' }} cannot be had from {{ docker_repository_url }} (suite
+      {{ __docker_plan.repository.suite }}, version {{ docker_version or 'any' }}):
+      {{ __docker_apt.msg | default("it has no such version; 'apt-cache madison docker-ce' on the host lists those that it has") }}
+  when:
+    - not ansible_check_mode
+    - __docker_apt.msg is defined or __docker_plan.repository.due | length > 0
