@@ -21,7 +21,7 @@ from ..module_utils import _lock
 from ..module_utils._host import files
 from ..module_utils._pki import certificates as _pki
 from ..module_utils._pki import host as _pki_host
-from ..plugin_utils._plan.pki import is_ending
+from ..plugin_utils._plan.pki import OF_CLUSTER, is_ending
 
 try:
     from cryptography import x509
@@ -288,5 +288,6 @@ class ActionModule(ActionBase):
             asker: {wanted.name: authorities.sign(wanted, csr) for wanted, csr in asked}
             for asker, asked in wishes.items()
         }
-        authorities.note(signed)
+        if any(name in OF_CLUSTER for name in params["authorities"]):
+            authorities.note(signed)
         return {"changed": bool(made or signed), "made": made, "signed": signed}

@@ -23,6 +23,8 @@ SHORTEST_DAYS = 2
 LONGEST_DAYS = 365
 #: Nobody renews these on a host: docker reads its certificate only when it starts.
 LASTING = ("docker-ca",)
+#: Authorities that members of etcd sign for by default.
+OF_CLUSTER = ("etcd-peer-ca", "etcd-client-ca", "fleet-api-ca")
 #: BasicConstraints of an authority that may have none below it, as all had before machines renewed certificates.
 CHILDLESS = bytes.fromhex("30060101ff020100")
 #: When a certificate begins and ends. Years from 2050 on have four digits.
@@ -168,7 +170,7 @@ def issuers(host: str, authorities: t.Iterable[str]) -> list[dict[str, t.Any]]:
 
 def without_issuers(settings: Pki) -> dict[str, t.Any]:
     """What a host loses that is no member of etcd any more, as M(flotilla.cluster.host_service) takes it."""
-    names = settings.authorities or ["etcd-peer-ca", "etcd-client-ca", "fleet-api-ca"]
+    names = settings.authorities or OF_CLUSTER
     keys = [f"{settings.host_directory}/{issuer(name)}{suffix}" for name in names for suffix in (".key", ".crt")]
     # the socket last, as it tells the next run that there is something left
     units = [f"/etc/systemd/system/{name}" for name in ("flotilla-issuer@.service", ISSUER)]
@@ -285,7 +287,10 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
     keys = {name: controller.text(f"{settings.directory}/{name}.key") for name in authorities}
     # one that is to be renewed is as good as missing
     texts |= {name: "" for name in authorities if keys[name] and is_ending(texts[name], host.answered_at)}
-    renewable = [one for one in authorities if one not in LASTING and members and settings.renewal == "machines"]
+    # A host has one timer, which is the cluster's: certificates that a play makes beside those leave it alone.
+    beside = "etcd-client-ca" not in authorities
+    by_machines = members and settings.renewal == "machines" and not beside
+    renewable = [one for one in authorities if one not in LASTING and by_machines]
     old = [name for name in renewable if not may_delegate(texts[name])]
     # one that is being replaced has the next one beside it
     staying = [name for name in old if texts[name].count("BEGIN CERTIFICATE") == 1]
@@ -336,6 +341,6 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
         # only the host knows when its certificates were issued
         due=not rests or settings.reissue_before != "",
         installation={} if host.signed is None else {**options, "signed": dict(host.signed)},
-        services=services,
+        services=[] if beside else services,
         warnings=[BY_HAND.format(", ".join(staying))] if staying else [],
     )

@@ -344,6 +344,13 @@ def test_a_machine_that_joins_gets_what_services_need():
     assert plan["core-03"].prepare
 
 
+def test_certificates_beside_those_of_the_cluster_leave_its_renewal_alone():
+    had = {"paths": {"pki_renewal": {"kind": "file", "text": "", "target": ""}}}
+    own = {"pki_host_directory": "/etc/registry", "pki_authorities": ["registry-ca"], "pki_certificates": []}
+    plan = decided(three(had, **own), ["pki"], "core-01")["core-01"]
+    assert (plan.services, plan.pki.options["certificates"]) == ([], [])
+
+
 def test_where_plays_renew_no_host_signs_and_the_timer_goes():
     plan = decided(three(pki_renewal="controller"))["core-01"]
     assert pki.TIMER not in names(plan)
