@@ -288,6 +288,7 @@ class ActionModule(ActionBase):
             asker: {wanted.name: authorities.sign(wanted, csr) for wanted, csr in asked}
             for asker, asked in wishes.items()
         }
-        if any(name in OF_CLUSTER for name in params["authorities"]):
+        # members of etcd sign nothing for authorities beside the cluster's, and need not hear of their keys
+        if any(name in OF_CLUSTER for name in params["authorities"] or OF_CLUSTER):
             authorities.note(signed)
         return {"changed": bool(made or signed), "made": made, "signed": signed}
