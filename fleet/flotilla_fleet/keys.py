@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The names of fleet's keys in etcd; ``docs/design.md`` says what they hold and who writes them."""
+"""The names of fleet's keys in etcd; ``docs/fleet-contract.md`` says what they hold and who writes them."""
 
 from __future__ import annotations
 

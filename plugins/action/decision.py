@@ -38,10 +38,6 @@ class Hosts(dict[str, Host]):
         return self[name]
 
 
-def _lines(variables: t.Mapping[str, t.Any], result: str) -> dict[str, list[str]]:
-    """What a command has printed on each host of the play, by the name of its result; nothing of lost ones."""
-    results = {name: variables["hostvars"].raw_get(name).get(result) for name in variables["ansible_play_hosts_all"]}
-    return {name: list((one or {}).get("stdout_lines", ())) for name, one in results.items()}
 def gathered(names: t.Sequence[str], variables: t.Mapping[str, t.Any]) -> dict[str, dict[str, t.Any]]:
     """What each host of the play has registered under these names, also one that has failed since."""
     known = {host: variables["hostvars"].raw_get(host) for host in variables["ansible_play_hosts_all"]}
@@ -62,7 +58,6 @@ class ActionModule(ActionBase):
             {
                 "about": {"type": "str", "required": True, "choices": ABOUT},
                 "given": {"type": "dict", "default": {}},
-                "said": {"type": "dict", "default": {}},
                 "gather": {"type": "list", "elements": "str"},
                 "refuse": {"type": "bool", "default": True},
             }
@@ -84,8 +79,7 @@ class ActionModule(ActionBase):
         try:
             # what only this decision needs is loaded by nobody else
             decide = importlib.import_module(f"{controller.__package__}.{about}").plan
-            said = {argument: _lines(variables, result) for argument, result in asked["said"].items()}
-            plan = decide(host, hosts, disk, **asked["given"], **said)
+            plan = decide(host, hosts, disk, **asked["given"])
         except (OSError, ValueError) as error:
             return {"failed": True, "msg": controller.unreadable(error)}
         # with a value that is none the others cannot be judged

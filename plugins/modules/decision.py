@@ -38,12 +38,6 @@ options:
     description: What the function has to know beside variables, by the names of its arguments.
     type: dict
     default: {}
-  said:
-    description:
-      - Further arguments, each with the name under which hosts have registered a command. The function gets the lines
-        that it has printed, by the names of the hosts.
-    type: dict
-    default: {}
   gather:
     description: Names of registered variables that the function has to know of all hosts of the play.
     type: list

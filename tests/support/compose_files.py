@@ -36,6 +36,9 @@ class Files:
     ) -> compose.Plan:
         """The plan for files that are there."""
         parent, host = str(self.folder.parent), Host("c-01", {"firewall_enabled": firewall, "fleet_group": "machines"})
+        more["gathered"] = {
+            name: {"__service_machine": {"stdout_lines": lines}} for name, lines in more.pop("machines", {}).items()
+        }
         return compose.plan(host, Cluster({}, {"machines": group}, []), Disk(parent, False), paths, parent, **more)
 
     def described(self, *texts: str, **more: Any) -> Described:

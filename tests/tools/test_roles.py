@@ -71,8 +71,6 @@ def test_private_variables_begin_with_two_underscores(role: Path) -> None:
 
 def test_private_variables_are_constants(role: Path) -> None:
     """Python decides. A short name for a part of its plan decides nothing."""
-    if role.name in ("docker", "etcd", "service"):
-        pytest.skip("it still works values out there")
     part = re.compile(r"\{\{ __flotilla_plan(\.hosts\[inventory_hostname\])?\.\w+ \}\}")
     values = load(role / "vars/main.yml")
     assert [

@@ -16,6 +16,7 @@ from .. import _variables
 from .._compose import builds, program, services
 from .._compose.report import Project
 from .._compose.source import Source
+from .._service import data as _data
 from .._service import https as _https
 from .._service import names as _names
 from .._service import ports as _service_ports
@@ -159,7 +160,7 @@ def plan(
     name: str = "",
     variables: t.Mapping[str, t.Any] | None = None,
     images: t.Mapping[str, services.Image] | None = None,
-    machines: t.Mapping[str, t.Sequence[str]] | None = None,
+    gathered: t.Mapping[str, t.Mapping[str, t.Any]] | None = None,
     stored: t.Sequence[t.Mapping[str, t.Any]] = (),
     proxies: t.Sequence[t.Mapping[str, t.Any]] = (),
     may_build: bool = True,
@@ -173,7 +174,7 @@ def plan(
     :arg name: of the deployment, "" for what docker compose makes of the files
     :arg variables: for the files, beside those of the environment and of C(.env)
     :arg images: what images say of themselves, by their names
-    :arg machines: what C(machine.sh) of role service says, by the names of hosts; nothing of those that do not answer
+    :arg gathered: what hosts have registered of C(machine.sh) of role service, None before they are asked
     :arg stored: units that fleet has
     :arg proxies: other proxies of the deployment
     :arg may_build: whether all machines that need an image can be reached to bring it there
@@ -203,7 +204,7 @@ def plan(
         return Plan([str(error), *(services.unknown_keys(source, str(error)) if is_key else [])])
     commands = {text for service in model["services"] for text in source.commands(service).values()}
     taken = {port for proxy in proxies for _address, port in _https.ports(proxy)}
-    own = _own_ports(stored, model["name"])
+    own, machines = _own_ports(stored, model["name"]), _data.said(gathered)
     project = Project(model, compose.folder, known, compose.filled(commands, model["name"], source.env_files), given)
     imported = services.read(
         project,
@@ -212,10 +213,10 @@ def plan(
             images or {},
             _settled(stored),
             taken,
-            {**_listening(machines or {}, own), **_published(stored, model["name"])},
+            {**_listening(machines, own), **_published(stored, model["name"])},
             {str(entry.get("service")) for proxy in proxies for entry in proxy.get("listen") or []},
             _mounted(stored, model["name"]),
-            _volumes(machines or {}, cluster.group(host.values["fleet_group"])),
+            _volumes(machines, cluster.group(host.values["fleet_group"])),
             may_build,
         ),
     )

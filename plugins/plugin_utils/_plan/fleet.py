@@ -92,7 +92,7 @@ def problems_of(
 
 # --- users of etcd ------------------------------------------------------------------------------------------------
 
-# The keys are those of docs/design.md. Kinds that end with a slash stand for all keys below them.
+# The keys are those of docs/fleet-contract.md. Kinds that end with a slash stand for all keys below them.
 ENGINE = ("leader", "notices", "target/", "assign/", "move/")
 API = ("unit/", "file/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/")
 # with playbooks/reboot.yml: its lock, and which machines it has drained

@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from .._service import changes
+from .._service import changes, data
 from .hosts import Cluster, Controller, Host
 
 Record = t.Mapping[str, t.Any]
@@ -83,7 +83,7 @@ def plan(
     composed: Record,
     present: t.Sequence[Record] = (),
     files: t.Sequence[Record] = (),
-    machines: Said | None = None,
+    gathered: t.Mapping[str, Record] | None = None,
 ) -> Plan:
     """Decide with what is known so far.
 
@@ -91,9 +91,9 @@ def plan(
     :arg composed: the decision about C(service_compose), which counts only when that names files
     :arg present: machines that fleet has, as far as they are known
     :arg files: those that were stored for the units, with C(name) and C(path)
-    :arg machines: what C(machine.sh) says, by the names of hosts; nothing of those that do not answer
+    :arg gathered: what hosts have registered of C(machine.sh), None before they are asked
     """
-    values, machines = host.values, machines or {}
+    values, machines = host.values, data.said(gathered)
     composed = composed if values["service_compose"] else {}
     group, stays = values["service_group"] or composed.get("name", ""), values["service_state"] == "present"
     services = [*values["service_list"], *composed.get("services", ())] if stays else []

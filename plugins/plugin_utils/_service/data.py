@@ -23,6 +23,13 @@ DATA = "DataOn"
 _LOCAL = re.compile(r"--mount=type=volume,source=([^,]+),.*volume-driver=local(?!.*volume-opt=type=(?:nfs|cifs))")
 
 
+def said(gathered: t.Mapping[str, Description] | None) -> dict[str, list[str]]:
+    """The lines of C(machine.sh) by hosts, none of those that do not answer, from what these have registered."""
+    return {
+        host: list(own.get("__service_machine", {}).get("stdout_lines", ())) for host, own in (gathered or {}).items()
+    }
+
+
 def _named(services: t.Iterable[Description]) -> set[str]:
     """Volumes of services that have a name and are no folders."""
     names = set[str]()

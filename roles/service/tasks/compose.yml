@@ -63,7 +63,7 @@
   ansible.builtin.include_tasks: read.yml
   vars:
     __service_images_said: "{{ dict(__service_compose.unknown | zip(__service_images.stdout_lines | default([]) | map('from_json'))) }}"
-    __service_said: "{{ {'machines': '__service_machine'} if __service_compose.ports or __service_compose.volumes else {} }}"
+    __service_gather: "{{ ['__service_machine'] if __service_compose.ports or __service_compose.volumes else [] }}"
   when:
     - service_state == 'present'
     - (__service_compose.unknown + __service_compose.ports + __service_compose.volumes) | length > 0

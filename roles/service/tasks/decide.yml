@@ -7,6 +7,6 @@
       composed: "{{ __service_compose | default({}) }}"
       present: "{{ __service_present.machines | default([]) }}"
       files: "{{ __service_files.files | default([]) }}"
-    said: "{{ __service_said | default({}) }}"
+    gather: "{{ __service_gather | default([]) }}"
   register: __service_plan
   run_once: true

@@ -8,7 +8,7 @@
 - name: prepare | Decide with what machines have
   ansible.builtin.include_tasks: decide.yml
   vars:
-    __service_said: {machines: __service_machine}
+    __service_gather: [__service_machine]
   when: __service_plan.look
 
 - name: prepare | Install the programs that services need
@@ -32,5 +32,5 @@
 - name: prepare | Give the units the versions of their files
   ansible.builtin.include_tasks: decide.yml
   vars:
-    __service_said: {machines: __service_machine}
+    __service_gather: [__service_machine]
   when: __service_plan.files | length > 0

@@ -13,6 +13,6 @@
       present: "{{ __service_present.machines }}"
       removes: "{{ service_state == 'absent' }}"
       images: "{{ __service_images_said | default({}) }}"
-    said: "{{ __service_said | default({}) }}"
+    gather: "{{ __service_gather | default([]) }}"
   register: __service_compose
   run_once: true

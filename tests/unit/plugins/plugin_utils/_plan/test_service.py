@@ -20,6 +20,9 @@ ID = "a" * 32
 
 def planned(services: list[t.Any], variables: t.Mapping[str, t.Any] | None = None, **given: t.Any) -> service.Plan:
     one = host(1, None, "service", **{"service_list": services, "service_group": "shop", **(variables or {})})
+    given["gathered"] = {
+        name: {"__service_machine": {"stdout_lines": lines}} for name, lines in given.pop("machines", {}).items()
+    }
     return service.plan(one, cluster(one, host(2)), Memory(), **{"stored": [], "composed": {}, **given})
 
 
