@@ -104,7 +104,9 @@ def test_a_name_leads_to_where_the_service_is_now(shop: Cluster) -> None:
     try:
         wait("another machine", 30, lambda: shop.active("goods@1.service") not in ([], [place]))
         up = time.monotonic()
-        wait("the shop", 10, lambda: get(entrance(shop).address, 8093, 2, STOCK) == "The shop has apples")
+        # a machine that is drained has no proxy
+        other = next(machine for machine in shop.machines if machine is not place)
+        wait("the shop", 10, lambda: get(other.address, 8093, 2, STOCK) == "The shop has apples")
         print(f"answers {time.monotonic() - up:.2f} s after the database was up")
     finally:
         shop.ctl(f"undrain {shop.id_of(place)}")
