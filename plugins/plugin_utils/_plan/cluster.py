@@ -329,11 +329,16 @@ def plan(
     plans = {
         host.name: _host_plan(host, parts[host.name], cluster, controller, at_rest, together, base) for host in hosts
     }
+    users_later = bool(users and users.concerned and not (together and together.users))
+    if users_later:
+        # One machine sees to the users even when nothing else is left to do: those of machines that left have to go.
+        first = plans[machines[0].name]
+        plans[machines[0].name] = dataclasses.replace(first, due=dataclasses.replace(first.due, finish=True))
     return Plan(
         problems,
         plans,
         users,
         list(dict.fromkeys(warnings)),
         steps=sorted({step for one in plans.values() for step in one.due.steps}),
-        users_later=bool(users and users.concerned and not (together and together.users)),
+        users_later=users_later,
     )

@@ -60,6 +60,8 @@ def test_where_hosts_take_turns_fleet_makes_its_users_afterwards():
     assert not plans.plan(dataclasses.replace(three(fleet_etcd_auth=False), forks=2), Memory(), ROLES).users_later
     hosts = decided(dataclasses.replace(three(), forks=2))
     assert not any("etcd_auth" in plan.services[0] or plan.services[2]["wait"] for plan in hosts.values())
+    # also in a run that changes nothing else, or a machine that left would keep its user
+    assert [plan.due.finish for plan in hosts.values()] == [True, False, False]
 
 
 def test_each_host_gets_what_its_groups_say():

@@ -1,0 +1,48 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""More hosts than Ansible works for at a time, as from the sixth on with its defaults."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+from daytwo.lab import Lab, unchanged
+from support.deployed import wait
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> Iterator[Lab]:
+    made = Lab(tmp_path, "forks", "fo-")
+    made.packages = "installed"
+    try:
+        made.up()
+        yield made
+    finally:
+        made.down()
+
+
+def test_a_machine_that_left_loses_its_user(lab: Lab) -> None:
+    first, _second, last = lab.hosts
+    lab.inventory = lab.of_members(first)
+    lab.play("site.yml", more=["--forks=1"])
+    machine = lab.on(last, "cat /etc/machine-id").strip()
+    assert machine in lab.etcdctl("user list")
+    lab.on(last, "systemctl stop fleet.socket fleet.service")
+    wait("two machines", 60, lambda: last not in lab.on(first, "fleetctl list-machines --fields=name"))
+    lab.inventory.write_text(yaml.safe_dump(without(yaml.safe_load(lab.inventory.read_text()), last)))
+    lab.play("site.yml", more=["--forks=1"])
+    assert machine not in lab.etcdctl("user list")
+    assert unchanged(lab.play("site.yml", more=["--forks=1"]))
+
+
+def without(inventory: object, host: str) -> object:
+    if not isinstance(inventory, dict):
+        return inventory
+    return {key: without(value, host) for key, value in inventory.items() if key != host}
