@@ -36,10 +36,10 @@ class AnsweringRegistry(Registry):
         self.by_id = {machine.id: machine.systemd for machine in machines}
 
     async def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]:
-        assert request.what == "restart"
-        systemd = self.by_id[machine]
-        await systemd.stop(request.unit)
-        await systemd.start(request.unit)
+        if request.what != "volumes":  # which a drain asks for; there are none
+            assert request.what == "restart"
+            await self.by_id[machine].stop(request.unit)
+            await self.by_id[machine].start(request.unit)
         yield Answer("", 0)
 
 
