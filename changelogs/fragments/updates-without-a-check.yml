@@ -10,3 +10,4 @@ bugfixes:
   - service role - an update of a service without a health check had a gap when the program took more than two seconds to listen. Run
     ``site.yml`` first.
   - service role - a mount of docker's socket or ``/etc/localtime`` without ``:ro`` made updates and drains stop the old container first.
+  - fleet - on a busy machine a replica was withdrawn from the proxies for a second while its new version took its name.

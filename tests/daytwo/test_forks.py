@@ -35,7 +35,7 @@ def test_a_machine_that_left_loses_its_user(lab: Lab) -> None:
     machine = lab.on(last, "cat /etc/machine-id").strip()
     assert machine in lab.etcdctl("user list")
     lab.on(last, "systemctl stop fleet.socket fleet.service")
-    wait("two machines", 60, lambda: last not in lab.on(first, "fleetctl list-machines --fields=name"))
+    wait("two machines", 60, lambda: machine not in lab.on(first, "fleetctl list-machines --full"))
     lab.inventory.write_text(yaml.safe_dump(without(yaml.safe_load(lab.inventory.read_text()), last)))
     lab.play("site.yml", more=["--forks=1"])
     assert machine not in lab.etcdctl("user list")

@@ -399,6 +399,7 @@ class FakeEngine(socketserver.ThreadingMixIn, socketserver.UnixStreamServer):
 
     def __init__(self, path: Path) -> None:
         self.container: dict[str, Any] | None = None
+        self.renamed: dict[str, Any] | None = None
         self.streams: list[Any] = []
         super().__init__(str(path), _EngineHandler)
         self.thread = threading.Thread(target=self.serve_forever, daemon=True)
@@ -430,8 +431,9 @@ class _EngineHandler(BaseHTTPRequestHandler):
                 time.sleep(0.02)
             self.close_connection = True
             return
-        body = json.dumps(self.server.container).encode()
-        self.send_response(200 if self.server.container else 404)
+        container = self.server.renamed if "/ab12/" in self.path else self.server.container
+        body = json.dumps(container).encode()
+        self.send_response(200 if container else 404)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -527,14 +529,14 @@ def test_a_sidekick_keeps_announcing_while_the_engine_restarts(
 def test_a_container_that_takes_the_place_of_another_leaves_no_moment_without(
     api: tuple[ApiServer, MemoryEtcd], etcd: Server, engine: FakeEngine, tmp_path: Path
 ) -> None:
-    """Its name is nobody's for a moment then."""
+    """Its name is nobody's for a moment then, which is long on a busy machine."""
     ports = {"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "32999"}]}
-    engine.container = RUNNING
+    engine.container = engine.renamed = {**RUNNING, "Id": "ab12"}
     with sidekick(tmp_path):
         wait_until(lambda: bool(keys_in(etcd)) and bool(engine.streams))
         begun = etcd.revision
         engine.becomes(None)
-        time.sleep(0.05)
+        time.sleep(1)
         engine.becomes(changed(NetworkSettings={"Ports": ports}))
         wait_until(lambda: b"32999" in etcd.select("/f/announce/", b"/f/announce0")[0].value)
         time.sleep(0.2)

@@ -527,7 +527,7 @@ def test_a_new_version_that_nobody_can_reach_goes_before_systemd_ends_the_update
     played_unit(engine, "web-1", "started", "image:2", seconds=2)
     engine.looks(listener(engine, 1, "00000000:0050"), listener(engine, 2, "0100007F:0050"))
     assert engine.run("--update", "beside", "7")[0] == 1
-    assert str(engine.ready()).startswith("STATUS=the new version does not listen at port 80 as the old one did")
+    assert str(engine.ready()).startswith("STATUS=the new version does not listen at 0.0.0.0:80 as the old one did")
     assert engine.calls()[2:] == ["rm --force --volumes web-1.new", "start web-1"]
 
 

@@ -33,7 +33,6 @@ Json = dict[str, Any]
 RETRY = 0.2  # seconds between two attempts to reach fleetd, which may be restarting
 ENGINE_RETRY = 1.0  # seconds between two attempts to reach the container engine
 HEALTH_RETRY = 0.5  # seconds between two looks whether a container that starts is healthy
-RENAMING = 0.3  # seconds in which another container gets the name of the one before, at an update
 EVENTS = ("start", "die", "stop", "destroy", "pause", "unpause", "rename", "health_status", "died", "remove")
 """What may change where a container answers. The last two are what podman calls "die" and "destroy"."""
 _ANY = ("", "0.0.0.0", "::")
@@ -94,14 +93,15 @@ class Engine:
     def __init__(self, path: str, container: str) -> None:
         self._path = path
         self._container = container
+        self._id = ""
 
     def _connection(self, timeout: float | None) -> Connection:
         return Connection(lambda: unix_socket(self._path, timeout), "localhost")
 
-    def inspect(self) -> Json | None:
+    def inspect(self, name: str) -> Json | None:
         connection = self._connection(10)
         try:
-            response = connection.request("GET", f"/containers/{quote(self._container, safe='')}/json", None, {})
+            response = connection.request("GET", f"/containers/{quote(name, safe='')}/json", None, {})
             text = response.read()
         finally:
             connection.close()
@@ -124,11 +124,10 @@ class Engine:
         except OSError:
             return ""
 
-    def _settled(self) -> Json | None:
-        container = self.inspect()
-        if container is None:
-            time.sleep(RENAMING)
-            container = self.inspect()
+    def _current(self) -> Json | None:
+        """At an update the old container gives up its name before the new one gets it, and counts until then."""
+        container = self.inspect(self._container) or (self.inspect(self._id) if self._id else None)
+        self._id = str((container or {}).get("Id", ""))
         return container
 
     def follow(self, look: Any) -> None:
@@ -140,10 +139,10 @@ class Engine:
             if response.status != 200:
                 raise WireError(f"it answered {response.status}")
             # What happened before the stream flowed is seen by this look.
-            look(self._settled())
+            look(self._current())
             for line in response.lines():
                 if line.strip():
-                    look(self._settled())
+                    look(self._current())
         finally:
             connection.close()
 

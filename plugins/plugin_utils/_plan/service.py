@@ -49,11 +49,12 @@ def _told(lines: t.Iterable[str], kind: str) -> list[list[str]]:
 def _in_the_way(needed: t.Collection[str], machines: Said) -> list[str]:
     """Sentences about containers that no unit has made, with names or volumes that services need for themselves."""
     return [
-        f"{host} has containers that the cluster did not make, with names or volumes that services need:"
-        f' {", ".join(names)}. Stop and remove them first; "docker compose down" does so for a project of docker'
-        " compose, and keeps volumes that have names"
+        f"{host} has the container {words[0]}, which the cluster did not make, and services need its name or volume"
+        f' ({", ".join(taken)}): choose other names, or stop and remove it first; "docker compose down" does so for a'
+        " project of docker compose, and keeps volumes that have names"
         for host, lines in machines.items()
-        if (names := [words[0] for words in _told(lines, "container") if set(words).intersection(needed)])
+        for words in _told(lines, "container")
+        if (taken := [word for word in words if word in needed])
     ]
 
 

@@ -63,8 +63,8 @@ def await_ports(container: Container, before: set[int], end: float) -> bool:
         if time.monotonic() > end:
             if not now:
                 container.status = (
-                    f"the new version does not listen at port {min(missing)} as the old one did, or only at 127.0.0.1:"
-                    " if it needs longer, raise start_timeout; if it shall not, give it a health check"
+                    f"the new version does not listen at 0.0.0.0:{min(missing)} as the old one did (if it needs longer,"
+                    " raise start_timeout; if it shall not, give it a health check)"
                 )
                 notify(f"STATUS={container.status}")
             return bool(now)

@@ -39,9 +39,10 @@ def test_machines_are_asked_only_for_what_comes_for_the_first_time() -> None:
 
 def test_containers_of_others_are_in_the_way_by_name_or_volume() -> None:
     machines = {"a": [ID, "container web-1", "container own data", "container web other"], "b": [ID], "c": []}
-    (problem,) = planned([WEB, {**DB, "constraints": {"sticky": False}}], machines=machines).problems
-    assert problem.startswith("a has containers that the cluster did not make")
-    assert ": web-1, own. Stop and remove them first" in problem
+    by_name, by_volume = planned([WEB, {**DB, "constraints": {"sticky": False}}], machines=machines).problems
+    assert by_name.startswith("a has the container web-1, which the cluster did not make")
+    assert by_volume.startswith("a has the container own, which the cluster did not make")
+    assert "need its name or volume (data): choose other names" in by_volume
 
 
 def test_a_site_that_no_machine_finds_is_refused_but_not_one_that_is_served() -> None:
