@@ -23,7 +23,7 @@ MEMBERS = etcd.members_of(planned.three(), NAMES, 2380)
 MARKER = "etcd_recover.yml -e etcd_recover_survivor=core-02"
 
 
-def decided(about, playing=NAMES, variables=None, **given):
+def decided(about, playing=tuple(NAMES), variables=None, **given):
     cluster = dataclasses.replace(planned.three(**(variables or {})), playing=playing)
     return about.plan(cluster.hosts["core-01"], cluster, planned.Memory(), **given)
 

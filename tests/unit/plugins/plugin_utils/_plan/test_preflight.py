@@ -37,7 +37,7 @@ def three() -> dict[str, t.Any]:
     return {f"core-{number:02}": host(number) for number in (1, 2, 3)}
 
 
-def problems(hosts, etcd_members=MEMBERS, roles=(), errors=None, **variables: t.Any) -> list[str]:
+def problems(hosts, etcd_members=tuple(MEMBERS), roles=(), errors=None, **variables: t.Any) -> list[str]:
     """What is wrong when all hosts have these variables."""
     named = {
         name: dataclasses.replace(one, name=name, values={**one.values, **variables}) for name, one in hosts.items()
