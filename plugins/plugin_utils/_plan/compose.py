@@ -104,7 +104,7 @@ def _chosen(service: t.Mapping[str, t.Any]) -> set[int]:
     return set(_names.ports_of(service)) - {int(match["container"]) for match in matches if match and match["host"]}
 
 
-def _open(project: Project, described: t.Iterable[t.Mapping[str, t.Any]], host: Host | None) -> list[str]:
+def _open(project: Project, described: t.Iterable[t.Mapping[str, t.Any]], host: Host) -> list[str]:
     """With docker compose nobody outside reaches what has no ports, or has them at 127.0.0.1; here machines have to."""
     public = {
         project.named(name): {
@@ -113,7 +113,7 @@ def _open(project: Project, described: t.Iterable[t.Mapping[str, t.Any]], host: 
         for name, service in project.model["services"].items()
     }
     names = [one["name"] for one in described if _chosen(one) - public.get(one["name"], set())]
-    if not names or host is None or host.values["firewall_enabled"]:
+    if not names or host.values["firewall_enabled"]:
         return []
     return [
         f"{', '.join(names)} can be reached by whoever reaches the machines, also without ports or with ports at"
