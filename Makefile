@@ -180,7 +180,7 @@ test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on 
 bench-up: venv ## the play beside a script that does the minimum, on fresh hosts
 	@$(BIN)/python tests/bench/bench_up.py
 
-bench-again: venv ## a play that changes nothing, beside that of an earlier commit (BEFORE=064c224)
+bench-again: venv ## a play that changes nothing, beside that of an earlier commit (BEFORE=064c224), and on more hosts (HOSTS=30)
 	@$(BIN)/python tests/bench/bench_again.py
 
 bench-failover: venv ## from the death of a machine to its unit active elsewhere

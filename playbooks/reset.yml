@@ -91,3 +91,10 @@
       ansible.builtin.group:
         name: fleet
         state: absent
+
+    # Every run of host_service makes it anew.
+    - name: Remove the bytecode of modules
+      ansible.builtin.file:
+        path: /run/flotilla/bytecode
+        state: absent
+      changed_when: false

@@ -22,13 +22,13 @@
       register: __flotilla_plan
       run_once: true
 
-    # One task for three steps: a host that needs none of them pays for one that is skipped.
+    # Those of install, certificates and members that any host needs.
     - name: Install what is missing, sign certificates, and let new members of etcd in
       ansible.builtin.include_tasks: tasks/site_{{ __site_step }}.yml
-      loop: [install, certificates, members]
+      loop: "{{ __flotilla_plan.steps or [none] }}" # an empty loop takes ansible-core 2.21 three times as long
       loop_control:
         loop_var: __site_step
-      when: __site_step in __flotilla_plan.steps
+      when: __site_step is not none
 
     - name: Run etcd, docker and fleet
       flotilla.cluster.host_service:

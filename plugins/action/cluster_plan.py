@@ -12,6 +12,7 @@ import typing as t
 
 from ansible.plugins.action import ActionBase
 
+from ..plugin_utils import _cache
 from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight
 from ..plugin_utils._plan.hosts import Cluster, Host
 
@@ -117,7 +118,7 @@ class ActionModule(ActionBase):
             forks=int(variables.get("ansible_forks", 5)),
             check_mode=check_mode,
         )
-        disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode)
+        disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode, compiled=_cache.templates())
         current = "" if asked["by_group"] else variables["inventory_hostname"]
         # ansible-core 2.18 makes "" of a template that gives none
         only = [name for name in asked["only"] or () if name] or None

@@ -10,16 +10,21 @@ import time
 import typing as t
 
 from ansible.module_utils.parsing.convert_bool import boolean
-from ansible.plugins.action import ActionBase
 
+from ..plugin_utils._cache import CachedAction
 from ..plugin_utils._plan import look
-from ..plugin_utils._variables import read
+from ..plugin_utils._variables import ROLES, defaults, read
+
+# Ansible imports this before it forks a worker for each host, so the files are parsed once.
+for _role in ROLES:
+    defaults(_role)
 
 
-class ActionModule(ActionBase):
+class ActionModule(CachedAction):
     """With its option C(settings) it is the first step of a play that brings up a cluster."""
 
     _supports_check_mode = True
+    changes_hosts = False
 
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""

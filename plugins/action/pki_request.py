@@ -9,7 +9,8 @@ from __future__ import annotations
 import typing as t
 
 from ansible.errors import AnsibleActionFail
-from ansible.plugins.action import ActionBase
+
+from ..plugin_utils._cache import CachedAction
 
 
 def described(
@@ -28,7 +29,7 @@ def described(
     return [{**request, "certificate": wanted[request["name"]]} for request in requests]
 
 
-class ActionModule(ActionBase):
+class ActionModule(CachedAction):
     """Runs the module and completes its answer."""
 
     _supports_check_mode = True

@@ -219,8 +219,7 @@ class Installed(t.NamedTuple):
 
 def look_at(module: AnsibleModule, services: t.Sequence[runs.Service]) -> None:
     """Look and decide. Raises HostError when something cannot be carried out."""
-    for service in services:
-        service.look()
+    runs.look(services)
     problems = runs.problems_of(services, module.check_mode)
     if problems:
         raise HostError("Nothing was changed, because this cannot be carried out: " + " ".join(problems))

@@ -41,6 +41,8 @@ FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../roles")
 # The parser in C takes a quarter of the time, but is not part of every PyYAML.
 LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 TYPE = re.compile(r"<class '(?:\w+\.)*(?:_AnsibleTagged)?(\w+)'>|_AnsibleTagged(\w+)")
+#: A default that is a path below the value of another variable.
+BELOW = re.compile(r"\{\{ (\w+)(?: \| default\('[^']*'\))? \}\}([^{]*)")
 PROSE = ("description", "short_description", "version_added", "default", "required")
 
 Values = t.Mapping[str, t.Any]
@@ -59,7 +61,9 @@ def defaults(role: str) -> dict[str, t.Any]:
     # known here without loading a plugin in each worker
     lookup = "lookup('flotilla.cluster.default_pki_directory')"
     return {
-        name: value.replace(lookup, repr(PKI_DIRECTORY)) if isinstance(value, str) else value
+        name: value.replace(f"{{{{ {lookup} }}}}", PKI_DIRECTORY).replace(lookup, repr(PKI_DIRECTORY))
+        if isinstance(value, str)
+        else value
         for name, value in (_read(role, "defaults", "main.yml") or {}).items()
     }
 
@@ -248,8 +252,10 @@ def read(
         given, wrong = {}, []
         for name, default in defaults(role).items():
             value = known[name] if variables.get(name) is None else variables[name]
+            # Ansible compiles a template anew for each host, which would be half of the time here.
+            below = BELOW.fullmatch(value) if isinstance(value, str) and value == default else None
             try:
-                values[name] = work_out(value)
+                values[name] = f"{values[below[1]]}{below[2]}" if below and below[1] in values else work_out(value)
             except AnsibleError as error:
                 values[name] = stand_in(name)
                 wrong.append(f"{name} cannot be worked out: {error}")

@@ -4,7 +4,7 @@
 """A run of site.yml that changes nothing, beside that of an earlier commit: ``make bench-again``.
 
 Each has three hosts of its own, and they take turns. A play of two pings shows what Ansible itself takes for as many
-module calls.
+module calls. With HOSTS=30 both plays run on that many hosts as well.
 """
 
 from __future__ import annotations
@@ -21,7 +21,8 @@ import figures
 from lab import OUTPUT, ROOT, BenchError, Done, Lab, Order, Progress, main
 
 BEFORE = os.environ.get("BEFORE", "064c224")
-TRIES = 5
+MANY = int(os.environ.get("HOSTS") or 3)
+TRIES = 7
 GOAL = 0.5
 _TIMEOUT = 600.0
 _PINGS = [{"hosts": "all", "gather_facts": False, "tasks": [{"ansible.builtin.ping": {}}] * 2}]
@@ -39,21 +40,41 @@ def checked_out(tree: Path) -> dict[str, str]:
     return {"ANSIBLE_CONFIG": str(tree / "ansible.cfg")}
 
 
-def hosts(name: str, progress: Progress) -> Lab:
-    order = Order(cluster=f"b{name}", hosts=3, prefix=f"{name}-", packages="installed")
+def hosts(name: str, progress: Progress, count: int = 3) -> Lab:
+    order = Order(cluster=f"b{name}", hosts=count, prefix=f"{name}-", packages="installed")
     return Lab(order, Path("/run") / f"flotilla-{order.cluster}", progress)
 
 
 def report(runs: dict[str, list[figures.Spent]]) -> str:
     """The table, with the earlier commit as the measure."""
-    rows = [["", "wall s", "times", "CPU s", "times", "load"]]
+    rows = [["", "wall s", "times", "CPU s", "times", "of it here", "load"]]
     for name, spent in runs.items():
         rows.append([name])
         for field in ("wall", "cpu"):
             own, base = ([getattr(one, field) for one in side] for side in (spent, runs[BEFORE]))
             rows[-1] += [figures.spread(own), f"{figures.ratio(own, base):.2f}"]
-        rows[-1].append(figures.spread([one.load for one in spent]))
+        rows[-1] += [figures.spread([getattr(one, field) for one in spent]) for field in ("controller", "load")]
     return f"\n{figures.table(rows)}\ngoal for now: at most {GOAL} times"
+
+
+def pings_in(folder: str) -> str:
+    """The path of a play of two pings, which is put there."""
+    path = Path(folder, "pings.yml")
+    path.write_text(json.dumps(_PINGS))
+    return str(path)
+
+
+def in_turns(plays: dict[str, Callable[[], Done]], log: Path) -> dict[str, list[figures.Spent]]:
+    """What each play costs from its second run on."""
+    for play in plays.values():
+        play()
+    runs: dict[str, list[figures.Spent]] = {name: [] for name in plays}
+    for name in [*plays] * TRIES:
+        done = plays[name]()
+        if any(figures.changed(done.output).values()):
+            raise BenchError(f"the play of {name} changed something when it ran again: see {log}")
+        runs[name].append(done.spent)
+    return runs
 
 
 def bench() -> None:
@@ -61,21 +82,21 @@ def bench() -> None:
     progress, log = Progress(), OUTPUT / "logs/again.log"
     log.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as tree, hosts("old", progress) as old, hosts("new", progress) as new:
-        settings, pings = checked_out(Path(tree)), Path(tree, "pings.yml")
-        pings.write_text(json.dumps(_PINGS))
+        settings = checked_out(Path(tree))
         plays: dict[str, Callable[[], Done]] = {
             BEFORE: lambda: old.play(log, _TIMEOUT, None, f"{tree}/playbooks/site.yml", **settings),
             "now": lambda: new.play(log, _TIMEOUT),
-            "two pings": lambda: new.play(log, _TIMEOUT, playbook=str(pings)),
+            "two pings": lambda: new.play(log, _TIMEOUT, playbook=pings_in(tree)),
         }
-        for play in plays.values():
-            play()
-        runs: dict[str, list[figures.Spent]] = {name: [] for name in plays}
-        for name in [*plays] * TRIES:
-            done = plays[name]()
-            if any(figures.changed(done.output).values()):
-                raise BenchError(f"the play of {name} changed something when it ran again: see {log}")
-            runs[name].append(done.spent)
+        runs = in_turns(plays, log)
+    # afterwards, as so many hosts keep this machine busy when nothing is asked of them
+    if MANY > 3:
+        with tempfile.TemporaryDirectory() as tree, hosts("many", progress, MANY) as many:
+            plays = {
+                f"now, {MANY} hosts": lambda: many.play(log, _TIMEOUT),
+                f"two pings, {MANY} hosts": lambda: many.play(log, _TIMEOUT, playbook=pings_in(tree)),
+            }
+            runs |= in_turns(plays, log)
     print(report(runs), flush=True)
 
 

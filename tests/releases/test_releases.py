@@ -28,7 +28,8 @@ REGISTRY = {"name": "registry.example", "username": "site", "password": f"{CANAR
 TRACES = r"""{
 journalctl --quiet --no-pager --output=cat _COMM=python3 _COMM=fleetd _COMM=etcd _COMM=dockerd _COMM=sshd
 journalctl --quiet --no-pager --output=cat _TRANSPORT=syslog
-find /tmp /var/tmp /var/log /root/.ansible /run/systemd/system -type f ! -path '*/journal/*' -exec cat {} +
+find /tmp /var/tmp /var/log /root/.ansible /run/systemd/system /run/flotilla/bytecode \
+    -type f ! -path '*/journal/*' -exec cat {} +
 cat /proc/[0-9]*/cmdline
 } 2>/dev/null | tr -cd '[:print:]\n'"""
 
@@ -104,6 +105,22 @@ def test_a_service_is_deployed(run: Run) -> None:
 
 def test_status_is_told(run: Run) -> None:
     assert "rel-01" in run.play("status.yml")
+
+
+def test_modules_are_packed_and_compiled_once_until_a_source_changes(run: Run) -> None:
+    def packs() -> bool:
+        said = Lab.play(run, "site.yml", more=["-vvvvv"], tree=run.installed, docker_registries=[REGISTRY])
+        return "Including module_utils file" in said
+
+    def compiled() -> set[str]:
+        return set(run.on("rel-01", "ls -i /run/flotilla/bytecode").splitlines())
+
+    assert not packs()
+    before = compiled()
+    with (run.installed / "plugins/module_utils/_host/facts.py").open("a") as source:
+        source.write("# of a later release\n")
+    assert packs()
+    assert len(compiled() ^ before) == 1
 
 
 def test_no_secret_is_told_and_nothing_else_is_hidden(run: Run) -> None:

@@ -17,6 +17,7 @@ from typing import Any
 
 import pytest
 import yaml
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.cluster import STEPS
 from support.commands import ROOT, done
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="the roles give files to root")
@@ -102,9 +103,7 @@ def test_a_host_sets_no_variables_of_roles(tmp_path: Path) -> None:
 
 def test_hosts_let_in_one_that_joins_before_it_needs_them() -> None:
     """On all hosts, whatever is missing on them."""
-    (site,) = yaml.safe_load((ROOT / "playbooks/site.yml").read_text())
-    (steps,) = [task["loop"] for task in site["tasks"] if "loop" in task]
-    files = [ROOT / f"playbooks/tasks/site_{step}.yml" for step in steps]
+    files = [ROOT / f"playbooks/tasks/site_{step}.yml" for step in STEPS]
     order = [task["when"] for file in files for task in yaml.safe_load(file.read_text())]
     assert order.index("__site.due.firewall") < order.index("__site.due.start")
 

@@ -42,8 +42,8 @@ class NotUp(Exception):
         super().__init__(self.message)
 
 
-def observe(desired: Desired) -> Observed:
-    """Everything `make_plan` has to know about this host."""
+def observe(desired: Desired, states: t.Mapping[str, UnitState]) -> Observed:
+    """Everything `make_plan` has to know about this host, whose units are in these states."""
     bare = [*(x.path for x in desired.directories), *(x.path for x in desired.links), *desired.restore]
     paths = {path: files.look(path, False) for path in (*bare, *(tree.link_path for tree in desired.trees))}
     paths.update({path: system.look_at_gone(path) for path in desired.absent})
@@ -62,7 +62,7 @@ def observe(desired: Desired) -> Observed:
         trees={tree.root: system.look_at_tree(tree) for tree in desired.trees},
         users=users,
         groups=groups,
-        units=units.look([desired.name, *desired.sockets]),
+        units={name: states[name] for name in (desired.name, *desired.sockets) if name in states},
         stamp=system.read_stamp(desired.name),
         before=record,
         replaced={path: files.look(before.replaced_path(path), True) for path in ours},
@@ -100,9 +100,9 @@ class Service:
             raise ValueError(f"{self.name}: nothing was looked at yet.")
         return self.plan
 
-    def look(self) -> None:
+    def look(self, states: t.Mapping[str, UnitState]) -> None:
         """Look at the host and decide."""
-        self.observed = observe(self.described)
+        self.observed = observe(self.described, states)
         self.desired = in_use.for_this_host(self.described, self.observed)
         self.unit = self.observed.units.get(self.name, UnitState())
         if self.unit.running:
@@ -260,6 +260,14 @@ def locked(services: t.Sequence[Service]) -> t.Iterator[None]:
         for name in sorted({service.name for service in services}):
             held.enter_context(system.locked(name))
         yield
+
+
+def look(services: t.Sequence[Service]) -> None:
+    """Look and decide for each; systemd is asked once for all."""
+    names = [name for service in services for name in (service.name, *service.described.sockets)]
+    states = units.look(list(dict.fromkeys(names)))
+    for service in services:
+        service.look(states)
 
 
 def doubled(services: t.Sequence[Service]) -> list[str]:

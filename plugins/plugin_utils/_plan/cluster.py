@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
 import typing as t
 
 from .. import _variables
@@ -16,6 +17,9 @@ from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host
 from .packages import Plan as Installation
 from .settings import Bootstrap
+
+#: Steps of site.yml before the services, in their order; each is a file C(playbooks/tasks/site_STEP.yml).
+STEPS = ("install", "certificates", "members")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -53,8 +57,7 @@ class Due:
     def steps(self) -> list[str]:
         """Those of site.yml before the services that have anything to do."""
         install = (self.fetch, self.token, self.base, self.service_packages, self.firewall, self.repository, self.venv)
-        steps = {"install": any(install), "certificates": self.sign, "members": self.release or self.start}
-        return [step for step, due in steps.items() if due]
+        return list(itertools.compress(STEPS, (any(install), self.sign, self.release or self.start)))
 
 
 @dataclasses.dataclass(frozen=True)
@@ -339,6 +342,6 @@ def plan(
         plans,
         users,
         list(dict.fromkeys(warnings)),
-        steps=sorted({step for one in plans.values() for step in one.due.steps}),
+        steps=sorted({step for one in plans.values() for step in one.due.steps}, key=STEPS.index),
         users_later=users_later,
     )

@@ -86,18 +86,23 @@ class Disk:
 
     :arg folder: where relative paths of the user begin
     :arg keep: whether new passwords are kept; check mode keeps none
+    :arg compiled: templates that earlier plays have compiled
     """
 
-    def __init__(self, folder: str, keep: bool) -> None:
+    def __init__(self, folder: str, keep: bool, compiled: jinja2.BytecodeCache | None = None) -> None:
         self._folder = folder
         self._keep = keep
         self._texts: dict[str, str] = {}
         self._passwords: dict[Path, str] = {}
         self._programs: dict[str, str] = {}
-        self._compiled: dict[str, jinja2.Template] = {}
         # as Ansible renders files
         self._templates = jinja2.Environment(
-            trim_blocks=True, keep_trailing_newline=True, undefined=jinja2.StrictUndefined, autoescape=False
+            loader=jinja2.FileSystemLoader(FOLDER),
+            bytecode_cache=compiled,
+            trim_blocks=True,
+            keep_trailing_newline=True,
+            undefined=jinja2.StrictUndefined,
+            autoescape=False,
         )
         self._templates.filters |= {"comment": comment, "to_json": json.dumps}
 
@@ -149,11 +154,6 @@ class Disk:
 
     def render(self, role: str, template: str, values: t.Mapping[str, t.Any]) -> str:
         """A template of a role with these values; a name without C(.j2) is a file and taken as it is."""
-        raw = not template.endswith(".j2")
-        path = os.path.join(FOLDER, role, "files" if raw else "templates", template)
-        return self.text(path) if raw else self._template(path).render(values)
-
-    def _template(self, path: str) -> jinja2.Template:
-        if path not in self._compiled:
-            self._compiled[path] = self._templates.from_string(self.text(path))
-        return self._compiled[path]
+        if template.endswith(".j2"):
+            return self._templates.get_template(f"{role}/templates/{template}").render(values)
+        return self.text(os.path.join(FOLDER, role, "files", template))

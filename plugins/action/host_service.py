@@ -1,0 +1,15 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The controller's side of M(flotilla.cluster.host_service); its options are documented there."""
+
+from __future__ import annotations
+
+from ansible.plugins.action import normal
+
+from ..plugin_utils._cache import CachedAction
+
+
+class ActionModule(CachedAction, normal.ActionModule):
+    """Runs the module, from the caches."""

@@ -1,0 +1,121 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What every play would pack and compile anew: modules and templates. A cache that fails costs time and nothing else.
+
+Modules run as Ansible runs them. Their caches lean on two things that Ansible does not promise: the folder of its
+packed modules, and one line of its wrapper. `tests/releases` tells when a release has changed either.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import shutil
+import sys
+import typing as t
+from pathlib import Path
+
+import ansible.release
+import jinja2
+from ansible import constants
+from ansible.plugins.action import ActionBase
+
+from ..module_utils import _bytecode
+from ..module_utils._host import files
+
+PLUGINS = Path(__file__).resolve().parent.parent
+KEPT = "~/.cache/flotilla/compiled"
+#: How many versions stay there, a megabyte each, for who goes back and forth between releases.
+VERSIONS = 8
+#: Stands near the top of Ansible's wrapper, before all that a user has written.
+MARK = b"\n_ANSIBALLZ_WRAPPER = True"
+
+
+def version_of(folders: t.Iterable[Path]) -> str:
+    """A name that changes with any source in these folders, and with the Python that reads them."""
+    digest = hashlib.sha256(sys.version.encode())
+    for folder in folders:
+        for place, _folders, names in sorted(os.walk(folder)):
+            for path in sorted(os.path.join(place, name) for name in names if name.endswith(".py")):
+                # ctime, as an archive sets a file's other times; an editor's lock is a link to nothing
+                with contextlib.suppress(OSError):
+                    digest.update(f"{path} {os.stat(path).st_ctime_ns}\n".encode(errors="surrogateescape"))
+    return digest.hexdigest()[:32]
+
+
+# Here, so that it is worked out once a play and not in each worker.
+VERSION = version_of(
+    [PLUGINS / "modules", PLUGINS / "module_utils", Path(ansible.release.__file__).with_name("module_utils")]
+)
+
+
+def folder() -> Path | None:
+    """Where the controller keeps what belongs to these sources; None where it cannot, or others could write there."""
+    own = Path(os.path.expanduser(KEPT), VERSION)
+    with contextlib.suppress(OSError):
+        own.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        if not _bytecode.is_private(str(own.parent)):
+            return None
+        if not own.exists():
+            own.mkdir(exist_ok=True)
+            for old in sorted(own.parent.iterdir(), key=os.path.getmtime)[:-VERSIONS]:
+                shutil.rmtree(old)
+    return own if own.is_dir() else None
+
+
+class Templates(jinja2.FileSystemBytecodeCache):
+    """Jinja's own cache, which knows a template by the hash of its text."""
+
+    def dump_bytecode(self, bucket: jinja2.bccache.Bucket) -> None:
+        with contextlib.suppress(OSError):
+            super().dump_bytecode(bucket)
+
+
+def templates() -> Templates | None:
+    """The cache for an environment of Jinja."""
+    kept = folder()
+    return Templates(str(kept)) if kept else None
+
+
+def copy_packed(module: str, source: Path, target: Path) -> None:
+    """Copy what Ansible has packed of one of this collection's modules, if the target lacks it; whole or not at all."""
+    with contextlib.suppress(OSError):
+        for path in source.glob(f"ansible_collections.flotilla.cluster.plugins.modules.{module}-*"):
+            if not path.name.endswith((".lock", "-part")) and not (target / path.name).exists():
+                target.mkdir(mode=0o700, exist_ok=True)
+                # under a name of its own, as the workers of a play do the same
+                draft = files.stage(f"{target}/{os.getpid()}", path.read_bytes(), 0o600)
+                os.rename(draft, target / path.name)
+
+
+def with_bytecode(wrapper: bytes, make: bool) -> bytes:
+    """Ansible's wrapper of a module, which runs `module_utils/_bytecode` first. Anything else stays as it is."""
+    program = f"{Path(_bytecode.__file__).read_text(encoding='utf-8')}\ninstall({make})"
+    return wrapper.replace(MARK, f"\nexec({program!r}, {{'__name__': '_bytecode'}})".encode() + MARK, 1)
+
+
+class CachedAction(ActionBase):
+    """An action whose module is taken from the caches.
+
+    :cvar changes_hosts: whether it may begin a cache on a host that has none
+    """
+
+    changes_hosts = True
+
+    def _execute_module(self, *arguments: t.Any, **options: t.Any) -> t.Any:
+        module = str(self._task.action).rpartition(".")[2]
+        kept, of_play = folder(), Path(vars(constants)["DEFAULT_LOCAL_TMP"], "ansiballz_cache")
+        if kept:
+            copy_packed(module, kept, of_play)
+        result = super()._execute_module(*arguments, **options)
+        if kept:
+            copy_packed(module, of_play, kept)
+        return result
+
+    def _low_level_execute_command(self, *arguments: t.Any, **options: t.Any) -> t.Any:
+        if options.get("in_data"):  # with pipelining
+            options["in_data"] = with_bytecode(options["in_data"], self.changes_hosts and not self._task.check_mode)
+        return super()._low_level_execute_command(*arguments, **options)
