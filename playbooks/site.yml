@@ -25,10 +25,10 @@
     # Those of install, certificates and members that any host needs.
     - name: Install what is missing, sign certificates, and let new members of etcd in
       ansible.builtin.include_tasks: tasks/site_{{ __site_step }}.yml
-      loop: "{{ __flotilla_plan.steps or [none] }}" # an empty loop takes ansible-core 2.21 three times as long
+      loop: "{{ __flotilla_plan.steps or [''] }}" # an empty loop takes ansible-core 2.21 three times as long
       loop_control:
         loop_var: __site_step
-      when: __site_step is not none
+      when: __site_step != ''
 
     - name: Run etcd, docker and fleet
       flotilla.cluster.host_service:

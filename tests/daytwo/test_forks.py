@@ -18,8 +18,8 @@ pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made 
 
 
 @pytest.fixture
-def lab(tmp_path: Path) -> Iterator[Lab]:
-    made = Lab(tmp_path, "forks", "fo-")
+def lab(tmp_path: Path, members: int) -> Iterator[Lab]:
+    made = Lab(tmp_path, "forks", "fo-", members + 1)
     made.packages = "installed"
     try:
         made.up()
@@ -28,18 +28,20 @@ def lab(tmp_path: Path) -> Iterator[Lab]:
         made.down()
 
 
-def test_a_machine_that_left_loses_its_user(lab: Lab) -> None:
-    first, _second, last = lab.hosts
-    lab.inventory = lab.of_members(first)
-    lab.play("site.yml", more=["--forks=1"])
+@pytest.mark.parametrize(("members", "forks"), [(1, 1), (3, 2)], ids=["machines take turns", "members, too"])
+def test_a_machine_that_left_loses_its_user(lab: Lab, members: int, forks: int) -> None:
+    first, last = lab.hosts[0], lab.hosts[-1]
+    lab.inventory = lab.of_members(*lab.hosts[:members])
+    lab.play("site.yml", more=[f"--forks={forks}"])
     machine = lab.on(last, "cat /etc/machine-id").strip()
     assert machine in lab.etcdctl("user list")
     lab.on(last, "systemctl stop fleet.socket fleet.service")
-    wait("two machines", 60, lambda: machine not in lab.on(first, "fleetctl list-machines --full"))
+    wait("the machine to be gone", 60, lambda: machine not in lab.on(first, "fleetctl list-machines --full"))
     lab.inventory.write_text(yaml.safe_dump(without(yaml.safe_load(lab.inventory.read_text()), last)))
-    lab.play("site.yml", more=["--forks=1"])
+    lab.play("site.yml", more=[f"--forks={forks}"])
     assert machine not in lab.etcdctl("user list")
-    assert unchanged(lab.play("site.yml", more=["--forks=1"]))
+    assert not list(lab.folder.glob(f"pki/etcd-users/*{machine}"))
+    assert unchanged(lab.play("site.yml", more=[f"--forks={forks}"]))
 
 
 def without(inventory: object, host: str) -> object:

@@ -209,7 +209,7 @@ class _Together:
 def _together(parts: t.Mapping[str, _Parts], cluster: Cluster, users: fleet.Users | None) -> _Together | None:
     if users is None or not any(part.etcd for part in parts.values()):
         return None
-    at_once = cluster.forks >= len(cluster.playing)
+    at_once = not any(parts[name].etcd for name in cluster.late if name in parts)
     asks = at_once and users.concerned and users.asker in parts and parts[users.asker].etcd is not None
     return _Together(users.option if asks else {}, users.asker, at_once and (asks or not users.concerned))
 

@@ -475,7 +475,9 @@ def plan(host: Host, cluster: Cluster, controller: Controller, reach: Access, op
             _files(host, me, members, reach.login["endpoints"], programs, controller),
             _start_files(settings, host.name, decision, controller),
             alone=len(members) == 1,
-            meets=[one["address"] for one in members if decision["forms"] and one["host"] != host.name],
+            meets=[
+                one["address"] for one in members if decision["forms"] and one["host"] not in (host.name, *cluster.late)
+            ],
             links=_links(release) if release else [],
             # why this version is not a good choice
             warnings=[text for text in [floor_warning(version) if version else ""] if text],

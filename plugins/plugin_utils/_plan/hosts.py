@@ -87,6 +87,11 @@ class Cluster:
     def group(self, name: str) -> list[str]:
         return list(self.groups.get(name, ()))
 
+    @property
+    def late(self) -> t.Sequence[str]:
+        """Hosts that begin a task only when others have ended it, so that nobody may wait for them."""
+        return self.playing[self.forks :]
+
     @functools.cached_property
     def service_packages(self) -> frozenset[str]:
         """Packages that role P(flotilla.cluster.service#role) has installed on any host."""

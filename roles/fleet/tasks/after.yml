@@ -1,6 +1,6 @@
 ---
 # Entry point for a play that runs several services in one go: everything that comes after the unit. It was not waited
-# for when more hosts take part than work at the same time, because then its etcd may have come up on other hosts later.
+# for when Ansible has too few forks for all members of etcd, because then its etcd may have come up on other hosts later.
 - name: after | Let each part of fleet write its own keys only
   when: __flotilla_plan.users_later
   block:

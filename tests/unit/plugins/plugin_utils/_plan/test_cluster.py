@@ -54,7 +54,7 @@ def test_one_variable_says_where_certificates_are():
     assert set(folders) == {"/srv/keys"}
 
 
-def test_where_hosts_take_turns_fleet_makes_its_users_afterwards():
+def test_where_members_take_turns_fleet_makes_its_users_afterwards():
     assert not plans.plan(three(), Memory(), ROLES).users_later
     assert plans.plan(dataclasses.replace(three(), forks=2), Memory(), ROLES).users_later
     assert not plans.plan(dataclasses.replace(three(fleet_etcd_auth=False), forks=2), Memory(), ROLES).users_later
@@ -62,6 +62,14 @@ def test_where_hosts_take_turns_fleet_makes_its_users_afterwards():
     assert not any("etcd_auth" in plan.services[0] or plan.services[2]["wait"] for plan in hosts.values())
     # also in a run that changes nothing else, or a machine that left would keep its user
     assert [plan.due.finish for plan in hosts.values()] == [True, False, False]
+
+
+@pytest.mark.parametrize(("member", "later"), [("core-01", False), ("core-02", True)])
+def test_machines_may_take_turns_once_all_members_have_had_theirs(member, later):
+    hosts = three()
+    hosts = dataclasses.replace(hosts, groups={**hosts.groups, "etcd": [member]}, forks=1)
+    assert plans.plan(hosts, Memory(), ROLES).users_later is later
+    assert decided(hosts)["core-03"].services[1]["wait"] is not later
 
 
 def test_each_host_gets_what_its_groups_say():
@@ -360,3 +368,9 @@ def test_where_plays_renew_no_host_signs_and_the_timer_goes():
     had = {"paths": {"pki_renewal": {"kind": "file", "text": "", "target": ""}}}
     timer = decided(three(had, pki_renewal="controller"))["core-01"].services[-1]
     assert (timer["name"], timer["state"]) == (pki.TIMER, "restored")
+
+
+def test_no_member_waits_for_one_whose_turn_comes_after_its_own():
+    hosts = decided(dataclasses.replace(three(), forks=2)).values()
+    waits = [{check["host"] for check in plan.services[0]["ready"] if check["type"] == "tcp"} for plan in hosts]
+    assert waits == [{"192.0.2.12"}, {"192.0.2.11"}, {"192.0.2.11", "192.0.2.12"}]
