@@ -8,3 +8,4 @@ minor_changes:
 bugfixes:
   - playbook site.yml, role etcd - a new cluster with more members than forks, such as seven with Ansible's defaults, failed after
     a minute, because the first members waited for those that had not had their turn.
+  - host_service - with ``name`` and ``async`` the task waited until its time was over, and failed.

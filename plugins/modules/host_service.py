@@ -100,6 +100,11 @@ files_changed:
   type: list
   elements: str
   sample: [/etc/systemd/system/hello.service]
+finished:
+  description: Always V(true). With C(async), Ansible takes a result that has RV(started) without it for a job that still runs.
+  returned: success
+  type: bool
+  sample: true
 started:
   description: Whether the unit was started.
   returned: success, with O(name)
@@ -266,6 +271,7 @@ def results_of(module: AnsibleModule, services: t.Sequence[runs.Service], instal
     diff += [part for one in results.values() for part in one.pop("diff", [])]
     return {
         **(next(iter(results.values())) if module.params["services"] is None else together),
+        "finished": True,  # findings/ansible-async-started.sh
         "changed": bool(installed.files) or any(one["changed"] for one in results.values()),
         **({"pki": list(installed.files)} if module.params["pki"] else {}),
         **({"diff": diff} if diff else {}),

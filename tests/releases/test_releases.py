@@ -103,6 +103,16 @@ def test_a_service_is_deployed(run: Run) -> None:
     assert unchanged(run.play("../examples/services/hello.yml"))
 
 
+def test_a_unit_is_started_by_a_task_with_async(run: Run) -> None:
+    unit = {"path": "/etc/systemd/system/nap.service", "content": "[Service]\nExecStart=/bin/sleep infinity\n"}
+    service = {"name": "nap.service", "files": [unit], "enabled": False}
+    task = {"flotilla.cluster.host_service": service, "async": 30, "poll": 1}
+    play = run.installed / "playbooks/nap.yml"
+    play.write_text(yaml.safe_dump([{"hosts": "all", "gather_facts": False, "tasks": [task]}]))
+    run.play(play.name)
+    assert run.on("rel-01", "systemctl is-active nap").strip() == "active"
+
+
 def test_status_is_told(run: Run) -> None:
     assert "rel-01" in run.play("status.yml")
 
