@@ -117,6 +117,7 @@ class ActionModule(ActionBase):
             playing=variables["ansible_play_hosts"],
             forks=int(variables.get("ansible_forks", 5)),
             check_mode=check_mode,
+            ordered=action._task.get_play().order in (None, "inventory"),
         )
         disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode, compiled=_cache.templates())
         current = "" if asked["by_group"] else variables["inventory_hostname"]

@@ -101,7 +101,7 @@ files_changed:
   elements: str
   sample: [/etc/systemd/system/hello.service]
 finished:
-  description: Always V(true). With C(async), Ansible takes a result that has RV(started) without it for a job that still runs.
+  description: Always V(true). Without it C(async) takes a result with RV(started) for a job that is still running.
   returned: success
   type: bool
   sample: true

@@ -22,21 +22,25 @@ import ansible.release
 import jinja2
 from ansible import constants
 from ansible.plugins.action import ActionBase
+from ansible.plugins.loader import module_utils_loader
 
 from ..module_utils import _bytecode
 from ..module_utils._host import files
 
 PLUGINS = Path(__file__).resolve().parent.parent
+ANSIBLE = Path(ansible.release.__file__).resolve().with_name("module_utils")
 KEPT = "~/.cache/flotilla/compiled"
 #: How many versions stay there, a megabyte each, for who goes back and forth between releases.
 VERSIONS = 8
+#: What Ansible calls a module that it has packed.
+PACKED = "ansible_collections.flotilla.cluster.plugins.modules.{}-*"
 #: Stands near the top of Ansible's wrapper, before all that a user has written.
 MARK = b"\n_ANSIBALLZ_WRAPPER = True"
 
 
 def version_of(folders: t.Iterable[Path]) -> str:
-    """A name that changes with any source in these folders, and with the Python that reads them."""
-    digest = hashlib.sha256(sys.version.encode())
+    """A name that changes with any source in these folders, and with the Python and Jinja that compile."""
+    digest = hashlib.sha256(f"{sys.version} {jinja2.__version__}".encode())
     for folder in folders:
         for place, _folders, names in sorted(os.walk(folder)):
             for path in sorted(os.path.join(place, name) for name in names if name.endswith(".py")):
@@ -47,9 +51,7 @@ def version_of(folders: t.Iterable[Path]) -> str:
 
 
 # Here, so that it is worked out once a play and not in each worker.
-VERSION = version_of(
-    [PLUGINS / "modules", PLUGINS / "module_utils", Path(ansible.release.__file__).with_name("module_utils")]
-)
+VERSION = version_of([PLUGINS, ANSIBLE])
 
 
 def folder() -> Path | None:
@@ -63,11 +65,17 @@ def folder() -> Path | None:
             own.mkdir(exist_ok=True)
             for old in sorted(own.parent.iterdir(), key=os.path.getmtime)[:-VERSIONS]:
                 shutil.rmtree(old)
-    return own if own.is_dir() else None
+    return own if os.path.isdir(own) else None
 
 
 class Templates(jinja2.FileSystemBytecodeCache):
     """Jinja's own cache, which knows a template by the hash of its text."""
+
+    def load_bytecode(self, bucket: jinja2.bccache.Bucket) -> None:
+        try:
+            super().load_bytecode(bucket)
+        except Exception:  # whatever pickle makes of a damaged file
+            bucket.reset()
 
     def dump_bytecode(self, bucket: jinja2.bccache.Bucket) -> None:
         with contextlib.suppress(OSError):
@@ -80,15 +88,36 @@ def templates() -> Templates | None:
     return Templates(str(kept)) if kept else None
 
 
-def copy_packed(module: str, source: Path, target: Path) -> None:
-    """Copy what Ansible has packed of one of this collection's modules, if the target lacks it; whole or not at all."""
+def is_overridden() -> bool:
+    """Whether a playbook, a role or a setting brings module_utils, which Ansible would pack in place of its own."""
+    paths = (Path(path) for path in module_utils_loader.print_paths().split(os.pathsep) if os.path.isdir(path))
+    return any(not path.resolve().is_relative_to(ANSIBLE) for path in paths)
+
+
+def _put(path: Path, content: bytes) -> None:
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    # under a name of its own first, as the workers of a play do the same
+    os.rename(files.stage(f"{path.parent}/{os.getpid()}", content, 0o600, sync=False), path)
+
+
+def restore(module: str, kept: Path, of_play: Path) -> None:
+    """Hand a play what an earlier one has packed of a module, unless that is damaged."""
     with contextlib.suppress(OSError):
-        for path in source.glob(f"ansible_collections.flotilla.cluster.plugins.modules.{module}-*"):
-            if not path.name.endswith((".lock", "-part")) and not (target / path.name).exists():
-                target.mkdir(mode=0o700, exist_ok=True)
-                # under a name of its own, as the workers of a play do the same
-                draft = files.stage(f"{target}/{os.getpid()}", path.read_bytes(), 0o600)
-                os.rename(draft, target / path.name)
+        for path in kept.glob(PACKED.format(module)):
+            digest, _newline, packed = path.read_bytes().partition(b"\n")
+            if digest != hashlib.sha256(packed).hexdigest().encode():
+                path.unlink()
+            elif not (of_play / path.name).exists():
+                _put(of_play / path.name, packed)
+
+
+def keep(module: str, kept: Path, of_play: Path) -> None:
+    """Keep what a play has packed of a module, behind its checksum."""
+    with contextlib.suppress(OSError):
+        for path in of_play.glob(PACKED.format(module)):
+            if not path.name.endswith((".lock", "-part")) and not (kept / path.name).exists():
+                packed = path.read_bytes()
+                _put(kept / path.name, hashlib.sha256(packed).hexdigest().encode() + b"\n" + packed)
 
 
 def with_bytecode(wrapper: bytes, make: bool) -> bytes:
@@ -107,12 +136,13 @@ class CachedAction(ActionBase):
 
     def _execute_module(self, *arguments: t.Any, **options: t.Any) -> t.Any:
         module = str(self._task.action).rpartition(".")[2]
-        kept, of_play = folder(), Path(vars(constants)["DEFAULT_LOCAL_TMP"], "ansiballz_cache")
+        kept = None if is_overridden() else folder()
+        of_play = Path(vars(constants)["DEFAULT_LOCAL_TMP"], "ansiballz_cache")
         if kept:
-            copy_packed(module, kept, of_play)
+            restore(module, kept, of_play)
         result = super()._execute_module(*arguments, **options)
         if kept:
-            copy_packed(module, of_play, kept)
+            keep(module, kept, of_play)
         return result
 
     def _low_level_execute_command(self, *arguments: t.Any, **options: t.Any) -> t.Any:

@@ -133,6 +133,21 @@ def test_modules_are_packed_and_compiled_once_until_a_source_changes(run: Run) -
     assert len(compiled() ^ before) == 1
 
 
+def test_module_utils_of_one_playbook_stay_out_of_others(run: Run) -> None:
+    (run.folder / "own/module_utils").mkdir(parents=True)
+    look = [{"hosts": "all", "gather_facts": False, "tasks": [{"flotilla.cluster.host_info": {}}]}]
+    for name in ("own/look.yml", "look.yml"):
+        (run.folder / name).write_text(yaml.safe_dump(look))
+    (run.folder / "own/module_utils/errors.py").write_text("raise SystemExit('overridden')")
+    with (run.installed / "plugins/modules/host_info.py").open("a") as source:
+        source.write("# so that it is packed again\n")
+    for _round in ("nothing is kept yet", "the module is kept"):
+        assert "overridden" in run.play(
+            os.path.relpath(run.folder / "own/look.yml", run.installed / "playbooks"), fails=True
+        )
+        run.play(os.path.relpath(run.folder / "look.yml", run.installed / "playbooks"))
+
+
 def test_no_secret_is_told_and_nothing_else_is_hidden(run: Run) -> None:
     """In all output, however verbose, in Ansible's log, and in what the host keeps."""
     said = run.play("../tests/releases/secrets.yml", tree=ROOT)

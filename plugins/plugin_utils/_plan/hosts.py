@@ -74,8 +74,9 @@ class Host:
 class Cluster:
     """All hosts together.
 
-    :ivar playing: hosts that take part in the play, in its order
+    :ivar playing: hosts that take part in the play
     :ivar forks: hosts that Ansible works for at the same time
+    :ivar ordered: whether they take their turns in the order of M(playing), which a play's C(order) ends
     """
 
     hosts: t.Mapping[str, Host]
@@ -83,14 +84,16 @@ class Cluster:
     playing: t.Sequence[str]
     forks: int = 5
     check_mode: bool = False
+    ordered: bool = True
 
     def group(self, name: str) -> list[str]:
         return list(self.groups.get(name, ()))
 
     @property
     def late(self) -> t.Sequence[str]:
-        """Hosts that begin a task only when others have ended it, so that nobody may wait for them."""
-        return self.playing[self.forks :]
+        """Hosts that may begin a task only when others have ended it, so that nobody may wait for them."""
+        late = self.playing[self.forks :]
+        return self.playing if late and not self.ordered else late
 
     @functools.cached_property
     def service_packages(self) -> frozenset[str]:

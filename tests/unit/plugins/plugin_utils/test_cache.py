@@ -56,18 +56,29 @@ def test_a_home_without_room_for_it_is_no_error(kept: Path) -> None:
 
 
 def test_only_the_finished_file_of_the_module_is_copied(tmp_path: Path) -> None:
-    source, target = tmp_path / "play", tmp_path / "kept"
+    source, kept, target = tmp_path / "play", tmp_path / "kept", tmp_path / "next"
     source.mkdir()
     for name in (PACKED, f"{PACKED}.lock", f"{PACKED}-part", PACKED.replace("host_info", "host_info_more")):
         (source / name).write_text(name)
-    _cache.copy_packed("host_info", source, target)
+    _cache.keep("host_info", kept, source)
+    _cache.restore("host_info", kept, target)
     assert {path.name: path.read_text() for path in target.iterdir()} == {PACKED: PACKED}
 
 
-def test_templates_are_rendered_when_their_cache_has_gone(kept: Path) -> None:
+def test_a_damaged_module_is_packed_again(tmp_path: Path) -> None:
+    (tmp_path / PACKED).write_text("a whole module")
+    _cache.keep("host_info", tmp_path / "kept", tmp_path)
+    os.truncate(tmp_path / "kept" / PACKED, 70)
+    _cache.restore("host_info", tmp_path / "kept", tmp_path / "next")
+    assert list(tmp_path.glob("*/*")) == []
+
+
+def test_templates_are_rendered_when_their_cache_is_damaged_or_gone(kept: Path) -> None:
     values = {"ansible_managed": "ours"}
     text = Disk("/", False, _cache.templates()).render("fleet", "fleet.service.j2", values)
-    assert len(list((kept / _cache.VERSION).iterdir())) == 1
+    (compiled,) = (kept / _cache.VERSION).iterdir()
+    os.truncate(compiled, 30)
+    assert Disk("/", False, _cache.templates()).render("fleet", "fleet.service.j2", values) == text
     disk = Disk("/", False, _cache.templates())
     shutil.rmtree(kept)
     assert disk.render("fleet", "fleet.service.j2", values) == text

@@ -374,3 +374,5 @@ def test_no_member_waits_for_one_whose_turn_comes_after_its_own():
     hosts = decided(dataclasses.replace(three(), forks=2)).values()
     waits = [{check["host"] for check in plan.services[0]["ready"] if check["type"] == "tcp"} for plan in hosts]
     assert waits == [{"192.0.2.12"}, {"192.0.2.11"}, {"192.0.2.11", "192.0.2.12"}]
+    shuffled = decided(dataclasses.replace(three(), forks=2, ordered=False)).values()
+    assert not any(check["type"] == "tcp" for plan in shuffled for check in plan.services[0]["ready"])
