@@ -2,7 +2,7 @@
 # Packages that every host needs. Those that are missing are installed in one go.
 bootstrap_packages: [ca-certificates, python3-requests]
 
-# Packages that later roles need, to be fetched in the same go.
+# Packages that later roles need, installed in the same apt call.
 bootstrap_extra_packages: []
 
 # What packages of Debian 12 are called on the host, as {etcd-server: [etcd]}, for a distribution that roles do not know.
@@ -11,19 +11,19 @@ bootstrap_package_names: {}
 # Seconds after which apt's package lists are too old to install from.
 bootstrap_apt_cache_valid: 86400
 
-# Host name to give the host. "" leaves it its own.
+# Host name to give the host. "" keeps the current one.
 bootstrap_hostname: ""
 
 # IP address at which other hosts reach this one.
 bootstrap_address:
 
-# Ports that have to be free, or held by the unit named beside them.
+# Ports that have to be free, or held by the unit listed with them.
 bootstrap_ports:
 
 # Inventory group of the etcd members. "" skips the checks of its size.
 bootstrap_etcd_group:
 
-# Roles whose variables are checked before anything is changed; those of this collection that are not there are passed over.
+# Roles whose variables are checked before anything is changed; missing roles of this collection are skipped.
 bootstrap_check_roles: [pki, etcd, docker, fleet]
 
 # Operating systems to accept: the ID in os-release and its versions. An empty one accepts all. The default is those of docs/support.md.

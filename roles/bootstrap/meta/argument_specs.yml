@@ -3,8 +3,8 @@ argument_specs:
   main:
     short_description: Check hosts and install what every role needs
     description:
-      - Looks at all hosts of the play, refuses everything that cannot work in one message and before anything is changed,
-        then installs packages.
+      - Runs preflight checks on all hosts of the play and reports every problem before anything is changed, then installs
+        packages.
       - Leaves what it found in C(__flotilla_look), which the other roles of this collection use instead of asking again.
     options:
       bootstrap_packages: &packages
@@ -14,13 +14,14 @@ argument_specs:
         default: [ca-certificates, python3-requests]
       bootstrap_extra_packages: &extra_packages
         description:
-          - Packages that later roles need, to be fetched in the same go. One call of apt takes less time than one for each role.
+          - Packages that later roles need, installed in the same apt call. That is faster than one call per role.
         type: list
         elements: str
         default: []
       bootstrap_package_names: &package_names
-        description: For a distribution that roles do not know, what packages of Debian 12 are called there. Each name has a
-          list of names, which is empty where no package is needed.
+        description: >-
+          Maps Debian 12 package names to those of a distribution that the roles do not know. Each value is a list of names,
+          empty if no package is needed.
         type: dict
         default: {}
       bootstrap_apt_cache_valid: &apt_cache_valid
@@ -28,7 +29,7 @@ argument_specs:
         type: int
         default: 86400
       bootstrap_hostname: &hostname
-        description: Host name to give the host. V("") leaves it its own.
+        description: Host name to give the host. V("") keeps the current one.
         type: str
         default: ""
       bootstrap_address: &address
@@ -39,7 +40,7 @@ argument_specs:
         type: str
       bootstrap_ports: &ports
         description:
-          - Ports that have to be free, or held by the unit named beside them.
+          - Ports that have to be free, or held by the unit listed with them.
           - The default is the ports of etcd on the hosts of O(bootstrap_etcd_group).
         type: list
         elements: dict
@@ -91,24 +92,24 @@ argument_specs:
       bootstrap_clock_tolerance: *clock_tolerance
   packages:
     short_description: Install packages only
-    description: Looks at the host unless that has been done in this play, and installs the packages that are missing.
+    description: Inspects the host unless that has been done in this play, and installs the packages that are missing.
     options:
       bootstrap_packages: *packages
       bootstrap_extra_packages: *extra_packages
       bootstrap_package_names: *package_names
       bootstrap_apt_cache_valid: *apt_cache_valid
   look:
-    short_description: Look at the host only
+    short_description: Inspect the host only
     description: Leaves what it found in C(__flotilla_look). Nothing is changed.
     options: {}
   python:
-    short_description: Bring a Python to hosts that have none
+    short_description: Install Python on hosts that lack it
     description:
-      - Looks for a Python on the host without needing one, brings an archive with one when there is none, and sets
+      - Looks for Python on the host without needing it, installs it from an archive if it is missing, and sets
         C(ansible_python_interpreter) for the rest of the run. Nothing below C(/usr) is touched, and the host needs no internet.
     options:
       bootstrap_python_release_url:
-        description: Archive (.tar.gz) with a Python that needs nothing of the host, C(bin/python3) in the one folder at its top.
+        description: Archive (.tar.gz) of a self-contained Python, with C(bin/python3) in its single top-level folder.
           A path on the controller, or a URL that the controller gets it from. "" makes a host without Python an error.
         type: str
         default: ""
@@ -121,9 +122,9 @@ argument_specs:
         type: path
         default: /opt/flotilla/python
   fetch_release:
-    short_description: Bring the archive of a release to the controller and verify it
+    short_description: Download a release archive to the controller and verify it
     description:
-      - For roles that install a program which is no package. Messages name the variables C(NAME_release_url) and
+      - For roles that install a program that is not packaged. Messages name the variables C(NAME_release_url) and
         C(NAME_release_sha256) of the role.
     options:
       bootstrap_release: &release
@@ -157,7 +158,7 @@ argument_specs:
             required: true
   install_release:
     short_description: Unpack a release that was fetched into a folder of its own
-    description: The folder is there as a whole or not at all.
+    description: The folder is created atomically.
     options:
       bootstrap_release: *release
   prune_versions:
@@ -165,7 +166,7 @@ argument_specs:
     description: For roles that keep each version in a folder of its own. Files and links beside them stay.
     options:
       bootstrap_versions:
-        description: What there is and what stays.
+        description: Where the versions are, and which to keep.
         type: dict
         required: true
         options:
@@ -174,6 +175,6 @@ argument_specs:
             type: path
             required: true
           keep:
-            description: Names of those that stay, as words of a shell.
+            description: Names of the versions to keep, as shell words.
             type: str
             required: true

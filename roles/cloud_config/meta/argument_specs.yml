@@ -4,7 +4,7 @@ argument_specs:
     short_description: What machines read at their first boot
     description:
       - Writes the documents from which a machine configures itself at its first boot, from the same inventory that plays
-        use, or brings a running host to such a description.
+        use, or applies such a description to a running host.
     version_added: 1.0.0
     author:
       - flotilla.cluster contributors
@@ -14,7 +14,7 @@ argument_specs:
         type: dict
         default: {}
       cloud_config_member:
-        description: Whether the machine joins the inventory's cluster at its first boot, with nobody running a play on it.
+        description: Whether the machine joins the inventory's cluster at its first boot, without a play.
         type: bool
         default: false
       cloud_config_discovery_url:
@@ -23,11 +23,11 @@ argument_specs:
         type: str
         default: ""
       cloud_config_discovery_renew:
-        description: Whether to fetch a new token, for a cluster that is to be made again. Else one is fetched once and kept.
+        description: Whether to fetch a new token, to rebuild a cluster. Otherwise one is fetched once and kept.
         type: bool
         default: false
       cloud_config_discovery_ca:
-        description: Authority of the discovery service's certificate, a file on the controller. "" trusts the controller's own.
+        description: CA of the discovery service's certificate, a file on the controller. "" trusts the controller's own.
         type: str
         default: ""
       cloud_config_packages:
@@ -41,17 +41,18 @@ argument_specs:
         choices: [coreos, ignition, cloud-init]
         default: cloud-init
       cloud_config_target:
-        description: Where the documents go, for limits and encoding; module M(flotilla.cluster.cloud_config) lists all places.
+        description: Where the documents go, for limits and encoding; module M(flotilla.cluster.cloud_config) lists all targets.
         type: str
         default: nocloud
       cloud_config_media:
-        description: "What to make: documents in a directory, an ISO of them as well, or V(live), which brings a running host to
-          the description."
+        description: >-
+          What to produce: documents in a directory, an ISO of them as well, or V(live), which applies the description to a
+          running host.
         type: str
         choices: [directory, iso, live]
         default: directory
       cloud_config_server:
-        description: Host on which documents are made.
+        description: Host on which documents are rendered.
         type: str
         default: localhost
       cloud_config_directory:
@@ -61,25 +62,27 @@ argument_specs:
         description: Folder of this machine's documents.
         type: path
       cloud_config_mode:
-        description: Mode of the documents. Who serves them over HTTP needs to read them.
+        description: Mode of the documents. An HTTP server that serves them needs read access.
         type: str
         default: "0600"
       cloud_config_address:
         description: IP address at which other hosts reach the machine. The default is C(ansible_host).
         type: str
       cloud_config_addresses:
-        description: Values of C($private_ipv4) and its like. The default is C(cloud_config_address) for both kinds of IPv4.
+        description: >-
+          Values of C($private_ipv4) and similar variables. The default is C(cloud_config_address) for both kinds of IPv4.
         type: dict
       cloud_config_allow_secrets:
-        description: "Whether private keys may be in the documents: only where nobody but root of the machine can read them."
+        description: "Whether private keys may be in the documents: only where nobody but root on the machine can read them."
         type: bool
         default: false
       cloud_config_stub_url:
-        description: URL at which the document will be found, when a stub that fetches it is to be handed over in its place.
+        description: URL of the full document. If set, the machine gets a stub that fetches it.
         type: str
         default: ""
       cloud_config_persistent:
-        description: Whether settings of etcd2, fleet and so on outlive a boot of a running host. The original keeps them below /run.
+        description: >-
+          Whether settings of etcd2, fleet and so on survive a reboot of a running host. The original keeps them below /run.
         type: bool
         default: true
   many:
@@ -87,7 +90,7 @@ argument_specs:
     description:
       - Renders the documents of all machines at once, a thousand in seconds. Descriptions, addresses, packages and folders are
         what the machines have in the inventory under the names of the main entry point's variables; a play's own are not seen.
-      - Members are refused, because what they run is worked out for one host at a time.
+      - Members are refused, because what they run is computed for one host at a time.
     version_added: 1.0.0
     options:
       cloud_config_machines:
@@ -100,21 +103,21 @@ argument_specs:
         choices: [coreos, ignition, cloud-init]
         default: cloud-init
       cloud_config_target:
-        description: Where the documents go, for limits and encoding; module M(flotilla.cluster.cloud_config) lists all places.
+        description: Where the documents go, for limits and encoding; module M(flotilla.cluster.cloud_config) lists all targets.
         type: str
         default: nocloud
       cloud_config_server:
-        description: Host on which documents are made.
+        description: Host on which documents are rendered.
         type: str
         default: localhost
       cloud_config_directory:
         description: Folder there that holds a folder for each machine. Private keys may be in it.
         type: path
       cloud_config_mode:
-        description: Mode of the documents. Who serves them over HTTP needs to read them.
+        description: Mode of the documents. An HTTP server that serves them needs read access.
         type: str
         default: "0600"
       cloud_config_allow_secrets:
-        description: "Whether private keys may be in the documents: only where nobody but root of the machine can read them."
+        description: "Whether private keys may be in the documents: only where nobody but root on the machine can read them."
         type: bool
         default: false

@@ -3,7 +3,8 @@ argument_specs:
   main:
     short_description: A private discovery service for new etcd clusters
     description:
-      - Runs on one host what members of new etcd clusters find each other with, and makes and removes a token to prove it.
+      - Runs the service through which members of new etcd clusters find each other, on one host, and verifies it with a test
+        token.
     version_added: 1.0.0
     author:
       - flotilla.cluster contributors

@@ -23,13 +23,13 @@ docker_repository_fingerprint: ""
 # Packages to install from that repository.
 docker_repository_packages:
 
-# Version of docker to have from that repository, such as 28.5.1. "" takes the newest when docker is installed.
+# Version of docker to install from that repository, such as 28.5.1. "" takes the newest when docker is installed.
 docker_version: ""
 
-# Version of containerd.io to have from that repository. "" takes the newest when it is installed.
+# Version of containerd.io to install from that repository. "" takes the newest when it is installed.
 docker_containerd_version: ""
 
-# Keys of /etc/docker/daemon.json. They win over the defaults of this role, all other variables and docker_daemon_file.
+# Keys of /etc/docker/daemon.json. They override the defaults of this role, all other variables and docker_daemon_file.
 docker_daemon: {}
 
 # Path on the controller of a daemon.json of your own, which is merged into the defaults of this role.
@@ -47,25 +47,25 @@ docker_storage_driver: ""
 # Address and network of the default bridge, such as 10.201.0.1/24. "" leaves the choice to docker.
 docker_bridge_address: ""
 
-# Networks from which further networks of docker are cut. [] leaves the choice to docker.
+# Address pools from which docker allocates networks. [] leaves the choice to docker.
 docker_address_pools: []
 
-# URLs of mirrors that are asked before the public registry.
+# URLs of mirrors that are tried before the public registry.
 docker_registry_mirrors: []
 
-# Registries with their credentials and authorities, for root of the host, and so for all units.
+# Registries with their credentials and CAs, for root on the host, and so for all units.
 docker_registries: []
 
 # Further keys of root's config.json, docker's client configuration.
 docker_client_config: {}
 
-# Address and port at which docker listens for clients with a certificate of the authority docker-ca. "" for none.
+# Address and port at which docker listens for clients with a certificate from the CA docker-ca. "" for none.
 docker_listen: ""
 
 # Folder on the hosts with keys and certificates of role pki.
 docker_pki_directory:
 
-# Name of a user of the host who is to run docker without root's powers. "" for root's docker.
+# User on the host that runs rootless docker. "" runs docker as root.
 docker_rootless_user: ""
 
 # Tables of podman's containers.conf and their settings, with podman as the engine.
@@ -74,10 +74,10 @@ docker_podman_settings: {}
 # Keys of podman's storage.conf, such as driver, graphroot and runroot. {} leaves them to podman.
 docker_podman_storage: {}
 
-# Whether to prove docker with a container, once for each start of docker.
+# Whether to smoke-test docker with a container, once for each start of docker.
 docker_probe: true
 
-# Image for the proof. It is made from the host's own busybox when it is missing, and kept.
+# Image for the smoke test. It is built from the host's own busybox when it is missing, and kept.
 docker_probe_image: flotilla/busybox:1
 
 # What to do when docker does not run with the daemon.json on disk.

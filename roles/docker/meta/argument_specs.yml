@@ -3,13 +3,13 @@ argument_specs:
   main:
     short_description: Run docker, or podman in its place
     description:
-      - Installs docker, writes C(/etc/docker/daemon.json) before docker starts for the first time, and ends when docker
+      - Installs docker, writes C(/etc/docker/daemon.json) before docker starts for the first time, and waits until docker
         answers and has run a container.
     options:
       docker_engine:
         description:
-          - What runs containers. V(podman) is called by docker's command, so that units stay as they are; it has no
-            daemon, and of the variables below those about C(daemon.json), its port and its repository say nothing to it.
+          - The container engine. V(podman) runs behind the docker command, so that units stay as they are; it has no
+            daemon, so the variables for C(daemon.json), the port and the repository do not apply.
         type: str
         choices: [docker, podman]
         default: docker
@@ -20,7 +20,7 @@ argument_specs:
       docker_repository_url:
         description:
           - URL of docker's own apt repository for the distribution, or of a mirror of it, in place of the distribution's
-            packages. Of all other packages in it none is ever installed.
+            packages. No other package is ever installed from it.
         type: str
         default: ""
       docker_repository_suite:
@@ -45,21 +45,22 @@ argument_specs:
         elements: str
       docker_version:
         description:
-          - Version of docker to have from that repository, such as V(28.5.1), or the whole version of its package. Another
-            one is replaced, and C(apt upgrade) keeps it.
+          - Version of docker to install from that repository, such as V(28.5.1), or the full package version. Any other version
+            is replaced, and C(apt upgrade) keeps it.
           - The default takes the newest when docker is installed.
         type: str
         default: ""
       docker_containerd_version:
-        description: Version of C(containerd.io) to have from that repository. The default takes the newest when it is installed.
+        description: >-
+          Version of C(containerd.io) to install from that repository. The default takes the newest when it is installed.
         type: str
         default: ""
       docker_daemon:
         description:
-          - Keys of C(/etc/docker/daemon.json). They win over the defaults of this role, all other variables and
+          - Keys of C(/etc/docker/daemon.json). They override the defaults of this role, all other variables and
             O(docker_daemon_file); dictionaries are merged key by key, lists are replaced.
-          - Keys that the host had before the role came stay, unless they are V(null) here. Those that somebody has put there
-            since are removed, so give them here.
+          - Keys that the host had before the first run stay, unless they are V(null) here. Keys added by hand since then are
+            removed, so give them here.
         type: dict
         default: {}
       docker_daemon_file:
@@ -84,8 +85,8 @@ argument_specs:
         default: ""
       docker_address_pools:
         description:
-          - Networks from which further networks of docker are cut. The default leaves the choice to docker.
-          - They and O(docker_bridge_address) may overlap no network of any host of the play.
+          - Address pools from which docker allocates networks. The default leaves the choice to docker.
+          - They and O(docker_bridge_address) must not overlap a network of any host of the play.
         type: list
         elements: dict
         default: []
@@ -95,22 +96,22 @@ argument_specs:
             type: str
             required: true
           size:
-            description: Length of the prefix of the networks that are cut from it, such as V(24).
+            description: Prefix length of the networks allocated from it, such as V(24).
             type: int
             required: true
       docker_registry_mirrors:
-        description: URLs of mirrors that are asked before the public registry.
+        description: URLs of mirrors that are tried before the public registry.
         type: list
         elements: str
         default: []
       docker_registries:
-        description: Registries with their credentials and authorities, for root of the host, and so for all units.
+        description: Registries with their credentials and CAs, for root on the host, and so for all units.
         type: list
         elements: dict
         default: []
         options:
           name:
-            description: Name and port as images begin with them, such as V(registry.example:5000).
+            description: Host and port, as in image names, such as V(registry.example:5000).
             type: str
             required: true
           username:
@@ -121,7 +122,7 @@ argument_specs:
             type: str
             no_log: true
           ca:
-            description: Text of the certificate of the authority that signed the registry's, if it is no public one.
+            description: Content of the CA certificate that signed the registry's certificate, if that CA is private.
             type: str
       docker_client_config:
         description:
@@ -131,8 +132,8 @@ argument_specs:
         default: {}
       docker_listen:
         description:
-          - Address and port at which docker listens for clients that show a certificate of the authority C(docker-ca), which
-            role P(flotilla.cluster.pki#role) makes when this is set. Such a certificate gives root access to the host.
+          - Address and port at which docker listens for clients with a certificate from the CA C(docker-ca), which
+            role P(flotilla.cluster.pki#role) creates when this is set. Such a certificate gives root access to the host.
           - The default is no port at all.
         type: str
         default: ""
@@ -141,10 +142,10 @@ argument_specs:
         type: path
       docker_rootless_user:
         description:
-          - Name of a user of the host who is to run docker without root's powers, in place of root. The user has to exist,
+          - User on the host that runs rootless docker. The user has to exist,
             with 65536 ids or more in C(/etc/subuid) and C(/etc/subgid).
-          - C(/run/docker.sock) leads to that docker, so units stay as they are. Its containers end when it restarts.
-          - The default is docker with root's powers.
+          - C(/run/docker.sock) points to that docker, so units stay as they are. Its containers stop when it restarts.
+          - By default docker runs as root.
         type: str
         default: ""
       docker_podman_settings:
@@ -158,17 +159,17 @@ argument_specs:
         type: dict
         default: {}
       docker_probe:
-        description: Whether to prove docker with a container, once for each start of docker.
+        description: Whether to smoke-test docker with a container, once for each start of docker.
         type: bool
         default: true
       docker_probe_image:
-        description: Image for the proof. It is made from the host's own busybox when it is missing, and kept.
+        description: Image for the smoke test. It is built from the host's own busybox when it is missing, and kept.
         type: str
         default: flotilla/busybox:1
       docker_restart:
         description:
           - What to do when docker does not run with the C(daemon.json) on disk.
-          - V(auto) restarts it. V(defer) leaves it for a later run with V(auto). V(never) takes it as up to date.
+          - V(auto) restarts it. V(defer) leaves it for a later run with V(auto). V(never) treats it as up to date.
         type: str
         choices: [auto, defer, never]
         default: auto

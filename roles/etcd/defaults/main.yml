@@ -2,7 +2,7 @@
 # Inventory group of the members. One, three or five hosts.
 etcd_group: etcd
 
-# IP address at which other hosts reach this member. To be set in the inventory, as other members need it too.
+# IP address at which other hosts reach this member. Set it in the inventory, as other members need it too.
 etcd_address:
 
 # Name of this member in the cluster.
@@ -12,7 +12,7 @@ etcd_name: "{{ inventory_hostname }}"
 etcd_token: flotilla
 
 # How the members of a new cluster find each other: by the inventory (static), by a token (discovery), or by SRV records
-# of a DNS domain (srv). It counts only until the cluster is formed.
+# of a DNS domain (srv). It matters only until the cluster is formed.
 etcd_bootstrap: static
 
 # Discovery protocol: v2 is for members up to etcd 3.6, v3 for those from 3.6 on.
@@ -30,10 +30,10 @@ etcd_discovery_token: ""
 # File on the controller that keeps the token (0600) until the cluster is up and the token deleted.
 etcd_discovery_token_file: "{{ inventory_dir | default(playbook_dir, true) }}/.discovery/{{ etcd_token }}.token"
 
-# Authority of the service's certificate, a file on the hosts. "" (v2 only) trusts what the hosts trust.
+# CA of the service's certificate, a file on the hosts. "" (v2 only) trusts what the hosts trust.
 etcd_discovery_ca:
 
-# Certificate that members show to the registry, a file on the hosts that the user etcd may read.
+# Certificate that members present to the registry, a file on the hosts that the user etcd may read.
 etcd_discovery_cert: "{{ etcd_pki_directory }}/etcd-server.crt"
 
 # Key of that certificate.
@@ -42,7 +42,7 @@ etcd_discovery_key: "{{ etcd_pki_directory }}/etcd-server.key"
 # Domain whose records _etcd-server-ssl._tcp name the members. Their targets have to be names in the members' certificates.
 etcd_discovery_srv: ""
 
-# Whether an even number of members is accepted. It tolerates no more failures than one member less.
+# Whether an even number of members is accepted. It tolerates no more failures than a cluster with one member fewer.
 etcd_allow_even: false
 
 # Port for clients.
@@ -55,7 +55,7 @@ etcd_peer_port: 2380
 etcd_metrics_port: 2381
 
 # Where the programs come from: the distribution's packages, or an archive of an etcd release. "auto" keeps what members
-# have; for a new cluster it takes the release if a version or an archive is named, or its archive can be had, else the
+# have; for a new cluster it takes the release if a version or an archive is named, or its archive can be downloaded, else the
 # distribution's packages.
 etcd_source: auto
 
@@ -66,7 +66,7 @@ etcd_packages:
 # etcd 3.6 whose archives this collection knows.
 etcd_release_version: ""
 
-# URL below which archives lie as v<version>/etcd-v<version>-linux-<architecture>.tar.gz.
+# Base URL of archives named v<version>/etcd-v<version>-linux-<architecture>.tar.gz.
 etcd_release_mirror: https://storage.googleapis.com/etcd
 
 # https:// URL of the release's .tar.gz, or the absolute path of one on the controller, in place of the mirror.
@@ -78,7 +78,7 @@ etcd_release_sha256: ""
 # Folder on the controller that keeps downloaded archives.
 etcd_release_cache: ~/.cache/flotilla/etcd
 
-# Folder of the data on the host. Belongs to the member alone.
+# Data directory on the host, used only by this member.
 etcd_data_dir: /var/lib/etcd
 
 # Folder of keys and certificates on the host, as role pki fills it.
@@ -90,31 +90,31 @@ etcd_heartbeat_interval: 100
 # Milliseconds without a heartbeat after which members elect a new leader.
 etcd_election_timeout: 1000
 
-# Bytes that the database may have before the member refuses writes.
+# Database size, in bytes, above which the member refuses writes.
 etcd_quota_backend_bytes: 2147483648
 
 # How long old revisions of keys are kept, such as 30m; a number without a unit is hours.
 etcd_auto_compaction_retention: 1h
 
-# Smallest level that is logged.
+# Minimum log level.
 etcd_log_level: info
 
-# Whether the v2 API is served beside v3, which etcd can up to 3.5.
+# Whether the v2 API is served alongside v3. etcd supports that up to 3.5.
 etcd_enable_v2: false
 
-# Further command-line options, name without dashes to value, for example {max-request-bytes: 3145728}. One that the
-# version does not know is refused before any host is changed.
+# Further command-line options, as a map from name (without dashes) to value, for example {max-request-bytes: 3145728}. One that
+# the version does not know is refused before any host is changed.
 etcd_extra_flags: {}
 
-# User of etcd's own authentication that the role asks members as. "" is nobody, which does while authentication is off.
-# The default is root once role fleet has made its password, and members whose authentication is off take it as well.
+# The etcd user that the role logs in as. "" means none, which works while authentication is off. The default is root once role
+# fleet has created its password; members without authentication accept that too.
 etcd_username:
 
 # Password of that user.
 etcd_password:
 
-# Cost at which etcd hashes passwords, 4 to 31; each step doubles the time of a login. The collection's own passwords are
-# 40 random characters, which no hash has to protect from guesses; take 10 for users whose passwords people choose.
+# The bcrypt cost of etcd's password hashes, 4 to 31; each step doubles the time of a login. The collection's own passwords are
+# 40 random characters, which cannot be guessed; use 10 for passwords that people choose.
 etcd_bcrypt_cost: 4
 
 # Seconds that a member may take to start and to answer.
@@ -136,32 +136,32 @@ etcd_backup_fetch_keep: 30
 # Seconds that a snapshot may take.
 etcd_backup_timeout: 600
 
-# Fewest days that a certificate may have left. For one with a short life a third of it is enough.
+# Minimum days until a certificate expires. For a short-lived one, a third of its lifetime is enough.
 etcd_check_certificate_days: 21
 
-# Fewest days that an authority may have left. site.yml renews it in the last third of its life.
+# Minimum days until a CA expires. site.yml renews it in the last third of its lifetime.
 etcd_check_authority_days: 365
 
-# Greatest share of its quota that a database may have.
+# Maximum share of its quota that a database may use.
 etcd_check_quota: 0.8
 
-# Greatest share of the data's disk that may be in use.
+# Maximum share of the data disk that may be in use.
 etcd_check_disk: 0.85
 
-# Whether etcd_check.yml compares the data of all members, which takes the longer the more keys there are.
+# Whether etcd_check.yml compares the data of all members, which takes longer with more keys.
 etcd_check_hash: true
 
-# Snapshot on the controller that etcd_restore.yml makes the cluster of.
+# Snapshot on the controller from which etcd_restore.yml restores the cluster.
 etcd_restore_snapshot: ""
 
-# Host that etcd_replace.yml gives a new member.
+# Host whose member etcd_replace.yml replaces.
 etcd_replace_host: ""
 
 # Names of members that etcd_scale.yml removes. They are no longer in the group.
 etcd_scale_remove: []
 
-# Host whose data etcd_recover.yml makes a new cluster of.
+# Host from whose data etcd_recover.yml rebuilds the cluster.
 etcd_recover_survivor: ""
 
-# The value of etcd_token, to say that a playbook may replace data.
+# The value of etcd_token, to confirm that a playbook may replace data.
 etcd_confirm: ""

@@ -3,7 +3,7 @@ argument_specs:
   main:
     short_description: An etcd cluster with mutual TLS
     description:
-      - Forms an etcd cluster of the hosts of a group, keeps its members as described, and restarts them one at a time.
+      - Forms an etcd cluster from the hosts of a group, keeps its members as described, and restarts them one at a time.
     version_added: 1.0.0
     author:
       - flotilla.cluster contributors
@@ -13,7 +13,7 @@ argument_specs:
         type: str
         default: etcd
       etcd_address:
-        description: IP address at which other hosts reach this member. To be set in the inventory, as other members
+        description: IP address at which other hosts reach this member. Set it in the inventory, as other members
           need it too.
         type: str
       etcd_name:
@@ -25,7 +25,7 @@ argument_specs:
         default: flotilla
       etcd_bootstrap:
         description: 'How the members of a new cluster find each other: by the inventory (static), by a token (discovery),
-          or by SRV records of a DNS domain (srv). It counts only until the cluster is formed.'
+          or by SRV records of a DNS domain (srv). It matters only until the cluster is formed.'
         type: str
         choices:
           - static
@@ -60,11 +60,11 @@ argument_specs:
         description: File on the controller that keeps the token (0600) until the cluster is up and the token deleted.
         type: path
       etcd_discovery_ca:
-        description: Authority of the service's certificate, a file on the hosts. "" (v2 only) trusts what the hosts trust.
+        description: CA of the service's certificate, a file on the hosts. "" (v2 only) trusts what the hosts trust.
           The default is that of the cluster's clients for v3, else "".
         type: str
       etcd_discovery_cert:
-        description: Certificate that members show to the registry, a file on the hosts that the user etcd may read.
+        description: Certificate that members present to the registry, a file on the hosts that the user etcd may read.
         type: path
       etcd_discovery_key:
         description: Key of that certificate.
@@ -76,7 +76,8 @@ argument_specs:
         type: str
         default: ''
       etcd_allow_even:
-        description: Whether an even number of members is accepted. It tolerates no more failures than one member less.
+        description: >-
+          Whether an even number of members is accepted. It tolerates no more failures than a cluster with one member fewer.
         type: bool
         default: false
       etcd_client_port:
@@ -93,8 +94,8 @@ argument_specs:
         default: 2381
       etcd_source:
         description: 'Where the programs come from: the distribution''s packages, or an archive of an etcd release. "auto"
-          keeps what members have; for a new cluster it takes the release if a version or an archive is named, or its
-          archive can be had, else the distribution''s packages.'
+          keeps what members have; for a new cluster it takes the release if a version or an archive is named, or its archive
+          can be downloaded, else the distribution''s packages.'
         type: str
         choices:
           - auto
@@ -111,7 +112,7 @@ argument_specs:
         type: str
         default: ''
       etcd_release_mirror:
-        description: URL below which archives lie as v<version>/etcd-v<version>-linux-<architecture>.tar.gz.
+        description: Base URL of archives named v<version>/etcd-v<version>-linux-<architecture>.tar.gz.
         type: str
         default: https://storage.googleapis.com/etcd
       etcd_release_url:
@@ -128,7 +129,7 @@ argument_specs:
         type: path
         default: ~/.cache/flotilla/etcd
       etcd_data_dir:
-        description: Folder of the data on the host. Belongs to the member alone.
+        description: Data directory on the host, used only by this member.
         type: path
         default: /var/lib/etcd
       etcd_pki_directory:
@@ -143,7 +144,7 @@ argument_specs:
         type: int
         default: 1000
       etcd_quota_backend_bytes:
-        description: Bytes that the database may have before the member refuses writes.
+        description: Database size, in bytes, above which the member refuses writes.
         type: int
         default: 2147483648
       etcd_auto_compaction_retention:
@@ -151,7 +152,7 @@ argument_specs:
         type: str
         default: 1h
       etcd_log_level:
-        description: Smallest level that is logged.
+        description: Minimum log level.
         type: str
         choices:
           - debug
@@ -160,27 +161,27 @@ argument_specs:
           - error
         default: info
       etcd_enable_v2:
-        description: Whether the v2 API is served beside v3, which etcd can up to 3.5.
+        description: Whether the v2 API is served alongside v3. etcd supports that up to 3.5.
         type: bool
         default: false
       etcd_extra_flags:
-        description: 'Further command-line options, name without dashes to value, for example {max-request-bytes: 3145728}.
+        description: >-
+          Further command-line options, as a map from name (without dashes) to value, for example {max-request-bytes: 3145728}
           One that the version does not know is refused before any host is changed.'
         type: dict
         default: {}
       etcd_username:
-        description: User of etcd's own authentication that the role asks members as. "" is nobody, which does while
-          authentication is off. The default is root once role fleet has made its password, and members whose
-          authentication is off take it as well.
+        description: >-
+          The etcd user that the role logs in as. "" means none, which works while authentication is off. The default is root
+          once role fleet has created its password; members without authentication accept that too.
         type: str
       etcd_password:
         description: Password of that user.
         type: str
         no_log: true
       etcd_bcrypt_cost:
-        description: Cost at which etcd hashes passwords, 4 to 31; each step doubles the time of a login. The collection's
-          own passwords are 40 random characters, which no hash has to protect from guesses; take 10 for users whose
-          passwords people choose.
+        description: The bcrypt cost of etcd's password hashes, 4 to 31; each step doubles the time of a login. The collection's
+          own passwords are 40 random characters, which cannot be guessed; use 10 for passwords that people choose.
         type: int
         default: 4
       etcd_ready_timeout:
@@ -209,36 +210,36 @@ argument_specs:
         type: int
         default: 600
       etcd_check_certificate_days:
-        description: Fewest days that a certificate may have left. For one with a short life a third of it is enough.
+        description: Minimum days until a certificate expires. For a short-lived one, a third of its lifetime is enough.
         type: int
         default: 21
       etcd_check_authority_days:
-        description: Fewest days that an authority may have left. site.yml renews it in the last third of its life.
+        description: Minimum days until a CA expires. site.yml renews it in the last third of its lifetime.
         type: int
         default: 365
       etcd_check_quota:
-        description: Greatest share of its quota that a database may have.
+        description: Maximum share of its quota that a database may use.
         type: float
         default: 0.8
       etcd_check_disk:
-        description: Greatest share of the data's disk that may be in use.
+        description: Maximum share of the data disk that may be in use.
         type: float
         default: 0.85
       etcd_check_hash:
-        description: Whether etcd_check.yml compares the data of all members, which takes the longer the more keys there
-          are.
+        description: Whether etcd_check.yml compares the data of all members, which takes longer with more keys.
         type: bool
         default: true
       etcd_restore_snapshot:
-        description: Snapshot on the controller that etcd_restore.yml makes the cluster of.
+        description: Snapshot on the controller from which etcd_restore.yml restores the cluster.
         type: str
         default: ''
       etcd_restore_bump_revision:
-        description: Whether a restore raises the revision, so that no client takes an old one for new. If it is not set, it does
-          where etcd's programs can, which Debian's etcd 3.4 cannot.
+        description: >-
+          Whether a restore bumps the revision, so that no client mistakes an old one for new. If unset, it does so where etcd's
+          tools support it; Debian's etcd 3.4 does not.
         type: bool
       etcd_replace_host:
-        description: Host that etcd_replace.yml gives a new member.
+        description: Host whose member etcd_replace.yml replaces.
         type: str
         default: ''
       etcd_scale_remove:
@@ -247,18 +248,18 @@ argument_specs:
         elements: str
         default: []
       etcd_recover_survivor:
-        description: Host whose data etcd_recover.yml makes a new cluster of.
+        description: Host from whose data etcd_recover.yml rebuilds the cluster.
         type: str
         default: ''
       etcd_confirm:
-        description: The value of etcd_token, to say that a playbook may replace data.
+        description: The value of etcd_token, to confirm that a playbook may replace data.
         type: str
         default: ''
   fetch:
     short_description: Download a release of etcd to the controller and verify it
     description:
-      - Changes nothing on hosts. Run it first, and a play stops before any change when the release cannot be had or
-        is not what it should be.
+      - Changes nothing on hosts. Run it first, and a play stops before any change when the release cannot be downloaded or
+        fails verification.
     version_added: 1.0.0
     author:
       - flotilla.cluster contributors
@@ -273,7 +274,7 @@ argument_specs:
         type: str
         default: ''
       etcd_release_mirror:
-        description: URL below which archives lie as v<version>/etcd-v<version>-linux-<architecture>.tar.gz.
+        description: Base URL of archives named v<version>/etcd-v<version>-linux-<architecture>.tar.gz.
         type: str
         default: https://storage.googleapis.com/etcd
       etcd_release_url:

@@ -1,29 +1,29 @@
 ---
 argument_specs:
   main:
-    short_description: Keep the cluster's ports for its hosts
+    short_description: Restrict the cluster's ports to its hosts
     description:
-      - Loads a table of nftables that refuses connections to the cluster's ports from anywhere but its hosts and the
+      - Loads an nftables table that refuses connections to the cluster's ports from anywhere but its hosts and the
         addresses that are named. All other traffic is left alone.
     options:
       firewall_enabled:
-        description: Whether C(site.yml) sets up the firewall. A play that runs the role itself does in any case.
+        description: Whether C(site.yml) sets up the firewall. A play that runs the role directly always does.
         type: bool
         default: false
       firewall_state:
-        description: Whether the rules are there.
+        description: Whether the rules are installed.
         type: str
         choices: [present, absent]
         default: present
       firewall_allowed:
-        description: Addresses and networks, beside the cluster's hosts, that may reach the ports.
+        description: Addresses and networks, besides the cluster's hosts, that may reach the ports.
         type: list
         elements: str
         default: []
       firewall_allow_controller:
         description:
           - Whether the address that Ansible's ssh connection comes from may reach them, too.
-          - If that is another one from run to run, so are the rules; name them all in O(firewall_allowed) then.
+          - If it changes between runs, so do the rules; in that case list all its addresses in O(firewall_allowed).
         type: bool
         default: true
       firewall_hosts:
@@ -38,8 +38,9 @@ argument_specs:
         type: list
         elements: int
       firewall_container_ports:
-        description: Published TCP ports of containers that nobody else may reach; "" for none. The default is where the engine chooses
-          those of services without a port of their own.
+        description: >-
+          Published TCP ports of containers that nobody else may reach; "" for none. The default is the range from which the
+          container engine picks ports for services without a fixed one.
         type: str
         default: 32768-60999
       firewall_packages:

@@ -5,17 +5,17 @@ fleet_etcd_servers:
 # Prefix of fleet's keys in etcd. Several fleets may share one etcd, each with a prefix of its own.
 fleet_etcd_key_prefix: /_coreos.com/fleet/
 
-# Authority that signed the members' certificates.
+# CA that signed the members' certificates.
 fleet_etcd_cafile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/etcd-client-ca.crt"
 
-# Certificate that this machine shows to etcd.
+# Certificate that this machine presents to etcd.
 fleet_etcd_certfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/etcd-client.crt"
 
 # Key of that certificate.
 fleet_etcd_keyfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/etcd-client.key"
 
-# Whether etcd knows the parts of fleet as users of its own, each of which may write only its own keys. Switches etcd's
-# authentication on; other users of the same etcd need an account then, too. With false it is switched off again.
+# Whether each fleet component gets its own etcd user, which may write only its own keys. Enables etcd's authentication, so
+# other clients of the same etcd need an account too. false disables it again.
 fleet_etcd_auth: true
 
 # Folder on the controller that keeps the users' passwords, one file (0600) each. The one in root is for etcdctl --user
@@ -28,26 +28,26 @@ fleet_metadata: {}
 # IP address of this machine that fleet shows.
 fleet_public_ip:
 
-# How long a machine that says nothing counts as alive. Its units move after that.
+# TTL of a machine's lease. When a machine is silent for this long, its units move.
 fleet_agent_ttl: 5s
 
-# Seconds between two looks of the engine at everything, besides reacting to each change. Leadership lasts five of them.
+# Seconds between the engine's full reconciliations; it also reacts to each change. The leader's lease lasts five intervals.
 fleet_engine_reconcile_interval: 2.0
 
 # Whether this machine leaves scheduling to others.
 fleet_disable_engine: false
 
-# When a machine that asks for a reboot may do so by itself, one machine of the cluster at a time, such as
-# "Sun 02:00-04:00", in the machine's own time. "" leaves reboots to you.
+# When a machine that needs a reboot may reboot automatically, one machine of the cluster at a time, such as
+# "Sun 02:00-04:00", in the machine's time zone. "" leaves reboots to you.
 fleet_reboot_window: ""
 
 # Whether fleetd logs details.
 fleet_debug: false
 
-# Address and port at which the API listens over TCP, for clients with a certificate. "" leaves it to the Unix socket.
+# Address and port at which the API listens over TCP, for clients with a certificate. "" means the Unix socket only.
 fleet_listen: ""
 
-# Authority whose clients may use the API over TCP.
+# CA whose clients may use the API over TCP.
 fleet_listen_cafile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/fleet-api-ca.crt"
 
 # Certificate of the API.
@@ -56,16 +56,16 @@ fleet_listen_certfile: "{{ pki_host_directory | default(lookup('flotilla.cluster
 # Key of the API's certificate.
 fleet_listen_keyfile: "{{ pki_host_directory | default(lookup('flotilla.cluster.default_pki_directory')) }}/fleet-api.key"
 
-# What a shell runs on one machine when something new needs attention, and when that is over. The text is its standard
-# input, a line each, and as JSON {"text": ...} in the variable FLEET_NOTICES. It runs as a user without rights.
+# Shell command that runs on one machine when a notice appears, and when it is resolved. It gets the text on standard input, one
+# line per notice, and as JSON {"text": ...} in the variable FLEET_NOTICES. It runs as an unprivileged user.
 fleet_notify_command: ""
 
 # Further settings of fleet.conf, key to value.
 fleet_extra_settings: {}
 
-# Whether the machine has what unit files of CoreOS's days expect: its address in /etc/environment, a user core in the
+# Whether to provide what CoreOS unit files expect: its address in /etc/environment, a user core in the
 # group docker, etcdctl's commands of the v2 API for all units, etcd2.service, curl, wget and ifconfig. Set it for all
-# machines. docs/old-units.md says what it opens.
+# machines. docs/old-units.md describes the security impact.
 fleet_coreos_compat: false
 
 # Where fleet's Python libraries come from: the distribution's packages, or a virtual environment from the package index.

@@ -16,18 +16,18 @@ argument_specs:
         type: str
         default: /_coreos.com/fleet/
       fleet_etcd_cafile:
-        description: Authority that signed the members' certificates. The default is C(etcd-client-ca.crt) in C(pki_host_directory).
+        description: CA that signed the members' certificates. The default is C(etcd-client-ca.crt) in C(pki_host_directory).
         type: path
       fleet_etcd_certfile:
-        description: Certificate that this machine shows to etcd. The default is C(etcd-client.crt) in C(pki_host_directory).
+        description: Certificate that this machine presents to etcd. The default is C(etcd-client.crt) in C(pki_host_directory).
         type: path
       fleet_etcd_keyfile:
         description: Key of that certificate. The default is C(etcd-client.key) in C(pki_host_directory).
         type: path
       fleet_etcd_auth:
-        description: Whether etcd knows the parts of fleet as users of its own, each of which may write only its own
-          keys. Switches etcd's authentication on; other users of the same etcd need an account then, too. With false it
-          is switched off again.
+        description: >-
+          Whether each fleet component gets its own etcd user, which may write only its own keys. Enables etcd's authentication,
+          so other clients of the same etcd need an account too. false disables it again.
         type: bool
         default: true
       fleet_etcd_auth_directory:
@@ -42,12 +42,13 @@ argument_specs:
         description: IP address of this machine that fleet shows.
         type: str
       fleet_agent_ttl:
-        description: How long a machine that says nothing counts as alive. Its units move after that.
+        description: TTL of a machine's lease. When a machine is silent for this long, its units move.
         type: str
         default: 5s
       fleet_engine_reconcile_interval:
-        description: Seconds between two looks of the engine at everything, besides reacting to each change. Leadership
-          lasts five of them.
+        description: >-
+          Seconds between the engine's full reconciliations; it also reacts to each change. The leader's lease lasts five
+          intervals.
         type: float
         default: 2.0
       fleet_disable_engine:
@@ -55,8 +56,8 @@ argument_specs:
         type: bool
         default: false
       fleet_reboot_window:
-        description: When a machine that asks for a reboot may do so by itself, one machine of the cluster at a time, such as
-          C(Sun 02:00-04:00), in the machine's own time. "" leaves reboots to you.
+        description: When a machine that needs a reboot may reboot automatically, one machine of the cluster at a time, such as
+          C(Sun 02:00-04:00), in the machine's time zone. "" leaves reboots to you.
         type: str
         default: ""
       fleet_debug:
@@ -64,12 +65,12 @@ argument_specs:
         type: bool
         default: false
       fleet_listen:
-        description: Address and port at which the API listens over TCP, for clients with a certificate. "" leaves it
-          to the Unix socket.
+        description: >-
+          Address and port at which the API listens over TCP, for clients with a certificate. "" means the Unix socket only.
         type: str
         default: ''
       fleet_listen_cafile:
-        description: Authority whose clients may use the API over TCP. The default is C(fleet-api-ca.crt) in C(pki_host_directory).
+        description: CA whose clients may use the API over TCP. The default is C(fleet-api-ca.crt) in C(pki_host_directory).
         type: path
       fleet_listen_certfile:
         description: Certificate of the API. The default is C(fleet-api.crt) in C(pki_host_directory).
@@ -79,9 +80,8 @@ argument_specs:
         type: path
       fleet_notify_command:
         description: >-
-          What a shell runs on one machine when something new needs attention, and when that is over. The text is its
-          standard input, a line each, and as JSON {"text": ...} in the variable FLEET_NOTICES. It runs as a user without
-          rights.
+          Shell command that runs on one machine when a notice appears, and when it is resolved. It gets the text on standard
+          input, one line per notice, and as JSON {"text": ...} in the variable FLEET_NOTICES. It runs as an unprivileged user.
         type: str
         default: ''
         no_log: true
@@ -91,9 +91,9 @@ argument_specs:
         default: {}
       fleet_coreos_compat:
         description: >-
-          Whether the machine has what unit files of CoreOS's days expect: its address in /etc/environment, a user core in
+          Whether to provide what CoreOS unit files expect: its address in /etc/environment, a user core in
           the group docker, etcdctl's commands of the v2 API for all units, etcd2.service, curl, wget and ifconfig. Set it for
-          all machines. docs/old-units.md says what it opens.
+          all machines. docs/old-units.md describes the security impact.
         type: bool
         default: false
       fleet_python:

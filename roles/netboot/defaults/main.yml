@@ -29,13 +29,13 @@ netboot_subnet: ""
 # This server's address there.
 netboot_address:
 
-# "server" gives addresses; "proxy" adds to what another DHCP server of the network says.
+# "server" hands out addresses; "proxy" adds to what another DHCP server of the network says.
 netboot_dhcp: server
 
 # First and last address for machines whose address is not in the inventory. Without it, only machines of the inventory get one.
 netboot_range: []
 
-# Router and name servers that DHCP tells.
+# Router and name servers that DHCP advertises.
 netboot_gateway: ""
 netboot_dns: []
 
@@ -46,7 +46,7 @@ netboot_http_workers: 2
 # Folder on this server.
 netboot_directory: /var/lib/flotilla/netboot
 
-# File on the controller with the secret that names of folders are made of.
+# File on the controller with the secret from which folder names are derived.
 netboot_secret_file: "{{ inventory_dir }}/.netboot/{{ inventory_hostname }}.secret"
 
 # Where undionly.kpxe and snponly.efi are.

@@ -3,26 +3,26 @@ argument_specs:
   main:
     short_description: Machines that boot from the network and install themselves
     description:
-      - Serves what bare machines boot from, over DHCP, TFTP and HTTP. Each machine of the inventory writes an image to its disk
-        once, with the documents that role C(cloud_config) has made for it, and boots from the disk from then on.
+      - Serves what bare-metal machines boot from, over DHCP, TFTP and HTTP. Each machine of the inventory writes an image to
+        its disk once, with the documents that role C(cloud_config) has made for it, and boots from the disk from then on.
     version_added: 1.0.0
     author:
       - flotilla.cluster contributors
     options:
       netboot_mac:
-        description: MAC address from which a machine boots. To be set for each machine; the server needs none. Without it,
+        description: MAC address from which a machine boots. Set it for each machine; the server needs none. Without it,
           that of the first of its C(networks) that has one.
         type: str
       netboot_disk:
-        description: Whole disk that a machine installs to. To be set for each machine.
+        description: Whole disk that a machine installs to. Set it for each machine.
         type: str
       netboot_wipe:
-        description: Name of the machine itself when all that is on its disk may be destroyed. Else only an empty disk is written.
-          On a machine with several disks O(netboot_disk) has to be a link in C(/dev/disk/by-id) or C(/dev/disk/by-path) then.
+        description: Set it to the machine's own name to allow wiping its disk. Otherwise only an empty disk is written.
+          On a machine with several disks O(netboot_disk) has to be a symlink in C(/dev/disk/by-id) or C(/dev/disk/by-path)
+          then.
         type: str
       netboot_generation:
-        description: Number of a machine's installation. A machine that is installed installs itself again when it is raised,
-          at its next boot from the network.
+        description: Number of a machine's installation. Raise it to reinstall the machine at its next network boot.
         type: int
       netboot_group:
         description: Inventory group of the machines that boot from this server.
@@ -37,12 +37,12 @@ argument_specs:
           them.
         type: path
       netboot_image_url:
-        description: Image of a disk, plain or packed (.gz, .xz, .bz2). A path on the controller, or a URL from which this
+        description: Disk image, raw or compressed (.gz, .xz, .bz2). A path on the controller, or a URL from which this
           server gets it.
         type: str
         default: ""
       netboot_image_sha256:
-        description: SHA-256 of the image as it is packed.
+        description: SHA-256 of the image file, before decompression.
         type: str
         default: ""
       netboot_kernel_url:
@@ -82,7 +82,8 @@ argument_specs:
         description: This server's own address there.
         type: str
       netboot_dhcp:
-        description: Whether to give addresses, V(server), or to add to what another DHCP server of the network says, V(proxy).
+        description: >-
+          Whether to hand out addresses, V(server), or to add to what another DHCP server of the network says, V(proxy).
         type: str
         choices: [server, proxy]
         default: server
@@ -93,11 +94,11 @@ argument_specs:
         elements: str
         default: []
       netboot_gateway:
-        description: Router that DHCP tells.
+        description: Router that DHCP advertises.
         type: str
         default: ""
       netboot_dns:
-        description: Name servers that DHCP tells.
+        description: Name servers that DHCP advertises.
         type: list
         elements: str
         default: []
@@ -114,7 +115,7 @@ argument_specs:
         type: path
         default: /var/lib/flotilla/netboot
       netboot_secret_file:
-        description: File on the controller with the secret that names of folders are made of. It is made when it is missing.
+        description: File on the controller with the secret from which folder names are derived. It is created if missing.
         type: path
       netboot_tftp_directory:
         description: Folder on this server with C(undionly.kpxe) and C(snponly.efi).

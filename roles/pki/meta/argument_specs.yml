@@ -3,35 +3,35 @@ argument_specs:
   main:
     short_description: Keys and certificates of a cluster
     description:
-      - Makes authorities on the controller, keys on the hosts, and certificates for them, and renews what is about to
-        end.
+      - Creates certificate authorities (CAs) on the controller and keys on the hosts, issues certificates, and renews those
+        that are about to expire.
     version_added: 1.0.0
     author:
       - flotilla.cluster contributors
     options:
       pki_cluster:
-        description: Name of the cluster. It is part of the names of the authorities and of the folder they lie in.
+        description: Name of the cluster. It is part of the names of the CAs and of their folder.
         type: str
         default: flotilla
       pki_directory:
-        description: 'Folder on the controller that holds the authorities: <authority>.key (0600) and <authority>.crt.
-          Keep it: hosts refuse the authorities of another folder.'
+        description: 'Folder on the controller that holds the CAs: <authority>.key (0600) and <authority>.crt.
+          Keep it: hosts refuse the CAs from another folder.'
         type: path
       pki_authorities:
-        description: Authorities to have, each with a key of its own.
+        description: CAs to create, each with its own key.
         type: list
         elements: str
       pki_ca_passphrase:
-        description: Passphrase that encrypts the authorities' keys. "" leaves them unencrypted.
+        description: Passphrase that encrypts the CA keys. "" leaves them unencrypted.
         type: str
         no_log: true
         default: ''
       pki_ca_days:
-        description: Days that a new authority is valid.
+        description: Days that a new CA is valid.
         type: int
         default: 10950
       pki_days:
-        description: Days that a new certificate is valid, 2 to 365; the first has passed when it is made.
+        description: Days that a new certificate is valid, 2 to 365; it is backdated by one day, which counts.
         type: int
         default: 365
       pki_renew_days:
@@ -47,7 +47,7 @@ argument_specs:
           - controller
         default: machines
       pki_renewal_port:
-        description: TCP port at which members of etcd renew the certificates of other machines.
+        description: TCP port at which etcd members renew the certificates of other machines.
         type: int
         default: 2382
       pki_reissue_before:
@@ -70,11 +70,11 @@ argument_specs:
         description: IP address at which other hosts reach this one.
         type: str
       pki_addresses:
-        description: IP addresses in the certificates of a host, beside the loopback ones.
+        description: IP addresses in the certificates of a host, besides the loopback ones.
         type: list
         elements: str
       pki_names:
-        description: Names in the certificates of a host, beside "localhost".
+        description: Names in the certificates of a host, besides "localhost".
         type: list
         elements: str
       pki_certificates:
@@ -88,7 +88,7 @@ argument_specs:
             type: str
             required: true
           authority:
-            description: Authority that signs it, one of O(pki_authorities).
+            description: CA that signs it, one of O(pki_authorities).
             type: str
             required: true
           common_name:
@@ -100,7 +100,7 @@ argument_specs:
             type: list
             elements: str
           sans:
-            description: IP addresses and DNS names. The default is all of the host.
+            description: IP addresses and DNS names. The default is all of the host's.
             type: list
             elements: str
           usages:
@@ -120,14 +120,14 @@ argument_specs:
             description: Mode of the key as an octal number. The default is 0400.
             type: str
           signs:
-            description: Whether it is an authority itself, which signs certificates of hosts. The default is false.
+            description: Whether it is an intermediate CA, which signs host certificates. The default is false.
             type: bool
           lasting:
-            description: Whether it ends with its authority, for a service that reads it only when it starts. The default is
+            description: Whether it expires with its CA, for a service that reads it only when it starts. The default is
               false.
             type: bool
       pki_extra_certificates:
-        description: Certificates of a host beside those of pki_certificates.
+        description: Certificates of a host in addition to pki_certificates.
         type: list
         elements: dict
         default: []
@@ -137,7 +137,7 @@ argument_specs:
             type: str
             required: true
           authority:
-            description: Authority that signs it, one of O(pki_authorities).
+            description: CA that signs it, one of O(pki_authorities).
             type: str
             required: true
           common_name:
@@ -149,7 +149,7 @@ argument_specs:
             type: list
             elements: str
           sans:
-            description: IP addresses and DNS names. The default is all of the host.
+            description: IP addresses and DNS names. The default is all of the host's.
             type: list
             elements: str
           usages:
@@ -169,14 +169,14 @@ argument_specs:
             description: Mode of the key as an octal number. The default is 0400.
             type: str
           signs:
-            description: Whether it is an authority itself, which signs certificates of hosts. The default is false.
+            description: Whether it is an intermediate CA, which signs host certificates. The default is false.
             type: bool
           lasting:
-            description: Whether it ends with its authority, for a service that reads it only when it starts. The default is
+            description: Whether it expires with its CA, for a service that reads it only when it starts. The default is
               false.
             type: bool
       pki_users:
-        description: System users that own keys, made when they are missing.
+        description: System users that own keys, created if missing.
         type: list
         elements: dict
         options:
@@ -196,7 +196,7 @@ argument_specs:
       pki_host_directory:
         description:
           - Folder on the hosts. The default is C(/etc/flotilla/pki).
-          - All roles and playbooks look there; modules in tasks of your own have to be told.
+          - All roles and playbooks look there; in your own tasks, pass the paths to modules.
         type: path
       pki_packages:
         description: Packages that pki_request needs on a host. They are installed when missing.
@@ -205,6 +205,6 @@ argument_specs:
         default:
           - python3-cryptography
       pki_replace_authorities:
-        description: Whether hosts may get an authority that has nothing in common with the one they trust now, and new keys.
+        description: Whether hosts may get a CA that is unrelated to the one they trust now, and new keys.
         type: bool
         default: false

@@ -2,23 +2,23 @@
 # The services, each a dictionary.
 service_list: []
 
-# Compose files of docker, on the controller, whose services belong to the deployment as well.
+# Compose files on the controller whose services belong to the deployment as well.
 service_compose: []
 
-# Values of variables in these files, beside those of the environment and of the file .env.
+# Values of variables in these files, in addition to those from the environment and from the file .env.
 service_compose_variables: {}
 
 # Whether images of these files may be built; false where a play does not reach all machines, as in a deployment from git.
 service_builds: true
 
-# Whether services that come for the first time, or again, may begin with empty volumes while machines that may have their data
+# Whether new or redeployed services may start with empty volumes while machines that may have their data
 # do not answer.
 service_new_volumes: false
 
 # Name of the deployment; with service_compose the default is the name that docker compose gives to it.
 service_group: ""
 
-# "absent" removes all of the deployment but its volumes.
+# "absent" removes the whole deployment except its volumes.
 service_state: present
 
 # The proxies in front of them, each a dictionary.
@@ -27,5 +27,5 @@ service_proxies: []
 # Timeout per replica, in seconds. Restarts whenever another replica becomes ready.
 service_timeout: 300
 
-# Whether to bring back what there was when a service does not come up.
+# Whether to roll back when a service does not come up.
 service_rollback: true

@@ -4,8 +4,8 @@ argument_specs:
     short_description: Deploy services made of containers
     description:
       - Runs container images as replicated services, with rolling updates and automatic rollback.
-      - An update goes to the next replica when the one before is up. What is not described any more is
-        removed when all else is up. When a replica does not come up, all units of this run get back what they had.
+      - An update moves to the next replica once the previous one is up. Services that are no longer listed are removed once all
+        others are up. If a replica does not come up, all units of this run are rolled back.
     options:
       # Keys have entries of their own, below: Ansible would print all of them for each host when one is misspelt.
       service_list:
@@ -14,20 +14,21 @@ argument_specs:
         elements: dict
         default: []
       service_compose:
-        description: Compose files of docker on the controller, or folders with C(compose.yaml), whose services belong to the
-          deployment as well. Several are merged. Relative paths begin at the playbook. The controller needs docker compose 2.
+        description: Compose files on the controller, or folders with C(compose.yaml), whose services belong to the
+          deployment as well. Several are merged. Paths are relative to the playbook. The controller needs docker compose 2.
         type: list
         elements: str
         default: []
       service_compose_variables:
-        description: Values of variables in these files, such as passwords from Ansible Vault, beside those of the environment
-          and of the file C(.env).
+        description: >-
+          Values of variables in these files, such as passwords from Ansible Vault, in addition to those from the environment
+          and from the file C(.env).
         type: dict
         default: {}
       service_proxies:
         description:
-          - Proxies, each an HAProxy that runs on all machines that fit and asks the replicas of announced services. HAProxy is
-            installed on the hosts of the play, and the service that comes with it is stopped and switched off.
+          - Proxies, each an HAProxy that runs on all machines that match and balances requests across the replicas of announced
+            services. HAProxy is installed on the hosts of the play, and the service that comes with it is stopped and disabled.
         type: list
         elements: dict
         default: []
@@ -37,18 +38,18 @@ argument_specs:
         type: bool
         default: true
       service_new_volumes:
-        description: Whether services that come for the first time, or again, may begin with empty volumes while machines that
+        description: Whether new or redeployed services may start with empty volumes while machines that
           may have their data do not answer.
         type: bool
         default: false
       service_group:
         description: Name of the deployment, which no other playbook uses. A unit of this deployment whose service is not in
-          the list any more is removed. It is required but with C(service_compose), where the default is the name that docker
+          the list any more is removed. It is required except with C(service_compose), where the default is the name that docker
           compose gives to the files.
         type: str
         default: ""
       service_state:
-        description: V(absent) removes all of the deployment but its volumes.
+        description: V(absent) removes the whole deployment except its volumes.
         type: str
         choices: [present, absent]
         default: present
@@ -58,12 +59,12 @@ argument_specs:
         type: int
         default: 300
       service_rollback:
-        description: Whether to bring back what there was when a service does not come up.
+        description: Whether to roll back when a service does not come up.
         type: bool
         default: true
   service_list:
     short_description: Keys of a service in service_list
-    description: What each dictionary in C(service_list) may have. It is no entry point that tasks can include.
+    description: What each dictionary in C(service_list) may have. Tasks cannot include this entry point.
     options:
       name:
         description: Name of the service. Its units are called C(NAME@1.service) and so on, or C(NAME.service) when it
@@ -75,29 +76,31 @@ argument_specs:
         type: str
         required: true
       command:
-        description: Command in the container, word by word. The default is the image's own.
+        description: Command in the container, as a list of arguments. The default is the image's own.
         type: list
         elements: str
       replicas:
         description: Number of replicas. The default is 1. They are spread over the machines.
         type: int
       global:
-        description: Whether one replica runs on each machine that fits, also on machines that come later.
+        description: Whether one replica runs on each machine that matches, including machines that join later.
         type: bool
         default: false
       ports:
-        description: Ports to publish, as V(CONTAINER), V(HOST:CONTAINER) or V(ADDRESS:HOST:CONTAINER), with V(/udp)
-          behind it if need be. Containers that want one port of the host never share a machine.
+        description: >-
+          Ports to publish, as V(CONTAINER), V(HOST:CONTAINER) or V(ADDRESS:HOST:CONTAINER), optionally followed by V(/udp).
+          Containers that use the same host port never share a machine.
         type: list
         elements: str
       announce:
-        description: Ports of the container at which replicas are found by others while they are up, such as services that
-          use them (C(uses)) and proxies (C(service_proxies)). A number alone will do for one.
+        description: >-
+          Container ports to register for service discovery while a replica is up, for other services (C(uses)) and proxies
+          (C(service_proxies)). A single port can be a plain number.
         type: list
         elements: int
       uses:
         description:
-          - Services that the containers of this one reach by name on whichever machine they are, each as V(SERVICE), such as
+          - Services that the containers of this one reach by name from any machine, each as V(SERVICE), such as
             V(db) for C(db:5432), which has C(announce). V(database=db) gives it another name, and V(db:5432) is for one of
             another deployment.
         type: list
@@ -105,7 +108,7 @@ argument_specs:
       files:
         description:
           - Passwords and other files in the containers. They are encrypted in the cluster, and in memory on the machine that
-            runs a replica. Another content is another version, which is rolled out and taken back like an image.
+            runs a replica. Changed content makes a new version, which is rolled out and rolled back like an image.
         type: list
         elements: dict
         options:
@@ -114,7 +117,7 @@ argument_specs:
             type: str
             required: true
           content:
-            description: What is in it, at most 500,000 bytes.
+            description: Its content, at most 500,000 bytes.
             type: str
             required: true
             no_log: true
@@ -123,22 +126,23 @@ argument_specs:
             type: str
             default: "0444"
       schedule:
-        description: Calendar event of systemd, such as V(daily) or V(*-*-* 03:30:00), at which the container runs until
-          it ends, on one machine or on each (C(global)). Its unit is called C(NAME.service), its timer C(NAME.timer).
+        description: >-
+          A systemd calendar event, such as V(daily) or V(*-*-* 03:30:00), at which the container runs to completion, on one
+          machine or on each (C(global)). Its unit is called C(NAME.service), its timer C(NAME.timer).
         type: str
       environment:
         description:
-          - Environment variables. Read access to units shows them; passwords belong into C(secret_environment). Write
-            V("true") and V("") in quotes, as what they are without is no text.
+          - Environment variables. Read access to units shows them; passwords belong in C(secret_environment). Write
+            V("true") and V("") in quotes, or YAML does not read them as strings.
         type: dict
       secret_environment:
         description:
-          - Environment variables with passwords, for images that take them from no file. They are kept and rolled out like
-            C(files), and C(docker inspect) shows them. A value has one line, in which C(%) is a percent sign.
+          - Environment variables with passwords, for images that cannot read them from a file. They are stored and rolled out
+            like C(files), and C(docker inspect) shows them. Each value is a single line, and C(%) is literal.
         type: dict
       environment_files:
         description:
-          - Files of the machines with environment variables, one C(KEY=VALUE) a line. Replicas that were started before
+          - Environment files on the machines, with one C(KEY=VALUE) per line. Replicas that were started before
             one of their files changed are restarted, one after the other.
         type: list
         elements: str
@@ -147,12 +151,12 @@ argument_specs:
         type: list
         elements: str
       backup:
-        description: Where, when and how its volumes are saved, with restic. Each replica has a repository of its own below
-          C(target), which is made when there is none.
+        description: Where, when and how its volumes are backed up with restic. Each replica has a repository of its own below
+          C(target), which is created if missing.
         type: dict
         options:
           target:
-            description: Folder for repositories, in any form that restic knows, such as V(s3:https://HOST/BUCKET/shop),
+            description: Folder for repositories, in any form that restic supports, such as V(s3:https://HOST/BUCKET/shop),
               V(sftp:USER@HOST:/srv/backups) or V(rest:https://HOST/shop). A path has to be the same storage on all machines.
             type: str
             required: true
@@ -165,38 +169,40 @@ argument_specs:
             description: What restic needs to reach them, such as C(AWS_ACCESS_KEY_ID). It is kept like C(files).
             type: dict
           times:
-            description: Calendar event of systemd, such as V(hourly) or V(*-*-* 03:30:00). Another backup is made a minute
-              after a replica has come to a machine.
+            description: A systemd calendar event, such as V(hourly) or V(*-*-* 03:30:00). Another backup is made a minute
+              after a replica arrives on a machine.
             type: str
             default: daily
           before:
-            description: Command for the shell in the container before its volumes are saved, such as a dump of a database.
+            description: Shell command to run in the container before each backup, such as a database dump.
             type: str
           copies:
-            description: Folders of volumes with the folders, in another volume, to which C(before) copies them. The copy is
-              saved in place of the folder. Databases need that, as they change their files while these are read.
+            description: >-
+              Maps volume folders to the folders, in another volume, to which C(before) copies them. The copy is backed up
+              instead of the folder. Databases need this, because their files change during a backup.
             type: dict
           keep:
             description: How many backups to keep.
             type: int
             default: 7
           restore:
-            description: Whether a replica that starts without its data, or with older ones, restores the newest backup first.
-              Then it moves to another machine when its own dies. What was written since that backup is lost then.
+            description: Whether a replica that starts without its data, or with older data, restores the newest backup first.
+              It then moves to another machine when its own dies, and loses what was written since that backup.
             type: bool
             default: false
       health:
-        description: When a replica is up. Without it, as soon as its container has started; at an update, when it listens at the
-          published ports of the version before. A new version is given up when it is broken, and the one before it runs on.
+        description: >-
+          Health check. Without one, a replica is up once its container has started or, in an update, once it listens on the
+          previous version's published ports. An unhealthy new version is abandoned, and the previous one keeps running.
         type: dict
         options:
           command:
-            description: Command in the container, which ends with 0 when all is well. A text is for its shell; a list of words
-              needs none.
+            description: >-
+              Command in the container, which exits with 0 when healthy. A string runs in the container's shell; a list needs no
+              shell.
             type: raw
           from_image:
-            description: In place of C(command), whether to wait for the check that the image brings, with its
-              own times.
+            description: In place of C(command), whether to wait for the image's own health check, with its own timing.
             type: bool
             default: false
           interval:
@@ -208,7 +214,7 @@ argument_specs:
             type: int
             default: 5
           retries:
-            description: How many checks in a row have to fail before a replica counts as broken.
+            description: How many checks in a row have to fail before a replica counts as unhealthy.
             type: int
             default: 3
           start_period:
@@ -216,15 +222,15 @@ argument_specs:
             type: int
             default: 0
       constraints:
-        description: Where replicas may run. For a global service only C(metadata) and C(conflicts) have a meaning.
+        description: Where replicas may run. For a global service only C(metadata) and C(conflicts) apply.
         type: dict
         options:
           metadata:
-            description: C(KEY=VALUE) of a machine's metadata. One with several values for a key fits when one of them does.
+            description: C(KEY=VALUE) of a machine's metadata. With several values for a key, any one of them matches.
             type: list
             elements: str
           machine_id:
-            description: Id of the one machine, or the beginning of it.
+            description: Id of the machine, or a prefix of it.
             type: str
           machine_of:
             description: Unit on whose machine it runs.
@@ -237,33 +243,34 @@ argument_specs:
             description: Key of the machines' metadata over whose values replicas are spread.
             type: str
           max_per_machine:
-            description: Most replicas on one machine.
+            description: Maximum number of replicas per machine.
             type: int
           sticky:
-            description: Whether a replica waits for its machine instead of moving, because its data are there. That is the
+            description: Whether a replica waits for its machine instead of moving, because its data is there. That is the
               default with C(backup), unless it has C(restore).
             type: bool
           single:
-            description: Whether no second replica may ever run beside one that is cut off, even if that costs time.
+            description: >-
+              Whether to guarantee that no second replica runs while the first is partitioned, at the cost of a slower failover.
             type: bool
             default: false
       resources:
-        description: What a replica gets at most, and what fleet keeps free for it.
+        description: Resource limits of a replica, which fleet also reserves for it.
         type: dict
         options:
           memory:
             description: Memory, such as V(256m).
             type: str
           cpus:
-            description: Processors, such as V(0.5).
+            description: CPUs, such as V(0.5).
             type: float
       after:
-        description: Services of the same deployment that have to be up before anything is done for this one, or have run when
-          they are C(once). It counts at a deployment, not when machines boot.
+        description: Services of the same deployment that have to be up before this one is deployed, or have run when
+          they are C(once). It applies during a deployment, not when machines boot.
         type: list
         elements: str
       once:
-        description: Whether the container runs to its end, once for each version, such as a migration. Its unit is called
+        description: Whether the container runs to completion, once per version, such as a migration. Its unit is called
           C(NAME.service).
         type: bool
         default: false
@@ -277,8 +284,9 @@ argument_specs:
         choices: [missing, always, never]
         default: missing
       restart:
-        description: When systemd restarts the container. It never gives up; what fails at once, again and again, is
-          restarted less and less often, up to half a minute apart. What ends with 0 and is not restarted counts as up.
+        description: >-
+          When systemd restarts the container. It never gives up; a crash loop backs off to half a minute between restarts. A
+          container that exits with 0 and is not restarted counts as up.
         type: str
         choices: [always, on-failure, "no"]
         default: always
@@ -287,7 +295,7 @@ argument_specs:
         type: int
         default: 300
       stop_timeout:
-        description: Seconds that the container has to end by itself.
+        description: Seconds that the container has to exit before it is killed.
         type: int
         default: 10
       arguments:
@@ -296,7 +304,7 @@ argument_specs:
         elements: str
   service_proxies:
     short_description: Keys of a proxy in service_proxies
-    description: What each dictionary in C(service_proxies) may have. It is no entry point that tasks can include.
+    description: What each dictionary in C(service_proxies) may have. Tasks cannot include this entry point.
     options:
       name:
         description: Name of the proxy. Its units are called C(NAME.service) and C(NAME-follow.service).
@@ -316,41 +324,43 @@ argument_specs:
             type: str
             required: true
           host:
-            description: Name of the host whose requests the service gets, such as V(shop.example). Several hosts share a port. A
+            description: Host name whose requests go to the service, such as V(shop.example). Several hosts share a port. A
               service without one gets all other requests of the port.
             type: str
           tls:
             description:
-              - Serves the host with HTTPS, and sends there who asks for it on port 80. V(true) has the certificate obtained and
-                renewed (C(acme)); C({certificate, key}) is one of your own, as texts in PEM form, issuers included.
+              - Serves the host with HTTPS, and redirects its requests on port 80. V(true) obtains and renews the certificate
+                (C(acme)); C({certificate, key}) is one of your own, as PEM strings, chain included.
             type: raw
           port:
             description: Port to listen on. The default is 443 with C(tls), and 80 without.
             type: int
           address:
-            description: Address to listen on. The default is all of the machine.
+            description: Address to listen on. The default is all addresses.
             type: str
           mode:
-            description: Whether requests are told apart and may be sent again to another replica, or only connections are.
+            description: Whether to balance and retry individual requests, or only connections.
             type: str
             choices: [http, tcp]
             default: http
       acme:
-        description: The authority that gives certificates for hosts with C(tls=true). By using it you agree to its terms.
+        description: >-
+          The ACME certificate authority (CA) that issues certificates for hosts with C(tls=true). By using it you agree to its
+          terms.
         type: dict
         options:
           email:
-            description: Address to which the authority writes.
+            description: Contact address for the CA.
             type: str
             required: true
           directory_url:
             description: URL of its ACME directory. The default is that of Let's Encrypt.
             type: str
           ca_file:
-            description: File on the machines with the authority of its own certificate, where the system does not know it.
+            description: File on the machines with the CA certificate of the ACME server, if the system does not trust it.
             type: str
       template:
-        description: Configuration of HAProxy in place of the one made of C(listen). In it a line C(@each SERVICE TEXT)
+        description: HAProxy configuration that replaces the one generated from C(listen). In it a line C(@each SERVICE TEXT)
           becomes C(TEXT) for each replica, with its C($name) and C($endpoint), and C(@none SERVICE TEXT) when there is none.
           C(@ipv6 TEXT) is for machines with IPv6.
         type: str
@@ -359,9 +369,9 @@ argument_specs:
         type: list
         elements: str
   packages:
-    short_description: Have the packages on hosts that services need
+    short_description: Install the packages that services need
     description:
-      - Refuses to go on when a host does not get them. HAProxy does not start with the host, unless it ran before.
+      - Fails if a host cannot install them. HAProxy does not start with the host, unless it ran before.
     options:
       service_packages:
         description: Names of packages.
