@@ -1,5 +1,5 @@
 ---
-# Deploys compose files of docker to all machines; docs/from-compose.md says what becomes of each key.
+# Deploys compose files to all machines; docs/from-compose.md says how each key is translated.
 #   ansible-playbook -i INVENTORY flotilla.cluster.compose -e compose=shop/compose.yaml     (several with commas, or a folder)
 #   ... -e service_group=staging          under another name than docker compose would give it
 #   ... -e service_state=absent           removes it; volumes stay on the machines

@@ -1,5 +1,5 @@
 ---
-# Takes all units off machines and waits until they run elsewhere; none is placed there until undrain.yml.
+# Moves all units off machines and waits until they run elsewhere; none is placed there until undrain.yml.
 #   ansible-playbook -i INVENTORY flotilla.cluster.drain -e drain_hosts=core-02      (several with commas)
 # drain_timeout: seconds that one machine may take (300).
 - name: Drain machines

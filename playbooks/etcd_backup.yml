@@ -1,6 +1,6 @@
 ---
 # Saves a verified snapshot on the first host of the group that can be reached, in etcd_backup_directory, and keeps the newest
-# ones. That host may be the next one to be lost: have a copy on the controller with etcd_backup_fetch_to.
+# ones. That host may be the next one to be lost: keep a copy on the controller with etcd_backup_fetch_to.
 - name: Back up etcd
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false

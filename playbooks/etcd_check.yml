@@ -1,6 +1,6 @@
 ---
-# Looks whether certificates, quota or disk run out before long, and fails with a sentence for each. Changes nothing:
-# run it by a timer, and have its failure reported.
+# Fails if certificates will soon expire or quota or disk space will soon run out, and explains each problem. Changes nothing.
+# Run it from a timer, and alert on failure.
 - name: Check etcd
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false

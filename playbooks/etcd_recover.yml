@@ -1,6 +1,6 @@
 ---
-# When the majority of the members is gone for good: -e etcd_recover_survivor=HOST -e etcd_confirm=<etcd_token>.
-# With a snapshot that is new enough etcd_restore.yml is the better way.
+# When quorum is lost for good: -e etcd_recover_survivor=HOST -e etcd_confirm=<etcd_token>.
+# If you have a recent snapshot, prefer etcd_restore.yml.
 - name: Recover etcd
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false

@@ -1,5 +1,5 @@
 ---
-# Puts a new member in the place of one that has lost its disk: -e etcd_replace_host=HOST.
+# Replaces a member that has lost its disk: -e etcd_replace_host=HOST.
 - name: Replace a member of etcd
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false

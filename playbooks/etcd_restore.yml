@@ -1,6 +1,6 @@
 ---
-# Makes the whole cluster anew from one snapshot: -e etcd_restore_snapshot=FILE -e etcd_confirm=<etcd_token>.
-# The old data stay on the hosts, beside the new ones.
+# Restores the whole cluster from a snapshot: -e etcd_restore_snapshot=FILE -e etcd_confirm=<etcd_token>.
+# The old data stays on the hosts, next to the new data.
 - name: Restore etcd
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false

@@ -1,5 +1,5 @@
 ---
-# Makes the members those of the inventory: new hosts join one by one. A member that has left the group is removed when
+# Matches the members to the inventory: new hosts join one by one. A member that has left the group is removed when
 # it is named: -e '{"etcd_scale_remove": ["core-05"]}'.
 - name: Grow or shrink etcd
   hosts: "{{ etcd_group | default('etcd') }}"

@@ -1,5 +1,5 @@
 ---
-# Takes the members to the version that the inventory asks for (etcd_source: release, etcd_release_version), one after
+# Upgrades the members to the version that the inventory asks for (etcd_source: release, etcd_release_version), one after
 # the other. One minor version at a time: 3.4, 3.5, 3.6, 3.7.
 - name: Upgrade etcd
   hosts: "{{ etcd_group | default('etcd') }}"

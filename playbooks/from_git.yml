@@ -1,8 +1,8 @@
 ---
-# Has the cluster deploy a git repository by itself, whenever its branch changes; docs/from-git.md has all variables.
+# Makes the cluster deploy a git repository whenever its branch changes; docs/from-git.md has all variables.
 #   ansible-playbook -i INVENTORY flotilla.cluster.from_git -e repository=https://git.example/shop.git -e compose=compose.yaml
 #   ... -e playbook=deploy.yml    a playbook of the repository in place of a compose file, or -e quadlets=FOLDER
-#   ... -e git_state=absent       ends that; what was deployed stays
+#   ... -e git_state=absent       stops deploying; what was deployed stays
 - name: Deploy from git
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false

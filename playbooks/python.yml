@@ -1,5 +1,5 @@
 ---
-# Brings a Python to hosts that have none, for the plays that follow in the same run:
+# Installs Python on hosts that lack it, for the plays that follow in the same run:
 # ansible-playbook playbooks/python.yml playbooks/site.yml -e bootstrap_python_release_url=... -e bootstrap_python_release_sha256=...
 - name: Have a Python on all hosts
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"

@@ -1,7 +1,7 @@
 ---
-# Deploys a folder of Quadlets, or of other unit files, to the cluster; docs/quadlets.md says what becomes of them.
+# Deploys a folder of Quadlets, or of other unit files, to the cluster; docs/quadlets.md says how they run.
 #   ansible-playbook -i INVENTORY flotilla.cluster.quadlets -e quadlets=shop
-#   ... -e service_group=shop             destroys what an earlier run with this name has brought, and the folder has no more
+#   ... -e service_group=shop             destroys units from an earlier run with this name that are no longer in the folder
 #   ... -e quadlets_state=absent          stops and removes them; volumes stay on the machines
 - name: Deploy Quadlets
   hosts: "{{ fleet_group | default('machines') }}"

@@ -1,12 +1,12 @@
 ---
-# Reboots machines, one at a time and only while the cluster is whole: units move away first, another member of etcd leads,
+# Reboots machines, one at a time and only while the cluster is healthy: each is drained first and hands over etcd leadership,
 # and the next machine has its turn when this one is back. A lock in etcd keeps other runs out.
-#   ansible-playbook -i INVENTORY flotilla.cluster.reboot                    those that ask for it (/run/reboot-required)
+#   ansible-playbook -i INVENTORY flotilla.cluster.reboot                    those that need it (/run/reboot-required)
 #   ... -e reboot_always=true                                                all of them
 #   ... -e reboot_upgrade=true                                               after an upgrade of all packages, with apt
 # Others: reboot_timeout (600 s for a machine to come back), drain_timeout (300 s), --limit for some of the machines.
-# A run that was killed is finished by the next one on the same controller. From elsewhere that waits until its lock has ended
-# by itself, or goes on at once with reboot_owner: the name of the run that has the lock, which the refusal tells.
+# The next run on the same controller finishes an interrupted one. Another controller waits until the lock expires, or continues
+# at once with reboot_owner: the name of the run that holds the lock, as shown in the error.
 - name: Reboot machines
   hosts: "{{ fleet_group | default('machines') }}:{{ etcd_group | default('etcd') }}"
   gather_facts: false

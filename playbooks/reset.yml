@@ -1,12 +1,13 @@
 ---
-# Removes what the collection has put on the hosts: units of fleet, services, data, keys and certificates. For good, so it
-# has to be named: -e reset_confirm=<pki_cluster>.
+# Removes what the collection has put on the hosts: units of fleet, services, data, keys and certificates. This is permanent, so
+# confirm it: -e reset_confirm=<pki_cluster>.
 #
-# What was there before comes back: files that roles replaced, and a docker that ran already keeps running, with its
-# containers. It takes up its old settings when it next restarts.
+# The previous state is restored: replaced files come back, and a docker that was already running keeps running, with its
+# containers. It picks up its old settings when it next restarts.
 #
-# What stays: packages (services that came with the cluster are stopped and disabled, but for containerd), images and volumes of docker, the
-# user core, host names, snapshots in etcd_backup_directory, and on the controller the authorities and passwords beside the inventory.
+# What stays: packages (services that came with the cluster are stopped and disabled, except containerd), images and volumes of
+# docker, the user core, host names, snapshots in etcd_backup_directory, and on the controller the CAs and passwords beside the
+# inventory.
 - name: Reset
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false

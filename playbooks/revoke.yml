@@ -1,9 +1,9 @@
 ---
-# Shuts out every machine that the inventory no longer has, such as one that was stolen, whether it still runs or not. A member
-# of etcd has to leave by etcd_scale.yml first.
+# Revokes the access of every machine that is no longer in the inventory, such as a stolen one, even if it still runs. Remove an
+# etcd member with etcd_scale.yml first.
 #
-# etcd takes whatever its authorities have signed, and keeps connections that are open. So the authorities are replaced, for
-# which members restart one at a time. Units on the other machines run on.
+# etcd accepts anything its CAs have signed, and keeps open connections. So the CAs are replaced, with a rolling restart of the
+# members. Units on the other machines keep running.
 - name: Replace authorities and certificates
   ansible.builtin.import_playbook: rotate_certs.yml
   vars:

@@ -1,15 +1,14 @@
 ---
-# New certificates for all hosts, one host after the other. etcd reads them with its next handshakes and fleet begins to
-# use them by itself, so no member of etcd and no unit is restarted. An authority in the last third of its life is renewed as by
-# site.yml, for which members restart one at a time.
+# Rotates all certificates, one host at a time. etcd and fleet pick them up automatically, so no etcd member and no unit is
+# restarted. As in site.yml, a CA in the last third of its lifetime is renewed, with a rolling restart of the members.
 #
-# With -e rotate_certs_authorities=true new authorities, too, in three passes: hosts trust the old and the new ones; they
-# get certificates of the new ones; they trust the new ones only. Members restart one at a time in the first and the last.
-# Whoever else has a certificate of the fleet API's authority needs a new one before the last pass: stop there with
+# With -e rotate_certs_authorities=true the CAs are replaced too, in three passes: hosts trust the old and the new ones; they
+# get certificates from the new ones; they trust the new ones only. Members restart one at a time in the first and the last.
+# Any other client with a certificate from the fleet API's CA needs a new one before the last pass: stop there with
 # -e rotate_certs_keep_old=true, and run again without it.
 #
-# What is older than the start of the rotation is replaced. A run that was killed is finished by the next one, which knows
-# that time from a note beside the authorities; -e rotate_certs_before=2026-11-23T18:00:00Z gives one of your own.
+# Certificates older than the start of the rotation are replaced. The next run finishes an interrupted one: it reads that time
+# from a file next to the CAs. -e rotate_certs_before=2026-11-23T18:00:00Z overrides it.
 - name: Begin
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false

@@ -1,5 +1,5 @@
 ---
-# Lets machines be used again that drain.yml has emptied. Units come back to them as new ones are placed, or with
+# Returns drained machines to service. Units come back to them as new ones are placed, or with
 # fleetctl rebalance.
 #   ansible-playbook -i INVENTORY flotilla.cluster.undrain -e drain_hosts=core-02      (several with commas)
 - name: Let drained machines be used again

@@ -1,8 +1,8 @@
 ---
-# Puts the volumes of a replica back to what they were at some time: it stops, gets the newest backup until then, and starts.
+# Restores a replica's volumes to a point in time: stops it, restores the newest backup up to that time, and starts it.
 #   ansible-playbook -i INVENTORY flotilla.cluster.volume_restore -e volume_unit=db@1.service -e volume_time=2026-12-20T10:00
-# The time is that of the machine, unless it has a zone, as in 2026-12-20T10:00+01:00. With --check it only tells what it would
-# replace. That is saved first, as one more backup: `fleetctl volumes list db@1.service` on its machine shows them all.
+# The time is the machine's local time, unless it has a zone, as in 2026-12-20T10:00+01:00. With --check it only reports what it
+# would replace. That is saved first, as one more backup: `fleetctl volumes list db@1.service` on its machine shows them all.
 # What was restored already is left alone, unless volume_again=true. A global service has volumes on each machine: use --limit.
 - name: Restore volumes
   hosts: "{{ fleet_group | default('machines') }}"
