@@ -187,7 +187,7 @@ def metrics_of(engine: Engine, agent: Agent, presence: Presence, client: e.Etcd,
     metrics = Metrics()
     metrics.gauge(
         "fleet_engine_leader_start_time",
-        "Since when this machine leads, in seconds since the epoch; 0: it does not.",
+        "When this machine became leader, in seconds since the epoch; 0: it does not.",
         lambda: engine.led_since,
     )
     metrics.counted("fleet_engine_reconcile_count_total", "Plans made while leading.", lambda: engine.plans)
@@ -201,22 +201,22 @@ def metrics_of(engine: Engine, agent: Agent, presence: Presence, client: e.Etcd,
     metrics.gauge("fleet_units_in_trouble", "Units that cannot be made as wanted.", lambda: len(agent.errors))
     metrics.labelled(
         "fleet_warning",
-        "What will fail on this machine before long, with the command that cures it.",
+        "What will fail on this machine before long, with the command that fixes it.",
         lambda: [({"text": text}, 1) for text in presence.machine.warnings],
     )
     metrics.labelled(
         "fleet_notices",
-        "What a person has to do something about in the whole cluster, by kind; fleetctl notices lists it.",
+        "What needs an operator's attention in the whole cluster, by kind; fleetctl notices lists it.",
         lambda: [({"kind": kind}, sum(one.kind == kind for one in notifier.notices)) for kind in KINDS],
     )
     metrics.labelled(
         "fleet_notice",
-        "Since when there is each of these, in seconds since the epoch; figures in the text change, the subject stays.",
+        "When each notice first appeared, in seconds since the epoch; figures in the text change, the subject stays.",
         lambda: [({"kind": one.kind, "subject": one.subject, "text": one.text}, one.since) for one in notifier.notices],
     )
     metrics.labelled(
         "fleet_unit_state",
-        "1 for the state that systemd tells of each unit on this machine.",
+        "1 for the state that systemd reports for each unit on this machine.",
         lambda: [
             ({"unit": name, "state": state.active}, 1)
             for name in sorted(agent.local)
@@ -360,7 +360,7 @@ class Daemon:
     def _on_new_certificates(self) -> None:
         try:
             if self.certificates.renew():
-                log.info("using the certificates of now")
+                log.info("using the new certificates")
                 return
         except OSError as exc:
             log.warning("cannot use the new certificates yet: %s", exc)

@@ -93,7 +93,7 @@ def read_call(argv: Sequence[str]) -> Call:
         elif name in _SWITCHES:
             switches.add(_SWITCHES[name])
         else:
-            raise UsageError(f"flag {name} is none of those that are known here: --ttl, --recursive, --dir, --forever")
+            raise UsageError(f"flag {name} is not supported; use --ttl, --recursive, --dir, --forever")
     if not (ttl.isascii() and ttl.isdigit() and len(ttl) < 10):
         raise UsageError(f"--ttl is {ttl!r}, not a number of seconds")
     return Call(given[0] if given else "", given[1:], switches, int(ttl))
@@ -352,8 +352,8 @@ def _real(argv: Sequence[str]) -> int:
         with contextlib.suppress(FileNotFoundError):
             os.execv(path, [path, *argv])
     sys.stderr.write(
-        f"etcdctl: no program of etcd is on this machine, as it is no member; units of fleet, and ETCDCTL_API=2, have"
-        f" {', '.join(sorted(COMMANDS))}\n"
+        f"etcdctl: no program of etcd is on this machine, as it is not a member; units of fleet, and ETCDCTL_API=2,"
+        f" have {', '.join(sorted(COMMANDS))}\n"
     )
     return 1
 

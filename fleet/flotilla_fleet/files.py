@@ -60,7 +60,7 @@ def check(name: str, mode: str, size: int) -> None:
     """Raise :class:`FileError` for a file that nobody could store."""
     if not _NAME.fullmatch(name):
         raise FileError(
-            f"{name!r} is no name of a file: give GROUP/NAME, each up to 128 letters, digits, '.', '_', '-'"
+            f"{name!r} is not a valid file name: give GROUP/NAME, each up to 128 letters, digits, '.', '_', '-'"
         )
     if not _MODE.fullmatch(mode):
         raise FileError(f"the mode of {name} is {mode!r}: give three octal digits such as 0444")

@@ -75,7 +75,7 @@ async def watch_replicas(tell: Callable[[tuple[str, ...]], None]) -> None:
         tell(
             tuple(
                 f"the container of {unit} is unhealthy, and gets no requests: 'fleetctl journal {unit}' may tell why,"
-                f" 'fleetctl restart {unit}' starts it anew"
+                f" 'fleetctl restart {unit}' restarts it"
                 for unit in sorted(units & before)
             )
         )
@@ -124,7 +124,7 @@ class HealthCheck:
             try:
                 warnings += await etcd_warnings(self._etcd)
             except e.EtcdError as exc:
-                log.debug("etcd does not tell how it is: %s", exc)
+                log.debug("etcd does not report its status: %s", exc)
         for text in warnings:
             if text not in self.warnings:
                 log.warning("%s", text)

@@ -71,7 +71,7 @@ async def run(config: Config, member: Machine, members: Members, renew: Callable
                     return
                 await tell(client, keys, replace(member, warnings=tuple(chain.from_iterable(warnings.values()))))
             except (e.EtcdError, OSError) as exc:
-                log.warning("cannot tell the cluster how this member is: %s", exc)
+                log.warning("cannot report this member's status: %s", exc)
 
     tasks = [asyncio.create_task(job) for job in (health.run(), rebooter.run(), keep_telling())]
     done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

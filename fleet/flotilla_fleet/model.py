@@ -190,7 +190,7 @@ def _text(key: str, record: dict[str, Any], name: str) -> str:
 def _number(key: str, record: dict[str, Any], name: str) -> float:
     value = record.get(name, 0)
     if isinstance(value, bool) or not isinstance(value, (int, float)) or not 0 <= value < 2**60:
-        raise RecordError(f"field {name} of etcd key {key} is {value!r}, not a number from 0 on")
+        raise RecordError(f"field {name} of etcd key {key} is {value!r}, not a number of 0 or greater")
     return value
 
 

@@ -235,7 +235,7 @@ class Presence:
             await lease.hold(self._look_after(lease), on_renewed=self._remember_deadline)
         except LeaseLost as exc:
             self._deadline = now()
-            self._report(f"machine {self.machine.id} was taken for dead: {exc}; registering again")
+            self._report(f"machine {self.machine.id} was declared dead: {exc}; registering again")
             await self.on_lease(None)
         finally:
             self.lease = None

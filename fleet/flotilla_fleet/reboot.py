@@ -112,7 +112,7 @@ class Members:
                 try:
                     await client.confirm()
                 except e.EtcdError as exc:
-                    problems.append(f"etcd is not whole: {exc}")
+                    problems.append(f"etcd is not healthy: {exc}")
                 finally:
                     await client.close()
         return problems
@@ -165,7 +165,7 @@ class Rebooter:
             problems = own or await self.members.problems(self.machine.ip)
             step, reason = next_step(replace(seen, problems=tuple(problems)))
         elif step in ("lock", "reboot"):
-            unfinished = [f"{key} in etcd tells of a reboot.yml that did not finish: run it again" for key in kvs]
+            unfinished = [f"{key} in etcd was left by a reboot.yml that did not finish: run it again" for key in kvs]
             problems = unfinished or missing or await self.members.problems()
             step, reason = next_step(replace(seen, problems=tuple(problems)))
         await self._take(step, lock if seen.is_holder else None, drain if seen.drained_by_reboot else None)

@@ -124,7 +124,7 @@ def cut(size: int, wait: float) -> str:
     if size >= ANSWER_MOST:
         why = f"an answer has at most {ANSWER_MOST // 2**20} MiB: ask for fewer lines"
     elif wait:
-        why = f"more of this machine's journals was read than etcd shall carry: ask again in {math.ceil(wait)} s"
+        why = f"more of this machine's journals was read than etcd should carry: ask again in {math.ceil(wait)} s"
     else:
         return ""
     return f"\n-- cut here, {why}, or go over ssh (fleetctl journal --ssh) --\n"

@@ -58,7 +58,7 @@ def check(service: str, unit: str, address: str, port: str) -> int:
     try:
         ipaddress.ip_address(address)
     except ValueError:
-        raise AnnouncementError(f"address is {address!r}, which is no IP address") from None
+        raise AnnouncementError(f"address is {address!r}, which is not an IP address") from None
     if not (port.isascii() and port.isdigit() and len(port) < 6 and 0 < int(port) < 65536):
         raise AnnouncementError(f"port is {port!r}: allowed are 1 to 65535")
     return int(port)

@@ -84,7 +84,7 @@ def held_warnings() -> list[str]:
         return []
     if days < TOLD_AFTER_DAYS or not all(path.exists() for path in PROGRAMS):
         return []
-    cure = "see that all members are well, then run 'systemctl start apt-daily-upgrade' on this machine"
+    cure = "check that all members are healthy, then run 'systemctl start apt-daily-upgrade' on this machine"
     return [f"updates of etcd have waited for {days} days ({reason}): {cure}"]
 
 

@@ -70,8 +70,8 @@ def obtainable(plan: cluster.Plan) -> tuple[bool, str]:
             return True, ""
     except Exception as error:  # whatever is wrong with the place or the way to it
         return False, (
-            f"etcd comes from packages of the distribution, because {wanted.url} cannot be had here ({error}). It stays"
-            f" so; for etcd {wanted.version} set etcd_release_mirror, or etcd_release_url to its archive."
+            f"etcd comes from packages of the distribution, because {wanted.url} cannot be downloaded ({error})."
+            f" This is kept; for etcd {wanted.version} set etcd_release_mirror, or etcd_release_url to its archive."
         )
 
 

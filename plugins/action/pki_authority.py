@@ -114,7 +114,7 @@ class Authorities:
         authority = _pki.load_bundle(_blocks(self._path(name, "crt"))[0], name)[0]
         key = self._key(name)
         if _pki.public_bytes(key) != _pki.public_bytes(authority):
-            raise _pki.PkiError(f"the key of {name} does not belong to its certificate: bring both back from a backup")
+            raise _pki.PkiError(f"the key of {name} does not belong to its certificate: restore both from a backup")
         return authority, key
 
     def rotate(self, name: str, step: str, dry: bool) -> bool:
@@ -208,7 +208,7 @@ def granted(asker: str, request: t.Mapping[str, t.Any]) -> _pki.Wanted:
     wanted = _pki.wanted_from(_pki_host.checked({"certificates": [request["certificate"]]})["certificates"][0])
     if not _pki.asks_for(str(request["csr"]), wanted):
         raise _pki.PkiError(
-            f"the request of {asker} for {wanted.name} asks for another name or use than the certificate is to have, so"
+            f"the request of {asker} for {wanted.name} asks for a name or usage that the certificate must not have, so"
             f" nothing was signed: find out who changed the collection's module on {asker}, or the request"
         )
     return wanted
@@ -225,7 +225,7 @@ def _blocks(path: str) -> list[bytes]:
     with open(path, "rb") as handle:
         blocks = _pki.blocks(handle.read())
     if not blocks:
-        raise _pki.PkiError(f"{path} holds no certificate: bring it back from a backup")
+        raise _pki.PkiError(f"{path} holds no certificate: restore it from a backup")
     return blocks
 
 

@@ -25,7 +25,7 @@ def described(
     wanted = {certificate["name"]: dict(certificate) for certificate in certificates}
     strangers = [str(request["name"]) for request in requests if request["name"] not in wanted]
     if strangers:
-        raise AnsibleActionFail(f"pki_request: the host asks for {', '.join(strangers)}, which is none of certificates")
+        raise AnsibleActionFail(f"pki_request: the host asks for {', '.join(strangers)}, which is not in certificates")
     return [{**request, "certificate": wanted[request["name"]]} for request in requests]
 
 

@@ -230,7 +230,7 @@ class InventoryModule(ConstructedInventory):
                 f"{program} is not installed; install Vagrant or set command to its path"
             ) from error
         except subprocess.TimeoutExpired as error:
-            raise AnsibleParserError(f"'{shown}' in {folder} did not end within {timeout} s") from error
+            raise AnsibleParserError(f"'{shown}' in {folder} did not finish within {timeout} s") from error
         if done.returncode:
             said = " ".join((done.stderr or done.stdout).split())[-300:]
             raise AnsibleParserError(f"'{shown}' in {folder} failed with exit code {done.returncode}: {said}")

@@ -140,7 +140,7 @@ def explain(asked: str, error: BaseException, seconds: float, base: str) -> Http
             asked, "the host name cannot be resolved", "correct the name, or give an address", kind="dns", sent=False
         )
     if first(http.client.HTTPException, ConnectionResetError, BrokenPipeError, ConnectionAbortedError) is not None:
-        return closed(asked, "the connection was closed before a whole answer had come")
+        return closed(asked, "the connection was closed before a complete response arrived")
     system = next((item for item in chain if isinstance(item, OSError) and item.errno and item.strerror), None)
     if system is not None:
         cause = str(system.strerror).lower()
@@ -169,6 +169,6 @@ def _explain_tls(asked: str, unverified: t.Any, low: t.Any, high: t.Any) -> Http
         fix = "client_cert and client_key must hold a valid certificate signed by an authority that it trusts"
         return HttpError(asked, cause, fix, kind="tls", sent=False)
     if "EOF" in reason or isinstance(low, ssl.SSLEOFError):
-        return closed(asked, "the TLS connection was closed before a whole answer had come")
+        return closed(asked, "the TLS connection was closed before a complete response arrived")
     cause = f"the TLS connection failed ({ssl_reason(low) if low is not None else printable(str(high))})"
     return HttpError(asked, cause, "check ca_cert, client_cert and client_key", kind="tls", sent=False)

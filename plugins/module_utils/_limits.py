@@ -71,7 +71,11 @@ def certificate_findings(certificates: t.Iterable[Certificate], limits: Limits, 
             least = min(least, max(life - 1, life / 2) / 3)  # role pki dates back by a day
         left = (one.until - now).total_seconds() / 86400
         if left < least:
-            when = f"ended on {one.until:%Y-%m-%d}" if left < 0 else f"ends on {one.until:%Y-%m-%d}, in {left:.0f} days"
+            when = (
+                f"expired on {one.until:%Y-%m-%d}"
+                if left < 0
+                else f"expires on {one.until:%Y-%m-%d}, in {left:.0f} days"
+            )
             what = "authority" if one.authority else "certificate"
             cure = _RENEW_SERVED if SERVED in Path(one.name).parents else _RENEW
             findings.append(f"the {what} {one.name} {when}, and the limit is {least:.0f}: {cure}")

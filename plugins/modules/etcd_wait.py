@@ -109,7 +109,7 @@ class Condition:
         self._value: bytes | None = None if params["value"] is None else params["value"].encode("utf-8")
         self._pattern: t.Pattern[str] | None = None
         if not self.key:
-            raise OptionError("key is empty; give a text that is not empty")
+            raise OptionError("key is empty; give a non-empty string")
         if self._absent and (params["value"] is not None or params["pattern"] is not None):
             raise OptionError("state is absent, and a key that is gone has no value; leave value and pattern out")
         if params["pattern"] is not None:

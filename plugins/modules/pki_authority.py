@@ -52,7 +52,7 @@ options:
   requests:
     description:
       - Requests to sign, as M(flotilla.cluster.pki_request) returns them, by the name of the host.
-      - One that asks for another name or use than the certificate is to have is refused, and nothing is signed.
+      - One that asks for a name or usage that the certificate must not have is refused, and nothing is signed.
     type: dict
     default: {}
   requests_in:

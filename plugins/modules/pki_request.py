@@ -201,7 +201,7 @@ requests:
     - name: etcd-client
       authority: etcd-client-ca
       csr: "-----BEGIN CERTIFICATE REQUEST-----..."
-      reasons: [it ends on 2026-12-01, in less than 30 days]
+      reasons: [it expires on 2026-12-01, in less than 30 days]
   contains:
     name:
       description: Name of the certificate.

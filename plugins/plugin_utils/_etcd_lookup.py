@@ -61,7 +61,7 @@ class EtcdLookup(LookupBase):
             raise AnsibleLookupError(f"there is no requests: run {sys.executable} -m pip install requests")
         for term in terms:
             if not isinstance(term, str) or not term:
-                raise AnsibleLookupError(f"{term!r} is no key of etcd; give a text that is not empty")
+                raise AnsibleLookupError(f"{term!r} is not an etcd key; give a non-empty string")
         try:
             with closing(EtcdClient.of(client_parameters(plugin.get_option))) as client:
                 return self.find(client, [str(term) for term in terms], plugin.get_option)

@@ -105,13 +105,13 @@ def validated(options: Values, values: Values) -> tuple[dict[str, t.Any], list[s
     for name, value in values.items():
         option = options.get(name, {"type": "raw"})
         if (key := _strange_key(value)) is not None:
-            wrong.append(f"{name} has the key {key!r}, which is no text: put it in quotes")
+            wrong.append(f"{name} has the key {key!r}, which is not a string: quote it")
             continue
         result = ArgumentSpecValidator({name: option}).validate({name: value})
         problems = [plain_types(str(message)) for message in result.error_messages]
         typed = result.validated_parameters.get(name)
         if not problems and option.get("type") in ("int", "float") and typed is not None and typed < 0:
-            problems.append(f"{name} is {typed}: give a number from 0 on")
+            problems.append(f"{name} is {typed}: must be 0 or greater")
         if not problems and name in ON_HOSTS and typed and not typed.startswith("/"):
             problems.append(f"{name} is {typed!r}: give an absolute path")
         wrong += problems
@@ -129,11 +129,11 @@ def fitted(options: Values, value: t.Any, wrong: list[str], path: str = "") -> d
     """
     if not isinstance(value, dict):
         # what stands there may be a password
-        wrong.append(f"{path.rstrip('.') or 'it'} is no dictionary: give one with {', '.join(options)}")
+        wrong.append(f"{path.rstrip('.') or 'it'} is not a dictionary: give one with {', '.join(options)}")
         return {}
     for key in (key for key in value if key not in options):
         near = difflib.get_close_matches(str(key), options, 1)
-        cure = f"{near[0]} may be meant" if near else f"there are {', '.join(options)}"
+        cure = f"did you mean {near[0]}?" if near else f"there are {', '.join(options)}"
         wrong.append(f"{path}{key} is not known: {cure}")
     typed: dict[str, t.Any] = {}
     for key, option in options.items():
@@ -161,7 +161,7 @@ def _typed(name: str, option: Values, given: t.Any) -> t.Any:
     if kind in ("int", "float"):
         return _number(name, kind, given)
     if kind == "dict" and not (isinstance(given, dict) and all(isinstance(key, str) for key in given)):
-        raise ValueError(f"{name} is no dictionary whose keys are texts: give one such as {{KEY: value}}")
+        raise ValueError(f"{name} is not a dictionary with string keys: give one such as {{KEY: value}}")
     if "choices" not in option and isinstance(given, getattr(builtins, kind, object)):
         return given
     good, problems = validated({name: option}, {name: given})
@@ -184,12 +184,12 @@ def _list(name: str, kind: str, given: t.Any) -> list[t.Any]:
     if kind == "int":
         return [_number(name, kind, one) for one in (given if isinstance(given, list) else [given])]
     if isinstance(given, str):
-        raise ValueError(f'{name} is the text "{given}": give a list, such as {json.dumps(given.split())}')
+        raise ValueError(f'{name} is the string "{given}": give a list, such as {json.dumps(given.split())}')
     if not isinstance(given, list):
         raise ValueError(f"{name} is {json.dumps(given, default=str)}: give a list")
     for one in given:
         if isinstance(one, bool) or not isinstance(one, (str, int, float)):
-            raise ValueError(f"{name} holds {json.dumps(one, default=str)}, which is no text: put it in quotes")
+            raise ValueError(f"{name} holds {json.dumps(one, default=str)}, which is not a string: quote it")
     return [str(one) for one in given]
 
 
@@ -258,7 +258,7 @@ def read(
                 values[name] = f"{values[below[1]]}{below[2]}" if below and below[1] in values else work_out(value)
             except AnsibleError as error:
                 values[name] = stand_in(name)
-                wrong.append(f"{name} cannot be worked out: {error}")
+                wrong.append(f"{name} cannot be templated: {error}")
                 continue
             if value != default:
                 given[name] = values[name]

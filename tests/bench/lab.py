@@ -125,7 +125,7 @@ class Lab:
                 [*self.ssh(host), command], input=text, capture_output=True, text=True, timeout=timeout, check=False
             )
         except subprocess.TimeoutExpired:
-            raise BenchError(f"on {host}, {command!r} did not end within {timeout:.0f} s") from None
+            raise BenchError(f"on {host}, {command!r} did not finish within {timeout:.0f} s") from None
         if done.returncode:
             raise BenchError(f"on {host}, {command!r} failed with exit code {done.returncode}: {done.stderr.strip()}")
         return done.stdout
@@ -210,7 +210,7 @@ class Lab:
                 select.select([ended], [], [], timeout)
                 code = process.poll()
                 if code is None:
-                    raise BenchError(f"{argv[0]} did not end within {timeout:.0f} s; its output is in {log}")
+                    raise BenchError(f"{argv[0]} did not finish within {timeout:.0f} s; its output is in {log}")
             finally:
                 os.close(ended)
                 if process.poll() is None:

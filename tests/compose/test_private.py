@@ -69,7 +69,7 @@ def database(lab: Lab) -> tuple[str, int]:
 
 
 def test_the_play_warns_until_the_firewall_keeps_it_to_the_cluster(lab: Lab) -> None:
-    assert "own-db can be reached by whoever" in words(lab.play("compose.yml", compose=str(lab.folder)))
+    assert "own-db can be reached by anyone who" in words(lab.play("compose.yml", compose=str(lab.folder)))
     host, port = database(lab)
     outside = (lab.addresses[lab.hosts.index(host)], port)
     socket.create_connection(outside, 5).close()
@@ -83,7 +83,7 @@ def test_the_play_warns_until_the_firewall_keeps_it_to_the_cluster(lab: Lab) -> 
     assert [lab.on(one, ask) for one in lab.hosts] == ["rows\n"] * 2
     said = lab.play("compose.yml", compose=str(lab.folder), **closed)
     assert unchanged(said)
-    assert "can be reached by whoever" not in words(said)
+    assert "can be reached by anyone who" not in words(said)
 
 
 OWN_NAME = """

@@ -131,7 +131,7 @@ def test_certificates_that_end_soon_are_told(lab: Certificates) -> None:
     said = words(lab.play("etcd_check.yml", fails=True))
     for host in HOSTS:
         for name in ("etcd-peer", "etcd-server", "etcd-client"):
-            assert f"{host}: the certificate /etc/flotilla/pki/{name}.crt ends on" in said
+            assert f"{host}: the certificate /etc/flotilla/pki/{name}.crt expires on" in said
     assert "the limit is 21: run site.yml" in said
     # role pki renews what has fewer than 30 days left
     assert not unchanged(lab.play("site.yml"))
@@ -141,7 +141,7 @@ def test_certificates_that_end_soon_are_told(lab: Certificates) -> None:
 def test_a_rotation_needs_all_hosts_and_a_healthy_cluster(lab: Certificates) -> None:
     serials = lab.serials(2379)
     said = lab.play("rotate_certs.yml", fails=True, more=("--limit", HOSTS[0]))
-    assert "dc-02, dc-03 of the groups etcd and machines take no part in this play" in words(said)
+    assert "dc-02, dc-03 of the groups etcd and machines are not in this play" in words(said)
     lab.on(HOSTS[2], "systemctl stop etcd")
     try:
         said = lab.play("rotate_certs.yml", fails=True, etcd_ready_timeout=5)

@@ -73,7 +73,7 @@ def test_an_upgrade_under_load(lab: Lab, minor: str) -> None:
 def test_no_way_back(lab: Lab) -> None:
     lab.use("3.6")
     for name in ("etcd_upgrade.yml", "cluster.yml"):
-        assert "its data are not readable" in words(lab.play(name, fails=True))
+        assert "its data cannot be read" in words(lab.play(name, fails=True))
     lab.use("3.7")
     assert unchanged(lab.play("cluster.yml", **UNNAMED))
 
@@ -143,7 +143,7 @@ def test_one_survivor_is_made_a_cluster_again(lab: Lab) -> None:
     for host in HOSTS[1:]:
         lab.on(host, "systemctl kill --signal KILL etcd; systemctl stop etcd; rm -rf /var/lib/etcd/member*")
     for wrong, told in (
-        ({"etcd_recover_survivor": "nobody"}, "give the host whose data are to be kept"),
+        ({"etcd_recover_survivor": "nobody"}, "give the host whose data is to be kept"),
         ({"etcd_recover_survivor": HOSTS[1]}, f"{HOSTS[1]} has no data of a member"),
         ({"etcd_confirm": ""}, "set etcd_confirm to flotilla"),
     ):
@@ -157,7 +157,7 @@ def test_one_survivor_is_made_a_cluster_again(lab: Lab) -> None:
 def test_three_to_one_to_three_members(lab: Lab) -> None:
     one = lab.of_members(HOSTS[0])
     said = words(lab.play("etcd_scale.yml", fails=True, inventory=one))
-    assert f"{HOSTS[1]} is a member and no host of the group etcd" in said
+    assert f"{HOSTS[1]} is a member and not in the group etcd" in said
     lab.play("etcd_scale.yml", inventory=one, etcd_scale_remove=HOSTS[1:])
     assert lab.etcdctl("member list").count("started") == 1
     assert "issuer" not in lab.on(HOSTS[1], "ls /etc/flotilla/pki /etc/systemd/system")

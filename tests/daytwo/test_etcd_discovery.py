@@ -103,7 +103,8 @@ def test_a_token_that_does_not_do_is_refused_before_any_host_is_changed(lab: Dis
     wrong = {
         f"{lab.url}/{'0' * 32}": "the token is unknown to the service: create a new one",
         lab.token(5): "the token is for 5 members, not for 3; create one for 3, or correct size",
-        used: "the token is another cluster's: other (https://192.0.2.9:2380) registered with it; create a new one",
+        used: "the token belongs to another cluster: other (https://192.0.2.9:2380) registered with it;"
+        " create a new one",
         lab.url: "token does not end in 32 hexadecimal digits",
     }
     for token, sentence in wrong.items():

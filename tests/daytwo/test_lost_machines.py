@@ -43,7 +43,7 @@ def test_no_recovery_while_a_majority_is_well(lab: Lab) -> None:
     """The group has more hosts than the cluster has members."""
     recover = {"etcd_recover_survivor": HOSTS[0], "etcd_confirm": "flotilla", "etcd_allow_even": True}
     said = lab.play("etcd_recover.yml", fails=True, inventory=lab.of_members(*HOSTS), **recover)
-    assert "a majority of the members answers: there is nothing to recover" in words(said)
+    assert "the cluster has quorum: there is nothing to recover" in words(said)
     assert members(lab) == HOSTS[:3]
 
 
@@ -56,7 +56,7 @@ def test_a_backup_while_the_first_host_is_down(lab: Lab) -> None:
 
 def test_the_check_names_the_host_that_is_down(lab: Lab) -> None:
     said = lab.play("etcd_check.yml", fails=True, inventory=lab.of_members(*HOSTS[:3]))
-    assert f"{HOSTS[0]}: it cannot be looked at" in words(said)
+    assert f"{HOSTS[0]}: it cannot be inspected" in words(said)
 
 
 def test_a_new_machine_in_the_place_of_one_that_is_gone(lab: Lab) -> None:

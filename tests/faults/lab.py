@@ -177,7 +177,7 @@ class Host:
                 errors="replace",
             )
         except subprocess.TimeoutExpired:
-            raise GuestError(f"on {self.name}, {script!r} did not end within {timeout:.0f} s") from None
+            raise GuestError(f"on {self.name}, {script!r} did not finish within {timeout:.0f} s") from None
         if check and done.returncode:
             raise GuestError(f"on {self.name}, {script!r} failed ({done.returncode}): {done.stderr.strip()[-500:]}")
         return done.stdout

@@ -210,7 +210,7 @@ async def test_a_record_that_makes_no_sense_is_left_out(etcd: Server) -> None:
         ("we/b", "web.service", "192.0.2.1", "80", "service is"),
         ("web", "web", "192.0.2.1", "80", "unit is"),
         ("web", "../web.service", "192.0.2.1", "80", "unit is"),
-        ("web", "web.service", "example.test", "80", "no IP address"),
+        ("web", "web.service", "example.test", "80", "not an IP address"),
         ("web", "web.service", "192.0.2.1", "0", "1 to 65535"),
         ("web", "web.service", "192.0.2.1", "65536", "1 to 65535"),
         ("web", "web.service", "192.0.2.1", "٣", "1 to 65535"),

@@ -181,7 +181,7 @@ def test_a_replica_that_is_nowhere(ctl: Ctl) -> None:
 def test_a_journal_that_cannot_be_followed_ends_the_command(ctl: Ctl) -> None:
     ctl.store.answers = [Answer("a\n")]  # and that is the end, each time
     status, _out, err = ctl("journal", "-f", "u")
-    assert (status, err) == (1, "the journal of u.service breaks off again and again\n")
+    assert (status, err) == (1, "the journal of u.service keeps disconnecting\n")
     status, _out, err = ctl("journal", "-f", "--output=nonsense", "u")
     assert status == 1
     assert err.startswith("journal output 'nonsense' is unknown")

@@ -64,9 +64,9 @@ def test_certificates_near_their_end_are_told_with_the_cure(tmp_path: Path, monk
     broken, ca, docker = health.machine_warnings(certificates, ())
     assert 199 < (health.first_end(certificates) - time.time()) / 86400 <= 200  # that of the authority does not count
     day = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=10)
-    assert docker.startswith(f"the certificate {neighbour} ends on {day:%Y-%m-%d}, in 10 days")
+    assert docker.startswith(f"the certificate {neighbour} expires on {day:%Y-%m-%d}, in 10 days")
     assert "site.yml" in docker
-    assert ca.startswith(f"the authority {authority} ends on ")
+    assert ca.startswith(f"the authority {authority} expires on ")
     assert broken.startswith(f"the certificate {tmp_path}/broken.crt cannot be read: ")
 
 

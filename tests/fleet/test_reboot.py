@@ -64,7 +64,7 @@ DRAINED: dict[str, Any] = {"drained": True, "drained_by_reboot": True}
         # it has been booted in this window already
         ({**DUE, "up_for": 30.0}, "rest", ""),
         (DUE, "lock", ""),
-        ({**DUE, "problems": ("etcd is not whole",)}, "wait", "etcd is not whole"),
+        ({**DUE, "problems": ("etcd is not healthy",)}, "wait", "etcd is not healthy"),
         ({**DUE, "holder": "fleetd-10.0.0.2-b"}, "wait", "fleetd-10.0.0.2-b has its turn"),
         ({**DUE, **HOLDS}, "drain", ""),
         ({**DUE, **HOLDS, **DRAINED, "units": 2}, "wait", "2 units are still here"),
@@ -73,7 +73,7 @@ DRAINED: dict[str, Any] = {"drained": True, "drained_by_reboot": True}
         # an operator has drained it
         ({**DUE, **HOLDS, "drained": True}, "reboot", ""),
         # it is back, or the window has closed before it could go
-        ({**HOLDS, **DRAINED, "problems": ("etcd is not whole",)}, "wait", "etcd is not whole"),
+        ({**HOLDS, **DRAINED, "problems": ("etcd is not healthy",)}, "wait", "etcd is not healthy"),
         ({**HOLDS, **DRAINED}, "release", ""),
         ({**DUE, "open_for": None, **HOLDS, **DRAINED, "units": 2}, "release", ""),
         # an operator has taken the lock away
@@ -172,12 +172,12 @@ async def test_what_keeps_a_machine_from_rebooting(lab: Lab) -> None:
     lab.ill = True
     assert await lab.machines["a"].go_on() == (
         "wait",
-        "etcd is not whole: https://10.0.0.3:2379 did not answer",
+        "etcd is not healthy: https://10.0.0.3:2379 did not answer",
     )
     lab.server.txn([], [op_delete(lab.keys.presence("c"))], [])
     assert await lab.machines["a"].go_on() == ("wait", "machine c is not there")
     lab.server.txn([], [op_put("/flotilla/reboot/drained/core-02", "laptop")], [])
-    assert "tells of a reboot.yml that did not finish" in (await lab.machines["a"].go_on())[1]
+    assert "was left by a reboot.yml that did not finish" in (await lab.machines["a"].go_on())[1]
     lab.server.txn([], [op_put(LOCK, "laptop-5d0c1f6a-4711-81723")], [])
     assert "laptop-5d0c1f6a-4711-81723 has its turn" in (await lab.machines["a"].go_on())[1]
 

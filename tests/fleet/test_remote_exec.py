@@ -130,7 +130,7 @@ async def test_etcd_is_not_filled_with_journals(
     assert (await whole((client, keys), Request("journal", "u.service"))).code == 0
     (tmp_path / "journalctl").write_text(many)
     answer = await whole((client, keys), Request("journal", "u.service"))
-    assert "more of this machine's journals was read than etcd shall carry: ask again in " in answer.text
+    assert "more of this machine's journals was read than etcd should carry: ask again in " in answer.text
     assert (await whole((client, keys), Request("status", "u.service"))).code == 3
     executor.cancel()
 

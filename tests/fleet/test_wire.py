@@ -143,7 +143,7 @@ def test_a_connection_that_the_server_closed_is_opened_again(tmp_path: Path, cap
         (b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 2\r\n\r\n[]", "is not fleetd (status 502, no JSON)"),
         (
             b"HTTP/1.1 500 Oh\r\nContent-Length: 35\r\n\r\n" + b'{"error":{"code":500,"message":""}}',
-            "fleetd answered 500 without a reason; its log may tell",
+            "fleetd answered 500 without a reason; its log may say why",
         ),
     ],
 )

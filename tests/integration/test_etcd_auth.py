@@ -158,7 +158,7 @@ def test_users_of_machines_that_left_are_removed(etcd: EtcdProcess, run_module: 
     assert not [text for text in again if gone not in text], "more was removed than what fleet had made"
     run_module("etcd_kv", endpoints=[etcd.url], **root, keys=[presence], state="absent")
     wrong = run_module("fleet_etcd_users", **access, machines=["core-01"])
-    assert "'core-01', which is no machine id" in wrong["msg"]
+    assert "'core-01', which is not a machine id" in wrong["msg"]
 
 
 def test_a_service_makes_the_same_users_without_any_library(secure: SecureCluster, run_module: Run) -> None:

@@ -159,7 +159,7 @@ def test_without_a_majority_nothing_is_claimed(cluster: SecureCluster, run_modul
         short = cluster.access(request_timeout=1.0, timeout=4.0)
         result = run_module("etcd_kv", keys={"/t/minority": "x"}, **short)
         assert result["failed"] is True
-        assert "check that a majority of the members runs" in result["msg"]
+        assert "check that a quorum of members is running" in result["msg"]
     finally:
         for member in cluster.members[:2]:
             member.start()

@@ -98,7 +98,7 @@ def test_a_certificate_near_its_end_is_told(machines: Machines) -> None:
     wait(
         "an alert",
         150,
-        lambda: machines.alert("NeedsAttention", "the certificate /etc/flotilla/pki/ending.crt ends on"),
+        lambda: machines.alert("NeedsAttention", "the certificate /etc/flotilla/pki/ending.crt expires on"),
     )
 
 

@@ -149,4 +149,4 @@ def test_nobody_touches_a_cluster_for_years(lab: Lab) -> None:
     assert not actions
     assert not restarted
     assert all(answers)
-    assert [text for text in reminders if "etcd-client-ca.crt ends on" in text and "run site.yml" in text]
+    assert [text for text in reminders if "etcd-client-ca.crt expires on" in text and "run site.yml" in text]

@@ -135,7 +135,7 @@ def test_hooks_are_refused_by_each_version(files: Files) -> None:
 def test_a_port_for_the_machine_alone_that_others_reach_is_told(files: Files, ports: str, is_told: bool) -> None:
     text = f"services: {{db: {{image: x, ports: ['{ports}']}}, web: {{image: y, environment: {{U: 'db:5432'}}}}}}"
     plan = files.read(text, firewall=False)
-    assert ["shop-db can be reached by whoever" in warning for warning in plan.warnings] == [True] * is_told
+    assert ["shop-db can be reached by anyone who" in warning for warning in plan.warnings] == [True] * is_told
     assert files.read(text).warnings == []
 
 

@@ -101,7 +101,7 @@ def run(*argv: str, text: str | None = None, timeout: float = 60) -> str:
             f"the program {argv[0]} is missing: run 'tools/hosts.py base', which installs what is needed"
         ) from error
     except subprocess.TimeoutExpired as error:
-        raise HostsError(f"'{' '.join(argv)}' did not end within {timeout:.0f} s") from error
+        raise HostsError(f"'{' '.join(argv)}' did not finish within {timeout:.0f} s") from error
     if done.returncode:
         said = " ".join((done.stderr or done.stdout).split())[-400:]
         raise HostsError(f"'{' '.join(argv)}' failed with exit code {done.returncode}: {said}")

@@ -55,7 +55,7 @@ def why_not_started(ended: Ended, options: Iterable[UnitOption]) -> str:
         return f"{ended.culprit or 'a unit'}, which it needs, did not start"
     if ended.result == "assert":
         lines = [f"{o.name}={o.value}" for o in options if o.section == "Unit" and o.name.startswith("Assert")]
-        return f"an assertion does not hold: {', '.join(lines)}"
+        return f"an assertion failed: {', '.join(lines)}"
     return f"systemd gave up its start ({ended.result})"
 
 

@@ -47,7 +47,7 @@ class Fence:
                     await asyncio.sleep(min(left, 1.0))
                     continue
                 self.is_up = True
-                self._on_change("the machine may be taken for dead, stopping its OnPartition=stop units")
+                self._on_change("the machine may be declared dead, stopping its OnPartition=stop units")
             elif left > 0 and lease is not None:
                 try:
                     await self._publisher.assignments.read()

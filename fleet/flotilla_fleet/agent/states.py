@@ -203,7 +203,7 @@ class Publisher:
         for name in {*names, *written} - self._changed:
             state = self.state_of(name)
             if written.get(name) != ((lease.id, encode_state(state).encode()) if state else None):
-                log.info("the state of %s in etcd is not that of now, and is written again", name)
+                log.info("the state of %s in etcd is out of date, and is written again", name)
                 self.changed(name)
 
     async def run(self) -> None:

@@ -57,9 +57,9 @@ def client_of(transport: asyncio.BaseTransport) -> Client:
 
 
 NO_TLS = (
-    "who may use fleet's API is root on every machine, so it serves nobody over TCP without TLS: use the Unix socket "
-    "(from elsewhere with fleetctl --tunnel HOST), or set listen in fleet.conf (fleet_listen of role fleet) and come "
-    "there with a certificate"
+    "access to fleet's API is root access to every machine, so TCP requires TLS: use the Unix socket "
+    "(from elsewhere with fleetctl --tunnel HOST), or set listen in fleet.conf (fleet_listen of role fleet) and "
+    "connect with a certificate"
 )
 
 _READS = ("GET", "HEAD", "OPTIONS")

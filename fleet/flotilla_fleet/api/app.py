@@ -153,7 +153,7 @@ def make_app(
     shown = metrics or Metrics()
     shown.counter("fleet_http_requests_total", "Requests answered by the API.")
     labels = {"machine_id": machine_id, "version": __version__}
-    shown.gauge("fleet_info", "The daemon that tells these metrics.", lambda: 1, labels)
+    shown.gauge("fleet_info", "The daemon that exports these metrics.", lambda: 1, labels)
 
     @web.middleware
     async def answer(request: web.Request, handler: Handler) -> web.StreamResponse:

@@ -238,7 +238,7 @@ class _Acceptor:
         except (BlockingIOError, InterruptedError, ConnectionAbortedError):  # gone again
             return
         except OSError as error:  # out of file descriptors, for example
-            log.warning("cannot take a connection at %s: %s", self._listening.getsockname(), error)
+            log.warning("cannot accept a connection at %s: %s", self._listening.getsockname(), error)
             self._pause()
             asyncio.get_running_loop().call_later(1, self._listen)
             return

@@ -45,8 +45,8 @@ _CURES = {
     "externalAccountRequired": "use another authority (directory_url), or a certificate of your own",
     "caa": "allow this authority in the CAA record of the host",
     "connection": "open port 80 of all machines of the proxy to the internet",
-    "unauthorized": "have the host lead to the machines of the proxy and nowhere else",
-    "dns": "mend the host's records in DNS",
+    "unauthorized": "point the host at the machines of the proxy and nowhere else",
+    "dns": "fix the host's DNS records",
 }
 
 
@@ -62,7 +62,7 @@ def astray(host: str, answers: Mapping[str, str | None], wanted: str) -> str:
 
     ``answers`` has what each of its addresses says, None for nothing. One machine of several may be down.
     """
-    cure = "have its records in DNS lead to the machines of the proxy"
+    cure = "point its DNS records at the machines of the proxy"
     if not answers:
         return f"{host} has no address in DNS: {cure}"
     others = [address for address, answer in answers.items() if answer not in (None, wanted)]

@@ -114,7 +114,7 @@ class Engine:
         except ValueError:
             raise WireError("it answered with something that is not JSON") from None
         if not isinstance(container, dict):
-            raise WireError("it answered with something that is no container")
+            raise WireError("it answered with something that is not a container")
         return container
 
     def healthy(self) -> str:

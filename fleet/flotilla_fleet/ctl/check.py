@@ -167,7 +167,7 @@ def findings(name: str, text: str | bytes) -> list[Finding]:
     except UnitNameError as exc:
         return [Finding(1, f"another name: {exc}", "one like web-1.service")]
     except UnitFileError as exc:
-        return [Finding(exc.line, f"what is no unit file: {exc.message}", "a line that systemd can read")]
+        return [Finding(exc.line, f"what is not a unit file: {exc.message}", "a line that systemd can read")]
     if not options:
         return [Finding(1, "an option, and has none", "what it runs, as ExecStart= in [Service]")]
     # etcdctl's commands of v3 are what they were

@@ -346,4 +346,4 @@ class Client(FleetApi):
         message = error_message(body)
         if status == 503:
             raise CtlError(f"fleetd cannot do this now: {message or 'it gave no reason'}")
-        raise CtlError(message or f"fleetd answered {status} without a reason; its log may tell")
+        raise CtlError(message or f"fleetd answered {status} without a reason; its log may say why")

@@ -121,7 +121,7 @@ COMMANDS = {
         (
             Flag("container", "", "name of the container; healthy, when it has a health check, or running"),
             Flag("port", 0, "port of the container; announced is the port of the machine that leads to it"),
-            Flag("linger", 1.0, "seconds from withdrawing to the end, in which others hear of it"),
+            Flag("linger", 1.0, "seconds from withdrawing to the end, in which others are notified"),
             Flag("docker", "/var/run/docker.sock", "socket of the container engine", completes="file"),
         ),
         example="fleetctl announce --container=web-1 --port=80 web web@1.service",
@@ -184,7 +184,7 @@ COMMANDS = {
     ),
     "explain": Command(
         "explain:command",
-        "tell why a unit is where it is, was moved or restarted, or is not placed",
+        "explain why a unit is where it is, was moved or restarted, or is not placed",
         "UNIT",
         example="fleetctl explain web@2",
         completes="wanted",
@@ -209,7 +209,7 @@ COMMANDS = {
         "REPOSITORY PLAYBOOK SETTINGS STATE",
         (
             Flag("branch", "main", "the branch"),
-            Flag("interval", 60.0, "seconds between two looks at the repository"),
+            Flag("interval", 60.0, "seconds between two polls of the repository"),
         ),
         example="fleetctl from-git https://git.example/shop.git site.yml SETTINGS STATE",
     ),
@@ -286,7 +286,7 @@ COMMANDS = {
     ),
     "notices": Command(
         "show:notices",
-        "list what needs your attention in the whole cluster; ends with 1 when there is anything",
+        "list what needs your attention in the whole cluster; exits with 1 if there is anything",
         "",
         (_fields("since,notice", "kind"), *_TABLE),
         example="fleetctl notices",

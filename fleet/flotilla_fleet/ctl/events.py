@@ -98,7 +98,7 @@ def events(session: Session, arguments: list[str]) -> int:
             stream = session.client.events()
             if stream is None:
                 session.client.machines()  # says why, if the server is away
-                raise UsageError("this fleetd does not tell what changes")
+                raise UsageError("this fleetd does not stream events")
             gone_since = None
             for line in stream.lines():
                 if line.strip():

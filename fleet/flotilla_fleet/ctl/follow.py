@@ -120,7 +120,7 @@ def read_template(path: str, in_unit: bool) -> list[Line]:
         try:
             options = parse_unit(text)
         except UnitFileError as exc:
-            raise CtlError(f"{path} is no unit file: {exc}") from None
+            raise CtlError(f"{path} is not a unit file: {exc}") from None
         text = "".join(f"{option.value}\n" for option in options if option.section == SECTION)
     if not text.strip():
         raise CtlError(f"the template {path} is empty" + (f": it has no section {SECTION}" if in_unit else ""))
@@ -188,7 +188,7 @@ def run(words: list[str]) -> str:
     except OSError as exc:
         return f"{words[0]}: {exc.strerror}"
     except subprocess.TimeoutExpired:
-        return f"{shlex.join(words)} did not end within {COMMAND_TIMEOUT:g} s"
+        return f"{shlex.join(words)} did not finish within {COMMAND_TIMEOUT:g} s"
     if done.returncode == 0:
         return ""
     said = " ".join(done.stdout.decode("utf-8", "replace").split())
@@ -200,7 +200,7 @@ def _announced(line: bytes) -> list[Json] | None:
     try:
         return list(json.loads(line)["announcements"]) if line.strip() else None
     except (ValueError, KeyError, TypeError):
-        raise CtlError(f"fleetd tells {line[:80]!r}, which makes no sense") from None
+        raise CtlError(f"fleetd returned {line[:80]!r}, which makes no sense") from None
 
 
 def _changes(session: Session, services: Sequence[str]) -> Iterator[list[Json] | None]:
@@ -232,7 +232,7 @@ def _once(session: Session, template: Sequence[Line], target: Target) -> int:
             tell(f"the file stays as it is: {exc}")
             return 0
         announced = []
-        tell(f"nothing is taken for announced: {exc}")
+        tell(f"assuming that nothing is announced: {exc}")
     target.write(render(template, announced))
     if target.refused:
         raise CtlError("the file was refused")

@@ -44,7 +44,7 @@ def general_help() -> str:
     lines += [f"  {name:<16} {command.text}" for name, command in COMMANDS.items() if not command.hidden]
     lines += ["", "Flags of all commands; each is also an environment variable, as FLEETCTL_ENDPOINT:"]
     lines += _flag_lines(GLOBAL_FLAGS)
-    lines += ["", "fleetctl help COMMAND tells more of one command."]
+    lines += ["", "fleetctl help COMMAND describes one command."]
     return "\n".join(lines)
 
 
@@ -55,7 +55,7 @@ def command_help(name: str) -> str:
         lines += ["", "Flags:", *_flag_lines(command.flags)]
     if command.example:
         lines += ["", "Example:", f"  {command.example}"]
-    lines += ["", "fleetctl help tells of the flags of all commands."]
+    lines += ["", "fleetctl help lists the flags of all commands."]
     return "\n".join(lines)
 
 

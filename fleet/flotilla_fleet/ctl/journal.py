@@ -280,7 +280,7 @@ class _Follower:
         quick = time.monotonic() - self._started.get(news.source, 0.0) < QUICK
         self._ends = self._ends + 1 if quick else 0
         if not self._streams and ((news.text and not self._heard) or self._ends > MOST_ENDS):
-            raise CtlError(news.text or f"the journal of {news.source.unit} breaks off again and again")
+            raise CtlError(news.text or f"the journal of {news.source.unit} keeps disconnecting")
 
     # main thread: where the units are
 

@@ -495,7 +495,7 @@ def _find(replica: Replica, moment: str) -> None:
     try:
         until = datetime.fromisoformat(moment).astimezone()
     except ValueError:
-        raise UsageError(f"{moment!r} is no time: give one such as 2026-12-20T10:00, or with its zone +01:00") from None
+        raise UsageError(f"{moment!r} is not a valid time: use 2026-12-20T10:00, or with its zone +01:00") from None
     backups = replica.backups()
     backup = chosen(backups, until)
     is_there = is_restored(replica.record, backup, until)

@@ -246,7 +246,7 @@ class Engine:
     def _enter(self, change: e.WatchEvent) -> None:
         if change.key == self.keys.leader:
             if change.revision > self._epoch:
-                raise LeaseLost(f"somebody else leads since revision {change.revision}")
+                raise LeaseLost(f"another machine leads since revision {change.revision}")
             return
         if self.image.watched(change) and self._matters(change):
             self._changed.set()

@@ -100,7 +100,7 @@ def _texts(value: Mapping[str, str]) -> dict[str, str]:
 def _moment(value: object) -> int:
     if isinstance(value, int) and 0 <= value < 2**40:
         return value
-    raise ValueError(f"{value!r} is no time")
+    raise ValueError(f"{value!r} is not a valid time")
 
 
 def _line(text: str) -> str:

@@ -148,7 +148,7 @@ class Notifier:
                 self._login.unlink(missing_ok=True)
             self._shown = text
         except OSError as exc:
-            log.warning("cannot tell logins of notices: %s", exc)
+            log.warning("cannot write the login notices: %s", exc)
 
     async def _lead(self, record: n.Record) -> None:
         if self._of_cluster is None:

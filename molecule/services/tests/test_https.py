@@ -89,7 +89,7 @@ def test_what_gets_no_certificate_changes_nothing(cluster: Cluster, pebble: Auth
     """Continues with what the first test has left. Hosts have no address, or the authority refuses them."""
     before, processes = cluster.unit_files(), main_processes(cluster)
     failed = cluster.play("https", *words(pebble, "typo.example"), "fails")
-    assert "docs.typo.example has no address in DNS: have its records in DNS lead" in " ".join(failed.output.split())
+    assert "docs.typo.example has no address in DNS: point its DNS records" in " ".join(failed.output.split())
     assert "Bring the units to fleet" not in failed.output
     failed = cluster.play("https", *words(pebble, BLOCKED), "fails")
     assert failed.code != 0

@@ -134,7 +134,7 @@ def parse_wanted(params: t.Mapping[str, t.Any]) -> Wanted:
         enabled = enabled is not False
     elif enabled:
         raise OptionError(
-            "users has no root with the role root, without which authentication cannot be switched on; add it"
+            "users has no root with the role root, without which authentication cannot be enabled; add it"
         )
     return Wanted(roles, users, enabled)
 
@@ -306,8 +306,8 @@ def logs_in(client: EtcdClient, name: str, password: str) -> bool:
     except EtcdError as error:
         if "no password user" in error.message:
             raise OptionError(
-                f"user {name} was made without a password, and etcd cannot give it one later; remove it and make it"
-                " anew, or leave password out"
+                f"user {name} was made without a password, and etcd cannot give it one later; remove it and create"
+                " it again, or leave password out"
             ) from None
         if error.code != FAILED_PRECONDITION and "authentication failed" not in error.message:
             raise

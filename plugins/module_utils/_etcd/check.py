@@ -44,7 +44,7 @@ def parse_limits(params: t.Mapping[str, t.Any]) -> Limits:
             raise OptionError(f"limits.{name} is {params[name]}; give 0 or more days")
     for name in ("quota", "disk"):
         if not 0 < params[name] <= 1:
-            raise OptionError(f"limits.{name} is {params[name]:g}; give a share above 0 and up to 1")
+            raise OptionError(f"limits.{name} is {params[name]:g}; give a fraction above 0 and up to 1")
     return Limits(params["certificate_days"], params["authority_days"], params["quota"], params["disk"])
 
 
@@ -74,7 +74,7 @@ def _hash_findings(view: View, details: t.Mapping[int, Detail]) -> list[str]:
     return [
         "members hold different data at one revision"
         f" ({'; '.join(f'{number:08x}: ' + ', '.join(names) for number, names in sorted(hashes.items()))}):"
-        " replace the one that is alone, with etcd_replace.yml"
+        " replace the one that differs, with etcd_replace.yml"
         for hashes in groups.values()
         if len(hashes) > 1
     ]

@@ -211,7 +211,7 @@ class EtcdClient:
         :raises OptionError: for an endpoint or a time that cannot be
         """
         if not endpoints:
-            raise OptionError("endpoints is empty; give the client URL of one member at least")
+            raise OptionError("endpoints is empty; give the client URL of at least one member")
         check_seconds("request_timeout", request_timeout)
         check_seconds("timeout", timeout)
         urls = [base_url("endpoints", endpoint) for endpoint in endpoints]
@@ -425,7 +425,7 @@ class EtcdClient:
                     failures[url] = self._failures[url]
                     if write and (isinstance(error, EtcdError) or error.sent):
                         raise EtcdUncertain(
-                            f"{error}; the write may have been done: read before it is tried again"
+                            f"{error}; the write may have succeeded: read the key before you retry"
                         ) from error
                 if self._deadline.passed:
                     break

@@ -71,15 +71,15 @@ class Token:
         if self.size is None:
             if not self.members:
                 return f"the token is unknown to the service: {fresh}"
-            return f"the token is burnt: {names} registered, but its size is gone; {fresh}"
+            return f"the token is unusable: {names} registered, but its size is gone; {fresh}"
         count = f"{len(self.members)}/{self.size} members"
         if self.size not in SIZES:
-            return f"the token is burnt: its size is {self.size}, and a cluster has 1, 3, 5, 7 or 9 members; {fresh}"
+            return f"the token is unusable: its size is {self.size}, and a cluster has 1, 3, 5, 7 or 9 members; {fresh}"
         clash = _clash(self.members)
         if clash:
-            return f"the token is burnt: {clash} registered twice, and etcd refuses to start so; {fresh}"
+            return f"the token is unusable: {clash} registered twice, and etcd refuses to start so; {fresh}"
         if self.status == "burnt":
-            return f"the token is burnt: it has {count} ({names}); {fresh}"
+            return f"the token is unusable: it has {count} ({names}); {fresh}"
         if self.status == "full":
             return f"the token already has {count} ({names}): tokens are for one cluster only, {fresh} for another"
         return (
@@ -179,7 +179,7 @@ class RegistryClient:
             if path == "_config/size":
                 if not re.fullmatch(r"-?[0-9]{1,9}", value):
                     raise DiscoveryError(
-                        f"the registry {self._where} has a size of the token that is no number; create a new token"
+                        f"the registry {self._where} has a size of the token that is not a number; create a new token"
                     )
                 size = int(value)
             elif path.startswith("members/"):
@@ -241,7 +241,7 @@ class DiscoveryClient:
                 raise reply.unusable("page in place of a token", _NO_PAGE_FIX) from None
             # not repeated: it may be a token after all, spelled in a way that etcd does not take
             raise DiscoveryError(
-                f"{reply.asked}: got {len(reply.body)} bytes that are no URL with a token of 32 hexadecimal digits;"
+                f"{reply.asked}: got {len(reply.body)} bytes that are not a URL with a token of 32 hexadecimal digits;"
                 " check that this is a discovery service"
             ) from None
         token = self.read(digits)
@@ -259,12 +259,12 @@ class DiscoveryClient:
         if sized is not None:
             value = sized.get("value")
             if not isinstance(value, str) or not re.fullmatch(r"-?[0-9]{1,9}", value):
-                raise self._strange("size that is no number")
+                raise self._strange("size that is not a number")
             size = int(value)
         listed = self._node(digits, "")
         nodes = [] if listed is None else listed.get("nodes") or []
         if not isinstance(nodes, list):
-            raise self._strange("list of members that is none")
+            raise self._strange("malformed member list")
         members = [self._registration(node) for node in nodes]
         return Token(size, tuple(sorted(members, key=lambda member: (member.order, member.id))))
 

@@ -136,7 +136,7 @@ def _parse_entry(entry: t.Any, number: int, default_state: str) -> Wanted:
     if state == "present":
         if prefix:
             raise OptionError(f"{name} has prefix=true, which only goes with state=absent; leave it out")
-        ttl = _parse_number(name, entry, "ttl", "the seconds that the key is to live, or 0 for no end")
+        ttl = _parse_number(name, entry, "ttl", "the seconds that the key is to live, or 0 for no expiry")
         return Wanted(encoded(name, "key", key), _parse_value(name, entry), ttl=ttl, condition=condition)
     given = [field for field in (*_VALUE_FIELDS, "ttl") if entry.get(field) is not None]
     if given:
@@ -155,7 +155,7 @@ def _parse_key(entry: dict[str, t.Any], number: int) -> str:
         )
     key = entry.get("key")
     if not isinstance(key, str) or not key:
-        raise OptionError(f"entry {number} of keys has {_kind(key)} as its key; give a text that is not empty")
+        raise OptionError(f"entry {number} of keys has {_kind(key)} as its key; give a non-empty string")
     return key
 
 
@@ -297,6 +297,6 @@ def unexpected_words(entries: t.Sequence[Wanted], stored: Stored, *, show: bool,
     more = f" (and {len(entries) - 1} more keys)" if len(entries) > 1 else ""
     return (
         f"keys entry {printable(text_or_base64(entry.key))!r} {seen}, and its {asked}{more}:"
-        f" {'nothing was written' if first else 'it is left alone'}; read the key and decide anew,"
+        f" {'nothing was written' if first else 'it is left alone'}; read the key and decide again,"
         " or set on_mismatch=skip"
     )

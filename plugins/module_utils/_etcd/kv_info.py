@@ -25,7 +25,7 @@ def query(
         raise OptionError(f"limit is {limit}; give 0 for all keys, or a number greater than 0")
     for option, names in (("keys", keys), ("prefixes", prefixes)):
         if "" in names:
-            raise OptionError(f"{option} has an empty entry; give a text that is not empty")
+            raise OptionError(f"{option} has an empty entry; give a non-empty string")
     by_key: dict[bytes, KeyValue] = {}
     named = [encoded("keys", "key", key) for key in dict.fromkeys(keys)]
     single, revision = client.read_keys(named, keys_only=keys_only)

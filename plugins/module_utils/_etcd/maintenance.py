@@ -61,7 +61,7 @@ def parse_wanted(params: t.Mapping[str, t.Any]) -> Wanted:
     if params["keep_revisions"] is not None and params["keep_revisions"] < 0:
         raise OptionError(f"keep_revisions is {params['keep_revisions']}; give 0 or more")
     if not 0 <= params["unused"] <= 1:
-        raise OptionError(f"unused is {params['unused']:g}; give a share from 0 to 1")
+        raise OptionError(f"unused is {params['unused']:g}; give a fraction from 0 to 1")
     return Wanted(
         keep=params["keep_revisions"],
         unused=params["unused"] if params["defragment"] else None,
@@ -116,9 +116,7 @@ class Maintenance:
         view = self._view()
         problems = problems_without_alarms(view)
         if problems and (wanted.unused is not None or wanted.keep is not None):
-            raise MaintenanceError(
-                f"nothing is done to a cluster that is not whole: {'; '.join(problems)}; see to that first"
-            )
+            raise MaintenanceError(f"maintenance needs a healthy cluster: {'; '.join(problems)}; fix that first")
         done = Done()
         if wanted.keep is not None:
             done.compacted = self._compact(wanted.keep)

@@ -115,11 +115,11 @@ def refuse_add(view: View, wanted: Wanted) -> str:
     if silent:
         return (
             f"{_named(silent)} does not answer: bring it back, or remove it first if it is gone for good;"
-            " a member is added to a whole cluster only"
+            " a member is added to a healthy cluster only"
         )
     learners = [member for member in view.members if member.is_learner]
     if wanted.learner and learners:
-        return f"{_named(learners)} is a learner still: promote it first, as etcd takes one at a time"
+        return f"{_named(learners)} is still a learner: promote it first, as etcd takes one at a time"
     return ""
 
 
@@ -194,7 +194,7 @@ class Members:
     def _must(self, view: View, wanted: Wanted) -> Member:
         member = find(view.members, wanted)
         if member is None:
-            raise MemberError(f"{wanted.shown} is none of the members ({_named(view.members)}); add it first")
+            raise MemberError(f"{wanted.shown} is not one of the members ({_named(view.members)}); add it first")
         return member
 
     def _present(self, view: View, wanted: Wanted) -> bool:
@@ -212,8 +212,8 @@ class Members:
             return True
         if wanted.id:
             raise MemberError(
-                f"{wanted.shown} is none of the members ({_named(view.members)}); correct id, or leave it out to add a"
-                " member, whose id etcd chooses"
+                f"{wanted.shown} is not one of the members ({_named(view.members)}); correct id, or leave it out to"
+                " add a member, whose id etcd chooses"
             )
         reason = "" if wanted.force else refuse_add(view, wanted)
         if reason:
@@ -264,7 +264,7 @@ class Members:
         member = self._must(view, wanted)
         leader = leader_of(view)
         if leader is None:
-            raise MemberError("the cluster has no leader now; see to a majority of its members first")
+            raise MemberError("the cluster has no leader now; restore quorum first")
         if leader.id == member.id:
             return False
         if member.is_learner or not _answers(view, member):

@@ -55,7 +55,7 @@ def unavailable(path: str, failures: t.Mapping[str, ClusterError]) -> EtcdUnavai
     # a certificate that one refuses is the likely reason of what the others do
     certain = [error.fix for error in failures.values() if isinstance(error, HttpError) and error.kind == "tls"]
     fixes = set(certain[:1]) or {getattr(error, "fix", "") for error in failures.values()}
-    fix = fixes.pop() if len(fixes) == 1 else "check that a majority of the members runs, and that the URLs are theirs"
+    fix = fixes.pop() if len(fixes) == 1 else "check that a quorum of members is running, and that the URLs are theirs"
     return EtcdUnavailable(f"no endpoint answered POST /v3{path} ({told}); {fix}")
 
 
@@ -88,7 +88,7 @@ def refusal(reply: Reply) -> HttpError | EtcdError:
     code = inner.get("code", inner.get("grpc_code"))
     message = inner.get("message") or inner.get("error")
     if isinstance(code, bool) or not isinstance(code, int) or not isinstance(message, str):
-        return reply.unusable("JSON object that is no error of etcd")
+        return reply.unusable("JSON object that is not an etcd error")
     return EtcdError(reply.asked, code, printable(message), _fix(code, message))
 
 
@@ -119,7 +119,7 @@ def _fix(code: int, message: str) -> str:
     return {
         PERMISSION_DENIED: "grant the user a role that allows it",
         RESOURCE_EXHAUSTED: "the members are overloaded or full; try again, or look at their alarms",
-        UNAVAILABLE: "check that a majority of the members runs and that they reach each other",
-        DEADLINE_EXCEEDED: "check that a majority of the members runs and that they reach each other",
+        UNAVAILABLE: "check that a quorum of members is running and that they reach each other",
+        DEADLINE_EXCEEDED: "check that a quorum of members is running and that they reach each other",
         UNAUTHENTICATED: "give username and password",
     }.get(code, "check the request against what etcd's version allows")

@@ -55,7 +55,7 @@ def verify(path: str) -> Snapshot:
         size = os.path.getsize(path)
         if size % _PAGE != _SUM or size < _PAGE:
             raise SnapshotError(
-                f"{path} has {size} bytes, so it is no whole snapshot of etcd (pages of {_PAGE} bytes and a sum of"
+                f"{path} has {size} bytes, so it is not a complete etcd snapshot (pages of {_PAGE} bytes and a sum of"
                 f" {_SUM}): give a file that etcd_snapshot or 'etcdctl snapshot save' wrote"
             )
         left = size - _SUM
@@ -256,7 +256,7 @@ def restore(wanted: Restore, snapshot: Snapshot, run: RunCommand) -> str:
         code, out, errors = run(arguments)
         if code != 0:
             last = (errors.strip() or out.strip()).splitlines()[-1:]
-            raise SnapshotError(f"the restore of {wanted.snapshot} failed: {printable(' '.join(last))}; see its words")
+            raise SnapshotError(f"the restore of {wanted.snapshot} failed: {printable(' '.join(last))}; see its output")
         record = json.dumps({**wanted.record, "sha256": snapshot.sha256}, sort_keys=True).encode()
         files.write(os.path.join(wanted.data_dir, _RECORD), record, 0o600, (owner.st_uid, owner.st_gid))
         for folder, _folders, names in os.walk(target):
@@ -279,8 +279,7 @@ def parse_restore(params: t.Mapping[str, t.Any]) -> Restore:
         raise OptionError("initial_cluster has a member without a URL; give a mapping of names to peer URLs")
     if params["name"] not in members:
         raise OptionError(
-            f"name {printable(params['name'])!r} is none of initial_cluster ({', '.join(sorted(members))});"
-            " add it there"
+            f"name {printable(params['name'])!r} is not in initial_cluster ({', '.join(sorted(members))}); add it there"
         )
     return Restore(
         snapshot=params["path"],

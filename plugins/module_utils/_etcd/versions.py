@@ -234,7 +234,7 @@ def upgrade_problems(present: t.Mapping[str, str], target: str) -> list[str]:
     """
     wanted = parse(target)
     if wanted is None:
-        return [f"the version to go to is {target!r}: give one such as {DEFAULT}"]
+        return [f"the target version is {target!r}: give one such as {DEFAULT}"]
     silent = sorted(name for name, version in present.items() if parse(version) is None)
     if silent:
         return [f"the version of {', '.join(silent)} is not known: bring all members up first"]
@@ -245,7 +245,7 @@ def upgrade_problems(present: t.Mapping[str, str], target: str) -> list[str]:
     oldest, newest = minors[0], minors[-1]
     if wanted[0] != newest[0] or wanted[:2] < oldest or (wanted[:2] < newest and len(minors) == 1):
         return [
-            f"members run etcd {newest[0]}.{newest[1]}, and its data are not readable for {target}: stay on"
+            f"members run etcd {newest[0]}.{newest[1]}, and its data cannot be read by {target}: stay on"
             f" {newest[0]}.{newest[1]} or later, or restore a snapshot into a new cluster of {target}"
         ]
     if wanted[1] > oldest[1] + 1:

@@ -157,7 +157,7 @@ def duration(key: str, text: str) -> float:
 
 def _not_negative(key: str, value: float) -> float:
     if not 0 <= value < 1e9:
-        raise ConfigError(f"{key} is {value}; allowed is a number of seconds from 0 on")
+        raise ConfigError(f"{key} is {value}; allowed is a number of seconds (0 or greater)")
     return value
 
 
@@ -201,7 +201,7 @@ def servers(key: str, text: str) -> tuple[str, ...]:
         try:
             urls = json.loads(text)
         except ValueError as exc:
-            raise ConfigError(f"{key} is {text!r}, which begins like a JSON list and is none: {exc}") from None
+            raise ConfigError(f"{key} is {text!r}, which begins like a JSON list but is invalid: {exc}") from None
     else:
         urls = [part.strip() for part in text.split(",")]
     urls = tuple(str(url) for url in urls if url)

@@ -33,7 +33,7 @@ def check_machines(machines: t.Iterable[str]) -> None:
     """:raises OptionError: for what is no machine id"""
     for machine in machines:
         if not is_machine_id(machine):
-            raise OptionError(f"machines has {machine!r}, which is no machine id; give 32 hexadecimal digits")
+            raise OptionError(f"machines has {machine!r}, which is not a machine id; give 32 hexadecimal digits")
 
 
 class Left(t.NamedTuple):

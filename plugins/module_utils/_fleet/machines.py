@@ -65,7 +65,7 @@ def plan(machine: Machine, drained: bool | None, metadata: t.Mapping[str, t.Any]
         if not _KEY.fullmatch(key):
             raise OptionError(f"metadata has the key {printable(key)!r}; a key has letters, digits and _.- only")
         if isinstance(value, (bool, list, dict)):
-            raise OptionError(f"metadata has {value!r} for {key}; give text, which for true and false is in quotes")
+            raise OptionError(f"metadata has {value!r} for {key}; give a string, and quote true and false")
     wanted = {key: "" if value is None else str(value) for key, value in metadata.items()}
     return Plan(
         drain=drained if drained is not None and drained != machine.draining else None,

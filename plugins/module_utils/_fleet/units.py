@@ -115,7 +115,7 @@ def parse_units(params: t.Mapping[str, t.Any]) -> list[WantedUnit]:
             raise OptionError(f"unit {unit.name} is given twice; keep one of them")
         if late := sorted(unit.after - names):
             raise OptionError(
-                f"unit {unit.name} comes after {late[0]}, which does not stand before it; change their order"
+                f"unit {unit.name} comes after {late[0]}, which is not listed before it; change their order"
             )
         names.add(unit.name)
     return wanted
@@ -146,7 +146,7 @@ def _parse_unit(entry: t.Mapping[str, t.Any], state: str) -> WantedUnit:
         check_options(options)
         check_requirements(options)
     except UnitFileError as error:
-        raise OptionError(f"the content of unit {name} is no unit file: {error}; correct it") from error
+        raise OptionError(f"the content of unit {name} is not a unit file: {error}; correct it") from error
     return WantedUnit(name, state, tuple(options), after)
 
 

@@ -44,7 +44,7 @@ def run(
     except OSError as error:
         return CommandResult(126, "", f"{argv[0]}: {error.strerror}")
     except subprocess.TimeoutExpired:
-        return CommandResult(124, "", f"{argv[0]} did not end within {timeout:g} s")
+        return CommandResult(124, "", f"{argv[0]} did not finish within {timeout:g} s")
     return CommandResult(
         done.returncode, done.stdout.decode("utf-8", "replace"), done.stderr.decode("utf-8", "replace")
     )

@@ -56,7 +56,7 @@ def _merged(spec: FileSpec, original: PathState) -> FileSpec:
     patch = json.loads(spec.content)
     try:
         settings = json.loads(original.content or b"{}")
-        problem = "" if isinstance(settings, dict) else f"a {type(settings).__name__} and no object"
+        problem = "" if isinstance(settings, dict) else f"a {type(settings).__name__} instead of an object"
     except ValueError as error:
         settings, problem = {}, f"no JSON ({error})"
     if problem:

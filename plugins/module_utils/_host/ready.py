@@ -46,7 +46,7 @@ def url_problem(url: str) -> str | None:
     try:
         scheme, host, port, _path = _split_url(url)
     except ValueError:
-        return f"ready: url {url!r} has no number as its port"
+        return f"ready: url {url!r} has a non-numeric port"
     if scheme not in ("http", "https") or not host or not 0 < port < 65536 or "@" in host:
         return f"ready: url {url!r} must look like https://host:port/path, without credentials"
     return None
@@ -125,7 +125,7 @@ def try_check(check: t.Mapping[str, t.Any], left: float = 60) -> str | None:
         return _command(check, timeout)
     except OSError as error:  # ssl.SSLError and timeouts are OSErrors
         reason = error.strerror or str(error) or type(error).__name__
-        return f"{reason}; let no firewall be in between" if check["type"] == "tcp" else reason
+        return f"{reason}; check that no firewall blocks it" if check["type"] == "tcp" else reason
 
 
 def wait_ready(

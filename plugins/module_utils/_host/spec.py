@@ -136,7 +136,7 @@ ARGUMENTS: dict[str, t.Any] = {
 
 def _path(value: str, option: str) -> str:
     if not value.startswith("/") or value == "/" or os.path.normpath(value) != value or "\0" in value:
-        raise ValueError(f"{option}: {value!r} must be an absolute path without '..', doubled or closing slashes.")
+        raise ValueError(f"{option}: {value!r} must be an absolute path without '..', doubled or trailing slashes.")
     return value
 
 
@@ -153,7 +153,7 @@ def _mode(value: str, option: str) -> int:
 def _unit(value: str, option: str) -> str:
     if len(value) > 255 or not UNIT_NAME.match(value):
         raise ValueError(
-            f"{option}: {value!r} is no name of a systemd unit such as 'etcd.service'; give it with its type."
+            f"{option}: {value!r} is not a systemd unit name such as 'etcd.service'; give it with its type."
         )
     return value
 
@@ -161,7 +161,7 @@ def _unit(value: str, option: str) -> str:
 def _account(value: str, option: str) -> str:
     if not ACCOUNT_NAME.match(value):
         raise ValueError(
-            f"{option}: {value!r} is no name of a system account; use up to 32 lower-case letters, digits, '-' and '_'."
+            f"{option}: {value!r} is not a valid account name; use up to 32 lower-case letters, digits, '-' and '_'."
         )
     return value
 
@@ -174,7 +174,7 @@ def _patch(item: t.Mapping[str, t.Any], option: str) -> bytes:
         except ValueError:
             patch = None
         if not isinstance(patch, dict):
-            raise ValueError(f"{option}: merge needs a content that is an object in JSON.")
+            raise ValueError(f"{option}: merge needs content that is a JSON object.")
     return content
 
 
@@ -212,7 +212,7 @@ def _unpack(packed: str, option: str) -> dict[str, t.Any]:
     except (ValueError, zlib.error):
         files = None
     if not isinstance(files, dict):
-        raise ValueError(f"{option}: packed is no JSON object that was compressed with zlib and written in base64.")
+        raise ValueError(f"{option}: packed is not a zlib-compressed, base64-encoded JSON object.")
     return files
 
 

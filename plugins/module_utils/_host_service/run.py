@@ -97,7 +97,7 @@ class Service:
     def planned(self) -> Plan:
         """The plan; `look` comes first."""
         if self.plan is None:
-            raise ValueError(f"{self.name}: nothing was looked at yet.")
+            raise ValueError(f"{self.name}: nothing has been checked yet.")
         return self.plan
 
     def look(self, states: t.Mapping[str, UnitState]) -> None:

@@ -116,7 +116,7 @@ def load_bundle(pem: bytes, what: str) -> list[x509.Certificate]:
     except ValueError as exc:
         raise PkiError(f"{what} holds a certificate that cannot be read: {exc}") from exc
     if not certificates:
-        raise PkiError(f"{what} holds no certificate in PEM form")
+        raise PkiError(f"{what} holds no PEM certificate")
     return certificates
 
 
@@ -337,7 +337,7 @@ def _faults_of_time(
     if (wanted.signs and not last) or (wanted.lasting and authority is None):
         yield f"it is to end with {wanted.authority}"
     if valid_until(certificate) - now < datetime.timedelta(days=0 if last else renew_days):
-        yield f"it ends on {valid_until(certificate):%Y-%m-%d}, in less than {renew_days} days"
+        yield f"it expires on {valid_until(certificate):%Y-%m-%d}, in less than {renew_days} days"
 
 
 def _general_name(san: str) -> x509.GeneralName:

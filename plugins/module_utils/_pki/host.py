@@ -219,7 +219,7 @@ class Pair:
             path = self.pending_path
             key = self._key(path)
         if key is None:
-            raise PkiError(f"{what} belongs to no private key on this host: ask for a request first")
+            raise PkiError(f"{what} belongs to no private key on this host: create a signing request first")
         reasons = _pki.faults([certificate], self.wanted, key, authority, now, 0)
         if reasons:
             raise PkiError(f"{what} cannot be installed: {'; '.join(reasons)}")
@@ -266,7 +266,7 @@ def _ensure_authorities(params: t.Mapping[str, t.Any], store: Store, now: dateti
         signers[name] = bundle[0]
         if _pki.valid_until(bundle[0]) < now:
             raise PkiError(
-                f"authority {name} ended on {_pki.valid_until(bundle[0]):%Y-%m-%d}: move its"
+                f"authority {name} expired on {_pki.valid_until(bundle[0]):%Y-%m-%d}: move its"
                 " certificate away on the controller, so that a new one is made, and allow the"
                 " replacement (replace_authorities, in role pki pki_replace_authorities)"
             )
@@ -288,7 +288,7 @@ def _refuse_stranger(
     if not trusted & {_pki.public_bytes(item) for item in bundle}:
         raise PkiError(
             f"{path} on this host is another authority {name} than the controller's. If revoke.yml has shut it"
-            " out, install the machine anew. Else restore the"
+            " out, install the machine again. Otherwise restore the"
             " directory of authorities that this cluster was made with, or allow the replacement"
             " (replace_authorities, in role pki pki_replace_authorities) and accept that members do"
             " not trust one another until all have it"
@@ -329,7 +329,7 @@ def install(described: t.Mapping[str, t.Any]) -> tuple[list[str], list[dict[str,
     result, diff = keep(checked(described), False)
     if result["requests"]:
         wishes = [f"{wish['name']} ({', '.join(wish['reasons'])})" for wish in result["requests"]]
-        raise PkiError(f"these certificates are to be signed first: {'; '.join(wishes)}")
+        raise PkiError(f"these certificates must be signed first: {'; '.join(wishes)}")
     return result["files_changed"], diff
 
 
@@ -341,7 +341,7 @@ def _refuse_contradictions(params: t.Mapping[str, t.Any]) -> None:
         if options["authority"] not in known:
             raise PkiError(
                 f"certificate {options['name']} names authority {options['authority']!r},"
-                f" which is none of 'authorities' ({', '.join(sorted(known)) or 'empty'})"
+                f" which is not one of 'authorities' ({', '.join(sorted(known)) or 'empty'})"
             )
     names = [*known, *(options["name"] for options in params["certificates"])]
     twice = sorted({name for name in names if names.count(name) > 1})
@@ -349,7 +349,7 @@ def _refuse_contradictions(params: t.Mapping[str, t.Any]) -> None:
         raise PkiError(f"{', '.join(twice)} is described more than once, and has one file: rename all but one")
     strangers = set(params["signed"]) - set(names[len(known) :])
     if strangers:
-        raise PkiError(f"'signed' holds {', '.join(sorted(strangers))}, which is none of 'certificates'")
+        raise PkiError(f"'signed' holds {', '.join(sorted(strangers))}, which is not one of 'certificates'")
 
 
 def _carry_out(
@@ -372,15 +372,15 @@ def _carry_out(
     made = {user.name for user in users}
     for path, kind, name in unknown_owners(keys, {*known, *made}, {*groups, *desired.groups}):
         raise PkiError(
-            f"the key of certificate {os.path.basename(path)[:-4]} shall belong to {kind} {name!r},"
-            " which does not exist on this host: name it in 'users' or install what brings it"
+            f"the key of certificate {os.path.basename(path)[:-4]} must belong to {kind} {name!r},"
+            " which does not exist on this host: name it in 'users' or install the package that creates it"
         )
     plan = plan_host(desired, Observed(paths=store.paths, users=known, groups=groups))
     if plan.problems:
         raise PkiError(" ".join(plan.problems).rstrip("."))
     if is_new and plan.directories and os.path.isdir(folder.path) and files.inside(folder.path):
         raise PkiError(
-            f"{folder.path} holds files of others, and would have to belong to root and be open to all (0755): give"
+            f"{folder.path} holds unrelated files, and would have to belong to root and be open to all (0755): give"
             " another directory (in role pki pki_host_directory)"
         )
     if not store.dry:

@@ -112,7 +112,7 @@ def issue(settings: Settings, pem: bytes, now: datetime.datetime) -> bytes:
         raise pki.PkiError("its machine has left the cluster: add it to the inventory again and run site.yml")
     if pki.organizations_of(old[0]) and key not in settings.known:
         # a person's, perhaps: what gives power over units is to end when nobody says otherwise
-        raise pki.PkiError("it gives a role to its holder, who is no host of the inventory: make a new one")
+        raise pki.PkiError("it gives a role to its holder, who is not in the inventory: make a new one")
     for name, above in settings.issuers.items():
         signer = pki.load_bundle(settings.read(f"{name}.crt"), name)[0]
         # While an authority is replaced, two are trusted: only the controller lets a machine pass to the new one.

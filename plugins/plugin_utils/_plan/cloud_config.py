@@ -89,10 +89,7 @@ def problems_of(settings: CloudConfig, host: Host, cluster: Cluster, reached: st
         yield (f"the address of {host.name} is not known: set cloud_config_address, or make ansible_host an IP address")
     for name, value in (("etcd_source", "release"), ("fleet_python", "venv")):
         if host.values[name] == value:
-            yield (
-                f"{name} asks for what only a play can do: leave it as it is by default for a first boot, and run"
-                " site.yml with it afterwards"
-            )
+            yield f"{name} needs a play: keep its default for the first boot, and run site.yml with it afterwards"
     etcd, fleet = host.values["etcd_group"], host.values["fleet_group"]
     if host.name not in [*cluster.group(etcd), *cluster.group(fleet)]:
         yield (

@@ -138,7 +138,7 @@ def _left(host: Host, cluster: Cluster, roles: t.Collection[str]) -> t.Iterator[
         yield from strangers([], [{"name": host.values["etcd_name"], "joined": True}], groups["etcd"])
     if "fleet" in left and "fleet_at_boot" in has:
         yield (
-            f"{host.name} runs fleet and is no host of the group {groups['fleet']}: put it back into the group, or run"
+            f"{host.name} runs fleet and is not in the group {groups['fleet']}: put it back into the group, or run"
             " 'systemctl disable --now fleet.socket fleet.service' there, which moves its units to other machines"
         )
 

@@ -116,7 +116,7 @@ def _open(project: Project, described: t.Iterable[t.Mapping[str, t.Any]], host: 
     if not names or host.values["firewall_enabled"]:
         return []
     return [
-        f"{', '.join(names)} can be reached by whoever reaches the machines, also without ports or with ports at"
+        f"{', '.join(names)} can be reached by anyone who reaches the machines, also without ports or with ports at"
         " 127.0.0.1: docker publishes each at a port of its choice, for the other machines. Unless their network is"
         " closed, set firewall_enabled to true in the inventory and run site.yml"
     ]

@@ -56,7 +56,7 @@ def kept(path: Path, keep: bool) -> str:
         password = "".join(secrets.choice(CHARACTERS) for index in range(LENGTH))
         return _made(path, password) if keep else password
     if not password:
-        raise ValueError(f"{path} is empty: write the password into it that etcd knows, or remove it for a new one")
+        raise ValueError(f"{path} is empty: write the password that etcd knows into it, or remove it for a new one")
     return password
 
 

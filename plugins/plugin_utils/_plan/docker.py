@@ -140,7 +140,7 @@ class Machine:
             yield f"docker_ready_timeout is {asked.ready_timeout}; give at least 1 second"
         if not IMAGE.fullmatch(asked.probe_image):
             yield (
-                f'docker_probe_image is "{asked.probe_image}", which is no name of an image such as flotilla/busybox:1'
+                f'docker_probe_image is "{asked.probe_image}", which is not an image name such as flotilla/busybox:1'
             )
         if self.file_text is not None:
             of_file = list(docker_values.text_problems(asked.daemon_file, self.file_text))
@@ -167,7 +167,7 @@ class Machine:
             yield from docker_values.engine_problems(self.engine_package, self.host.packages)
 
     def _engine_problems(self) -> t.Iterator[str]:
-        """Settings of engines that exclude one another."""
+        """Settings of engines that are mutually exclusive."""
         asked, user = self.asked, self.asked.rootless_user
         if self.podman and asked.listen:
             yield (
@@ -182,13 +182,13 @@ class Machine:
         if not user:
             return
         if not USER_NAME.fullmatch(user):
-            yield f'docker_rootless_user is "{user}", which is no name of a user such as containers'
+            yield f'docker_rootless_user is "{user}", which is not a user name such as containers'
         if user == "root":
-            yield 'docker_rootless_user is root; name another user, or "" for docker with the powers of root'
+            yield 'docker_rootless_user is root; name another user, or "" for docker running as root'
         if self.podman:
             yield (
-                "docker_rootless_user is set, but docker_engine is podman, whose containers are those of whoever calls"
-                " it: unset one of them"
+                "docker_rootless_user is set, but docker_engine is podman, whose containers belong to the calling"
+                " user: unset one of them"
             )
         if asked.listen:
             yield (

@@ -28,9 +28,9 @@ def text_problems(path: str, text: str) -> t.Iterator[str]:
     """A file that holds no object in JSON."""
     try:
         content = json.loads(text)
-        reason = "" if isinstance(content, dict) else f"which holds a {type(content).__name__} and no object"
+        reason = "" if isinstance(content, dict) else f"which holds a {type(content).__name__} instead of an object"
     except ValueError as error:
-        reason = f"which holds no JSON ({error})" if text else "which is not there or is empty"
+        reason = f"which is not valid JSON ({error})" if text else "which is missing or empty"
     if reason:
         yield f"docker_daemon_file is {path!r}, {reason}: give the path of a daemon.json on the controller"
 
@@ -52,8 +52,8 @@ def pool_problems(pool: t.Any) -> t.Iterator[str]:
     network = _network(base)
     if network is None or network.ip != network.network.network_address:
         yield (
-            f"docker_address_pools has the base {base!r}, which is no network: give one such as 10.200.0.0/16, whose"
-            " address has only zeros behind the prefix"
+            f"docker_address_pools has the base {base!r}, which is not a network: give one such as 10.200.0.0/16, with"
+            " no host bits set"
         )
         return
     size, shortest, longest = str(pool.get("size")), network.network.prefixlen, network.max_prefixlen
@@ -87,7 +87,7 @@ def network_problems(daemon: Daemon, networks: Networks) -> t.Iterator[str]:
     for number, (name, text) in enumerate(wanted):
         for _other_name, other in wanted[:number]:
             if _network(text).network.overlaps(_network(other).network):
-                yield f"{name} {text}, which overlaps {other}, of which containers get addresses as well: keep one"
+                yield f"{name} {text}, which overlaps {other}, which also supplies container addresses: keep one"
         yield from _taken(name, text, networks)
 
 
@@ -118,18 +118,18 @@ def registry_problems(registries: t.Sequence[t.Mapping[str, t.Any]]) -> t.Iterat
     for name, registry in zip(names, registries):
         if not REGISTRY.match(name):
             yield (
-                f"docker_registries has the name {name!r}: give it as images begin with it, such as"
+                f"docker_registries has the name {name!r}: give it as it appears in image names, such as"
                 " registry.example:5000, without a scheme and a path"
             )
         if bool(registry.get("username")) != bool(registry.get("password")):
             missing = "password" if registry.get("username") else "username"
             yield f"docker_registries: {name} has no {missing}: give both username and password, or neither"
         if ":" in str(registry.get("username") or ""):
-            yield f"docker_registries: the username of {name} holds a colon, which no username of a registry can"
+            yield f"docker_registries: the username of {name} contains a colon, which registries do not allow"
         authority = str(registry.get("ca") or "")
         if authority and "-----BEGIN CERTIFICATE-----" not in authority:
             yield (
-                f"docker_registries: the ca of {name} is no certificate in PEM form: give its text, for example by"
+                f"docker_registries: the ca of {name} is not a PEM certificate: give its text, for example by"
                 " lookup('ansible.builtin.file', PATH)"
             )
 
@@ -144,7 +144,7 @@ def mirror_problems(daemon: Daemon) -> t.Iterator[str]:
             yield f"docker_registry_mirrors has {mirror!r}: give a URL such as https://mirror.example"
         elif scheme == "http" and host not in insecure:
             yield (
-                f"docker_registry_mirrors has {mirror!r}, whose answers anybody on the way could replace: use https, or"
+                f"docker_registry_mirrors has {mirror!r}, whose responses could be altered in transit: use https, or"
                 f" name {host} in insecure-registries of docker_daemon as well"
             )
 
@@ -166,8 +166,8 @@ def listen_problems(daemon: Daemon, listen: str, addresses: t.Sequence[str]) -> 
         yield f"docker_listen is {listen!r}: give an address and a port such as 192.0.2.11:2376"
     elif addresses and (match.group(2) or match.group(3)) not in addresses:
         yield (
-            f"docker_listen is {listen!r}, whose address is none of the host's ({', '.join(addresses)}): whoever"
-            " reaches that port is root, so name the one address it is for"
+            f"docker_listen is {listen!r}, whose address is not one of the host's ({', '.join(addresses)}): access"
+            " to that port is root access, so name the one address it is for"
         )
     given = [key for key in TLS_KEYS if key in daemon]
     if given:

@@ -11,7 +11,7 @@ import typing as t
 
 from .hosts import Cluster, Controller, Host
 
-UNSEEN = ["it cannot be looked at, see above"]
+UNSEEN = ["it cannot be inspected, see above"]
 
 
 @dataclasses.dataclass(frozen=True)

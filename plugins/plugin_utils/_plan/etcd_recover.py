@@ -33,7 +33,7 @@ class Plan:
 def _problems(survivor: str, has_data: bool, quorum: bool) -> t.Iterator[str]:
     if quorum:
         yield (
-            "a majority of the members answers: there is nothing to recover; replace members with etcd_replace.yml, and"
+            "the cluster has quorum: there is nothing to recover; replace members with etcd_replace.yml, and"
             " add or remove them with etcd_scale.yml"
         )
     elif not has_data:
@@ -45,7 +45,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, seen: t.Mapping[s
 
     :arg seen: by host what M(flotilla.cluster.etcd_cluster_info) returned
     """
-    if problems := choice_problems(host, cluster, "etcd_recover_survivor", "the host whose data are to be kept"):
+    if problems := choice_problems(host, cluster, "etcd_recover_survivor", "the host whose data is to be kept"):
         return Plan(problems)
     survivor, token = host.values["etcd_recover_survivor"], host.values["etcd_token"]
     local = seen[survivor]["local"]

@@ -44,8 +44,8 @@ def plan(
     name, running = host.values["etcd_replace_host"], seen[host.name]["members"]
     if not running:
         problem = (
-            "no member of etcd answers, so none can be replaced: start etcd on the hosts that have data, or, when the"
-            " majority of them is gone for good, use etcd_recover.yml"
+            "no member of etcd answers, so none can be replaced: start etcd on the hosts that have data, or, when"
+            " quorum is lost for good, use etcd_recover.yml"
         )
         return Plan([problem])
     has_data = seen[name]["local"]["data"]

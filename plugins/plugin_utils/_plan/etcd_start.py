@@ -50,7 +50,7 @@ def strangers(
     for item in running:
         if item["joined"] and item["name"] not in [*names, *remove]:
             yield (
-                f"{item['name']} is a member and no host of the group {group}: put it back into the group, or remove it"
+                f"{item['name']} is a member and not in the group {group}: put it back into the group, or remove it"
                 f""" with etcd_scale.yml -e '{{"etcd_scale_remove": ["{item["name"]}"]}}'"""
             )
 
@@ -86,11 +86,11 @@ def _running(
         if entry is not None and peer_url(member, peer_port) not in entry["peer_urls"]:
             problems.append(moved(member, entry, peer_port))
         elif entry is None and member not in empty:
-            problems.append(f"{host} has data of a member that the cluster which runs does not know: {replace}")
+            problems.append(f"{host} has data of a member that the running cluster does not know: {replace}")
         elif entry is not None and member in empty and entry["joined"]:
             problems.append(
-                f"{host} has lost its data: it is member {entry['id']} of the cluster that runs, and would come back"
-                f" without what it agreed to; {replace}"
+                f"{host} has lost its data: it is member {entry['id']} of the running cluster, and would come back"
+                f" without its committed entries; {replace}"
             )
         if entry is None or entry.get("learner"):
             join.append(host)
@@ -114,7 +114,7 @@ def _new(
     absent = [member["host"] for member in members if member["host"] not in seen]
     if absent:
         problems.append(
-            f"{', '.join(absent)} of the etcd group take no part in this play and no etcd answers"
+            f"{', '.join(absent)} of the etcd group are not in this play and no etcd answers"
             " there: a new cluster needs all its members, so run without --limit and without serial"
         )
     formed = [
@@ -132,7 +132,7 @@ def _new(
         other = one["local"]["bootstrap"]
         if one["local"]["data"] and other and other != wanted:
             problems.append(
-                f"{host} had begun to form another cluster ({other}) than the inventory describes"
+                f"{host} had begun to form a different cluster ({other}) than the inventory describes"
                 f" ({wanted}): if it holds nothing of value, stop etcd and empty its data directory"
                 " there, then run again"
             )
@@ -172,7 +172,7 @@ def _unfinished(seen: t.Mapping[str, Seen]) -> list[str]:
         hosts.setdefault(one["local"].get("unfinished", ""), []).append(host)
     return [
         f"{playbook} was killed while it changed the data of etcd on {', '.join(names)}: run it again, as nothing else"
-        " knows which data are the ones to keep"
+        " knows which data to keep"
         for playbook, names in hosts.items()
         if playbook not in ("", JOINING)
     ]

@@ -36,7 +36,7 @@ def _before(token: Token, members: t.Sequence[Member], booting: bool) -> t.Itera
     others = [entry for entry in token["members"] if entry not in known]
     if others:
         names = ", ".join(map(_named, others))
-        yield f"the token is another cluster's: {names} registered with it; create a new one"
+        yield f"the token belongs to another cluster: {names} registered with it; create a new one"
     if known and not booting:
         hosts = ", ".join(ours[url] for entry in known for url in entry["peer_urls"] if url in ours)
         yield (
@@ -62,7 +62,7 @@ def _after(token: Token, members: t.Sequence[Member], running: t.Sequence[Runnin
     known = {member["peer_url"] for member in members}
     for entry in token["members"]:
         if not set(entry["peer_urls"]) & known:
-            yield f"{_named(entry)} registered with the token and is no host of the inventory"
+            yield f"{_named(entry)} registered with the token and is not in the inventory"
 
 
 def plan(

@@ -178,7 +178,7 @@ def problems(
         )
     if mine and addresses and _usable(mine["address"]) and mine["address"] not in addresses:
         sentences.append(
-            f"etcd_address of {host} is {mine['address']}, which is none of the host's addresses"
+            f"etcd_address of {host} is {mine['address']}, which is not one of the host's addresses"
             f" ({', '.join(sorted(addresses))})"
         )
     quorum = len(members) // 2 + 1
@@ -210,7 +210,7 @@ def choice_problems(host: Host, cluster: Cluster, variable: str, meant: str) -> 
     if name not in cluster.group(group):
         return [f"{variable} is {json.dumps(name)}: give {meant}, one of {', '.join(cluster.group(group))}"]
     if name not in cluster.playing:
-        return [f"{variable} is {name}, which has failed in this play: mend what is told above, and run again"]
+        return [f"{variable} is {name}, which has failed in this play: fix the errors above, and run again"]
     return []
 
 

@@ -48,7 +48,7 @@ def metadata_problems(metadata: t.Mapping[str, t.Any]) -> t.Iterator[str]:
     for key, value in metadata.items():
         if isinstance(value, bool) or not isinstance(value, (str, int, float)):
             # true would become "True", which no unit asks for
-            yield f"fleet_metadata has {value!r} for {key}, and metadata are text: put it in quotes"
+            yield f"fleet_metadata has {value!r} for {key}, and metadata values are strings: quote it"
 
 
 def configuration_problems(configuration: t.Mapping[str, t.Any]) -> t.Iterator[str]:
@@ -78,7 +78,7 @@ def problems_of(
     if public_ip and addresses and public_ip not in addresses:
         known = ", ".join(addresses)
         problems.append(
-            f"fleet_public_ip of {host.name} is {public_ip}, which is none of the host's addresses ({known})"
+            f"fleet_public_ip of {host.name} is {public_ip}, which is not one of the host's addresses ({known})"
         )
     if settings.coreos_compat and not host.has_apt:
         problems.append("fleet_coreos_compat needs dpkg, which this system does not use: set it to false")

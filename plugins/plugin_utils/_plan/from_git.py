@@ -106,13 +106,13 @@ def _problems(
     if len(wanted) != 1:
         yield f"give one of {', '.join(PLAYBOOKS)}, as a path in the repository; there are {len(wanted)}"
     if not name:
-        yield f"{repository} says no name for the deployment: set service_group"
+        yield f"{repository} does not name the deployment: set service_group"
     if re.search(r"\s", repository) or repository.startswith("-"):
         yield f'repository is "{repository}": give a URL that git clone takes'
     elif re.match(r"[a-z+]+://[^/@]*:[^/@]*@", repository):
-        yield "repository has a password in it, which everybody could read who sees units: give it in git_token"
+        yield "repository has a password in it, visible to anyone who can read units: give it in git_token"
     elif re.match(r"https?://[^/@]*@", repository) and not secrets["token"]:
-        yield "repository has a user's name without git_token: take it out, and if it is a token, give it in git_token"
+        yield "repository has a user name without git_token: take it out, and if it is a token, give it in git_token"
     if host and not secrets["key"]:
         yield f"{host} is reached by ssh: give the path of a deploy key that may read the repository in git_key"
     if host and not host_keys:

@@ -35,13 +35,13 @@ AT_BOOT = "/etc/systemd/system/multi-user.target.wants/flotilla-certificates.ser
 SETTINGS = "/etc/flotilla/renewal.json"
 PROGRAM = "/usr/lib/flotilla/pki"
 BY_HAND = (
-    "certificates end when nobody runs site.yml for months, as authorities from before ({}) do not let machines renew"
+    "certificates expire if nobody runs site.yml for months, as older authorities ({}) do not let machines renew"
     " them: run rotate_certs.yml with -e rotate_certs_authorities=true once; it restarts members of etcd one at a time"
 )
 
 
 def day_problems(days: int, renew_days: int, ca_days: int) -> t.Iterator[str]:
-    """Lifetimes that exclude one another."""
+    """Lifetimes that are mutually exclusive."""
     if not SHORTEST_DAYS <= days <= LONGEST_DAYS:
         yield f"pki_days is {days}: give {SHORTEST_DAYS} to {LONGEST_DAYS}"
     elif not 0 <= renew_days <= days - SHORTEST_DAYS:
@@ -63,7 +63,7 @@ def authority_problems(
     for name in dict.fromkeys(str(certificate["authority"]) for certificate in certificates):
         if name not in authorities:
             known = ", ".join(authorities)
-            yield f"a certificate names the authority {name}, which is none of pki_authorities ({known}): add it there"
+            yield f"a certificate names the authority {name}, which is not in pki_authorities ({known}): add it there"
 
 
 def key_problems(keys: t.Iterable[str], encrypted: bool, directory: str) -> t.Iterator[str]:

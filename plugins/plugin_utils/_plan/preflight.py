@@ -44,7 +44,7 @@ def system_problems(host: Host, systems: t.Mapping[str, t.Any]) -> t.Iterator[st
             f"the operating system is {shown} ({release['id']} {release['version_id'] or 'without version'});"
             f" supported are: {supported} (bootstrap_systems)."
             " To try this one at your own risk, set bootstrap_systems: {}"
-            + ("." if versions else ", and bootstrap_package_names for packages that Debian calls otherwise.")
+            + ("." if versions else ", and bootstrap_package_names for packages that Debian names differently.")
         )
     if host.facts["init"] != "systemd":
         yield f"process 1 is {host.facts['init']}, not systemd; fleet and the roles need a host booted with systemd."
@@ -73,8 +73,8 @@ def hostname_problems(name: str) -> t.Iterator[str]:
     """Form of a host name, after RFC 1123."""
     if len(name) > 253 or not all(LABEL.match(label) for label in name.split(".")):
         yield (
-            f"the name {name!r} is no host name: each part must be 1 to 63 letters, digits or '-', and start and end"
-            " with a letter or digit; set bootstrap_hostname or rename it."
+            f"the name {name!r} is not a valid host name: each part must be 1 to 63 letters, digits or '-', and start"
+            " and end with a letter or digit; set bootstrap_hostname or rename it."
         )
 
 

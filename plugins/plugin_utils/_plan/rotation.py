@@ -32,8 +32,8 @@ def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now:
     groups = [host.values["etcd_group"], host.values["fleet_group"]]
     left_out = dict.fromkeys(name for group in groups for name in cluster.group(group) if name not in cluster.playing)
     partial = (
-        f"{', '.join(left_out)} of the groups {' and '.join(groups)} take no part in this play: run it without --limit,"
-        " as all hosts have to trust one another all the while"
+        f"{', '.join(left_out)} of the groups {' and '.join(groups)} are not in this play: run it without --limit,"
+        " as all hosts must trust one another throughout"
     )
     note = f"{host.values['pki_directory']}/.rotation"
     return Plan([partial] if left_out else [], before or controller.text(note).strip() or now, note)

@@ -62,7 +62,7 @@ def _without_address(sites: t.Iterable[str], machines: Said) -> list[str]:
     """Sentences about host names that no machine finds."""
     unknown = [_told(lines, "unknown") for lines in machines.values() if lines]
     return [
-        f"{site} has no address in DNS: have its records in DNS lead to the machines of the proxy"
+        f"{site} has no address in DNS: point its DNS records at the machines of the proxy"
         for site in sites
         if unknown and all([site] in one for one in unknown)
     ]

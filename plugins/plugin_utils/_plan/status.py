@@ -131,7 +131,7 @@ def _is_bad(unit: Record, places: t.Sequence[Record]) -> bool:
 
 
 def _word(place: Record) -> str:
-    return "ending again and again" if place["sub"] == "auto-restart" else str(place["active"])
+    return "restarting repeatedly" if place["sub"] == "auto-restart" else str(place["active"])
 
 
 def looked_at(variables: Record) -> Record:
@@ -160,11 +160,11 @@ def _host_problems(host: Record, fleet_answers: bool) -> t.Iterator[str]:
         yield f"{host['name']} cannot be reached"
         return
     if host["user_id"]:
-        yield f"{host['name']} was looked at as user {host['user_id']}, not as root: set ansible_become: true"
+        yield f"{host['name']} was inspected as user {host['user_id']}, not as root: set ansible_become: true"
         return
     for name in SERVICES:
         if name in host["looping"]:
-            yield f"{host['name']}: {name} ends again and again: look at journalctl -u {name}"
+            yield f"{host['name']}: {name} keeps restarting: look at journalctl -u {name}"
     if host["docker"].get("problem"):
         yield f"{host['name']}: docker: {host['docker']['problem']}"
     if fleet_answers and host["docker"] and not host["in_fleet"]:

@@ -117,7 +117,7 @@ def problems(service: Description) -> list[str]:
     if not backup:
         return []
     sentences = [
-        f"backup and {key} exclude one another: save the volumes of what runs all the time"
+        f"backup and {key} are mutually exclusive: save the volumes of what runs all the time"
         for key in ("schedule", "once")
         if service.get(key)
     ]
@@ -125,8 +125,8 @@ def problems(service: Description) -> list[str]:
         sentences.append("backup needs volumes in which the service keeps data")
     if (service.get("constraints") or {}).get("sticky") and backup.get("restore"):
         sentences.append(
-            "backup.restore and constraints.sticky exclude one another: with the first the service moves and takes the"
-            " last backup along, with the second it waits for its machine"
+            "backup.restore and constraints.sticky are mutually exclusive: with the first the service moves and takes"
+            " the last backup along, with the second it waits for its machine"
         )
     if not CALENDAR.fullmatch(str(backup.get("times") or "daily")):
         sentences.append(

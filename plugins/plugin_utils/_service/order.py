@@ -25,12 +25,12 @@ def once_problems(service: Description) -> list[str]:
     if not service.get("once"):
         return []
     sentences = [
-        f"once and {key} exclude one another: what runs once is well when it ends with 0"
+        f"once and {key} are mutually exclusive: what runs once is well when it ends with 0"
         for key in ("schedule", "replicas", "health", "announce")
         if service.get(key)
     ]
     if service.get("restart") == "always":
-        sentences.append("once and restart: always exclude one another: use on-failure")
+        sentences.append("once and restart: always are mutually exclusive: use on-failure")
     return sentences
 
 

@@ -53,12 +53,12 @@ def _text_problems(service: Description) -> list[str]:
     problems = []
     check = (service.get("health") or {}).get("command")
     if isinstance(check, list) and len(check) == 1 and len(words := str(check[0]).split()) > 1:
-        problems.append(f'health.command is the one word "{check[0]}": give each by itself, as {json.dumps(words)}')
+        problems.append(f'health.command is the one word "{check[0]}": split it, as in {json.dumps(words)}')
     for option, value in _texts(service):
         text = str(value)
         if isinstance(value, bool) or not isinstance(value, (str, int, float)):
             shown = json.dumps(value, default=str)
-            problems.append(f"{option} is {shown}, which is no text: put what the container shall get in quotes")
+            problems.append(f"{option} is {shown}, which is not a string: quote the value")
         elif "\0" in text:
             problems.append(f"{option} has a null character, which a unit file cannot hold")
         elif SPECIFIER.search(text.replace("%%", "")):
@@ -71,7 +71,7 @@ def _number_problems(service: Description) -> list[str]:
     for part in ("health", "constraints"):
         numbers |= {f"{part}.{key}": value for key, value in (service.get(part) or {}).items()}
     return [
-        f"{key} is {value}: give a number from 0 on"
+        f"{key} is {value}: must be 0 or greater"
         for key, value in numbers.items()
         if isinstance(value, int) and value < 0
     ]
@@ -95,7 +95,7 @@ def _metadata_problems(option: str, texts: t.Iterable[str]) -> list[str]:
 
 def _environment_problems(service: Description) -> list[str]:
     problems = [
-        f'{option} holds "{key}", which is no name of a variable: leave out blanks, "=" and a "#" at its beginning'
+        f'{option} holds "{key}", which is not a variable name: leave out blanks, "=" and a "#" at its beginning'
         for option in ("environment", "secret_environment")
         for key in service.get(option) or {}
         if not ENVIRONMENT.fullmatch(str(key))
@@ -103,11 +103,11 @@ def _environment_problems(service: Description) -> list[str]:
     for key, value in (service.get("secret_environment") or {}).items():
         place = f"secret_environment[{key}]"
         if isinstance(value, bool) or not isinstance(value, (str, int, float)):
-            problems.append(f"{place} is no text: put what the container shall get in quotes")
+            problems.append(f"{place} is not a string: quote the value")
         elif not _units.is_line(str(value)):
             problems.append(
-                f"{place} has several lines, or more than {_units.LINE_MAX} bytes, which docker reads from no file of"
-                " variables: put it into one of files"
+                f"{place} has several lines, or more than {_units.LINE_MAX} bytes, which docker cannot read from an"
+                " env file: put it into one of files"
             )
     return problems
 
@@ -132,7 +132,7 @@ def _announce_problems(service: Description) -> list[str]:
         if int(match["host"] or 0) in ports and int(match["host"]) not in {int(one["container"]) for one in matches}
     ]
     if ports and service.get("schedule"):
-        problems.append("announce is for what answers all the time: a job with a schedule does not")
+        problems.append("announce is for long-running services, not for a job with a schedule")
     return problems
 
 
@@ -162,9 +162,9 @@ def _schedule_problems(service: Description) -> list[str]:
     if not _backup.CALENDAR.fullmatch(str(text)):
         problems.append(f'schedule is "{text}": give a calendar event of systemd, such as daily or *-*-* 03:30:00')
     if service.get("replicas") is not None:
-        problems.append("schedule and replicas exclude one another: a job runs once at its time, or on each machine")
+        problems.append("schedule and replicas are mutually exclusive: a job runs once at its time, or on each machine")
     if service.get("health"):
-        problems.append("schedule and health exclude one another: a job is well when it ends with 0")
+        problems.append("schedule and health are mutually exclusive: a job succeeds when it exits with 0")
     return problems
 
 
@@ -172,7 +172,7 @@ def problems_of(service: Description) -> list[str]:
     """What is wrong with one description, as sentences without the name of the service."""
     problems = []
     if not IMAGE.fullmatch(service["image"]):
-        problems.append(f'image is "{service["image"]}", which is no name of an image such as registry.example/web:1.2')
+        problems.append(f'image is "{service["image"]}", which is not an image name such as registry.example/web:1.2')
     replicas, constraints = service.get("replicas"), service.get("constraints") or {}
     if replicas is not None and not 0 <= replicas <= MOST_COPIES:
         problems.append(f"replicas is {replicas}: give 0 to {MOST_COPIES}")
@@ -182,7 +182,7 @@ def problems_of(service: Description) -> list[str]:
             " of the host: give ports without one"
         )
     if service.get("global") and replicas is not None:
-        problems.append(f"global and replicas exclude one another: {_ON_EACH}")
+        problems.append(f"global and replicas are mutually exclusive: {_ON_EACH}")
     if "health" in service and bool(service["health"].get("command")) == bool(service["health"].get("from_image")):
         problems.append("health needs either command, or from_image for the check that the image brings")
     problems += _port_problems(service) + _announce_problems(service) + _schedule_problems(service)
@@ -190,7 +190,7 @@ def problems_of(service: Description) -> list[str]:
     problems += _environment_problems(service) + _text_problems(service)
     if service.get("global"):
         problems += [
-            f"global and constraints.{key} exclude one another: {_ON_EACH}"
+            f"global and constraints.{key} are mutually exclusive: {_ON_EACH}"
             for key in FOR_COPIES
             if constraints.get(key)
         ]
@@ -198,7 +198,7 @@ def problems_of(service: Description) -> list[str]:
     resources = service.get("resources") or {}
     if resources.get("memory") and not SIZE.fullmatch(str(resources["memory"])):
         problems.append(
-            f'resources.memory is "{resources["memory"]}": give a number of bytes, or one with k, m or g behind it'
+            f'resources.memory is "{resources["memory"]}": give a number of bytes, or one with the suffix k, m or g'
         )
     if resources.get("cpus") is not None and not 0 < float(resources["cpus"]) <= 1024:
         problems.append(f"resources.cpus is {resources['cpus']}: give a number of processors above 0, such as 0.5")
@@ -216,7 +216,7 @@ def typed(title: str, descriptions: t.Sequence[t.Any], wrong: list[str]) -> list
         texts: list[str] = []
         fitted.append(_variables.fitted(keys, one, texts))
         texts += [
-            f"{key} holds bytes that are no UTF-8, which only files may: give a text"
+            f"{key} holds bytes that are not UTF-8, which only files may: give a text"
             for key, value in fitted[-1].items()
             if key not in ("files", "secret_environment")
             and NO_TEXT.search(json.dumps(value, ensure_ascii=False, default=str, skipkeys=True))

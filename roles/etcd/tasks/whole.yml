@@ -3,7 +3,7 @@
 - name: whole | Refuse a play without all members
   ansible.builtin.fail:
     msg: >-
-      {{ __etcd_left_out | join(', ') }} of the group {{ etcd_group }} takes no part in this play: run it without --limit,
+      {{ __etcd_left_out | join(', ') }} of the group {{ etcd_group }} is not in this play: run it without --limit,
       as it has to see all members
   when: __etcd_left_out | length > 0
   run_once: true

@@ -700,7 +700,7 @@ def published(rig: Rig, name: str = "u.service") -> UnitState:
     [
         (TEXT, Ended("dependency", "docker.service"), "docker.service, which it needs, did not start"),
         (TEXT, Ended("dependency"), "a unit, which it needs, did not start"),
-        ("[Unit]\nAssertPathExists=/x\n" + TEXT, Ended("assert"), "an assertion does not hold: AssertPathExists=/x"),
+        ("[Unit]\nAssertPathExists=/x\n" + TEXT, Ended("assert"), "an assertion failed: AssertPathExists=/x"),
         (
             "[Service]\nType=oneshot\nExecStart=/bin/true\n",
             Ended("dependency", "x.mount"),

@@ -73,7 +73,7 @@ const named = (text) => text?.replace(/\b[0-9a-f]{32}\b/g, machineName);
 
 const STANDINGS = {
   up: ["up", "running"], starting: ["busy", "starting"], ended: ["off", "ended"],
-  failed: ["bad", "failed"], looping: ["bad", "ends again and again"], refused: ["bad", "cannot start"],
+  failed: ["bad", "failed"], looping: ["bad", "keeps restarting"], refused: ["bad", "cannot start"],
 };
 
 /** Where a unit is, and how it does there: one place, or one for each machine of a global unit. */

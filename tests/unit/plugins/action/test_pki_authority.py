@@ -159,7 +159,7 @@ def forged(extra):
 )
 def test_a_host_gets_no_certificate_but_its_own(run, folder, request_pem, csr):
     run(authorities=["etcd-client-ca"])
-    with pytest.raises(AnsibleActionFail, match="the request of core-02 for etcd-client asks for another name or use"):
+    with pytest.raises(AnsibleActionFail, match="the request of core-02 for etcd-client asks for a name or usage"):
         run(requests={"core-01": asks(request_pem), "core-02": asks(csr)})
 
 
@@ -175,7 +175,7 @@ def test_requests_are_described_by_the_controller():
     wanted = {"name": "etcd-client", "common_name": ""}
     asked = {"name": "etcd-client", "csr": "", "certificate": {"name": "etcd-client", "common_name": "root"}}
     assert pki_request.described([asked], [wanted]) == [{**asked, "certificate": wanted}]
-    with pytest.raises(AnsibleActionFail, match="the host asks for etcd-peer, which is none of certificates"):
+    with pytest.raises(AnsibleActionFail, match="the host asks for etcd-peer, which is not in certificates"):
         pki_request.described([{**asked, "name": "etcd-peer"}], [wanted])
 
 

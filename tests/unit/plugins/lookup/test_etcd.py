@@ -81,7 +81,7 @@ def test_prefixes(serve):
 @pytest.mark.parametrize("plugin", [etcd, etcd_prefix])
 def test_what_cannot_be_is_one_sentence(plugin, monkeypatch):
     for term in ("", 5):
-        with pytest.raises(AnsibleLookupError, match="is no key of etcd"):
+        with pytest.raises(AnsibleLookupError, match="is not an etcd key"):
             run(plugin, "http://127.0.0.1:1", term)
     with pytest.raises(AnsibleLookupError, match="connection refused"):
         run(plugin, "http://127.0.0.1:1", "/a", timeout=1.0)

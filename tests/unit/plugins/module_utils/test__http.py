@@ -185,7 +185,7 @@ def unverified(message: str) -> ssl.SSLCertVerificationError:
     [
         (tls_error("WRONG_VERSION_NUMBER"), "tls", False, "does not speak TLS; correct the port, or use http://"),
         (tls_error("TLSV13_ALERT_CERTIFICATE_REQUIRED"), "tls", False, "it refused the TLS connection (tlsv13 alert"),
-        (tls_error("UNEXPECTED_EOF_WHILE_READING"), "closed", True, "closed before a whole answer had come"),
+        (tls_error("UNEXPECTED_EOF_WHILE_READING"), "closed", True, "closed before a complete response arrived"),
         (
             ssl.SSLEOFError(8, "EOF occurred in violation of protocol"),
             "closed",
@@ -200,7 +200,7 @@ def unverified(message: str) -> ssl.SSLCertVerificationError:
             "does not verify (certificate has expired); ca_cert must",
         ),
         (ConnectionRefusedError(errno.ECONNREFUSED, "x"), "refused", False, "connection refused"),
-        (ConnectionResetError(errno.ECONNRESET, "x"), "closed", True, "closed before a whole answer"),
+        (ConnectionResetError(errno.ECONNRESET, "x"), "closed", True, "closed before a complete response"),
         (socket.gaierror(-2, "x"), "dns", False, "the host name cannot be resolved"),
         (OSError(errno.EHOSTUNREACH, "No route to host"), "unreachable", False, "no route to host; check the address"),
         (ValueError("odd\nthing"), "answer", True, "no usable answer (odd thing)"),

@@ -90,28 +90,28 @@ def test_sizes_that_no_cluster_has_are_refused_before_anything_is_asked(run_modu
             [("cc", "core-01=https://192.0.2.9:2380"), core(1)],
             3,
             "burnt",
-            "the token is burnt: 'core-01' registered twice, and etcd refuses to start so; create a new one",
+            "the token is unusable: 'core-01' registered twice, and etcd refuses to start so; create a new one",
         ),
         (
             [("cc", "core-09=https://192.0.2.1:2380"), core(1)],
             3,
             "burnt",
-            "the token is burnt: 'https://192.0.2.1:2380' registered twice, and etcd refuses to start so; create a"
+            "the token is unusable: 'https://192.0.2.1:2380' registered twice, and etcd refuses to start so; create a"
             " new one",
         ),
         (
             [core(2), core(1)],
             1,
             "burnt",
-            "the token is burnt: it has 2/1 members (core-01, core-02); create a new one",
+            "the token is unusable: it has 2/1 members (core-01, core-02); create a new one",
         ),
         (
             [],
             4,
             "burnt",
-            "the token is burnt: its size is 4, and a cluster has 1, 3, 5, 7 or 9 members; create a new one",
+            "the token is unusable: its size is 4, and a cluster has 1, 3, 5, 7 or 9 members; create a new one",
         ),
-        ([core(1)], None, "burnt", "the token is burnt: core-01 registered, but its size is gone; create a new one"),
+        ([core(1)], None, "burnt", "the token is unusable: core-01 registered, but its size is gone; create a new one"),
     ],
 )
 def test_an_existing_token_is_told_in_one_sentence(run_module, serve, members, size, status, summary):
@@ -185,11 +185,11 @@ def test_a_service_that_keeps_what_it_was_told_to_delete_is_told(run_module, ser
         ({"status": 503, "answer": b""}, "answered status 503 (no text)"),
         ({"status": 301, "headers": {"Location": "https://elsewhere/"}}, "answered status 301"),
         ({"answer": b"<html>welcome"}, "status 200 with a page in place of a token ('<html>welcome')"),
-        ({"answer": b""}, "got 0 bytes that are no URL with a token"),
-        ({"answer": b"https://example.org/" + b"AB" * 16}, "got 52 bytes that are no URL with a token"),
-        ({"answer": b"\xff\xfe"}, "got 2 bytes that are no URL with a token"),
+        ({"answer": b""}, "got 0 bytes that are not a URL with a token"),
+        ({"answer": b"https://example.org/" + b"AB" * 16}, "got 52 bytes that are not a URL with a token"),
+        ({"answer": b"\xff\xfe"}, "got 2 bytes that are not a URL with a token"),
         ({"answer": b"x" * 2_000_000}, "the answer is larger than 1 MB"),
-        ({"hang_up": True}, "closed before a whole answer had come"),
+        ({"hang_up": True}, "closed before a complete response arrived"),
     ],
 )
 def test_any_other_answer_to_new_is_one_sentence(run_module, serve, answer, words):
@@ -210,11 +210,11 @@ def test_any_other_answer_to_new_is_one_sentence(run_module, serve, answer, word
         ),
         ([Exchange("GET", SIZE_PATH, status=404, answer={"errorCode": 300, "message": "no quorum"})], "no quorum"),
         ([Exchange("GET", SIZE_PATH, answer={"action": "get"})], "JSON object without a node"),
-        ([sized("three")], "answered a size that is no number"),
+        ([sized("three")], "answered a size that is not a number"),
         ([sized(3), Exchange("GET", f"/{DIGITS}", answer={"node": {"nodes": {}}})], "the token has 0/3"),
         (
             [sized(3), Exchange("GET", f"/{DIGITS}", answer={"node": {"nodes": {"a": 1}}})],
-            "a list of members that is none",
+            "a malformed member list",
         ),
         ([sized(3), Exchange("GET", f"/{DIGITS}", answer={"node": {"nodes": [3]}})], "a member without key and value"),
     ],
@@ -290,7 +290,7 @@ def test_the_members_of_a_token_of_an_etcd(run_module, serve):
     [
         (None, "the token is unknown to the service: create a new one"),
         (5, "the token is for 5 members, not for 3; create one for 3, or correct size"),
-        ("three", "has a size of the token that is no number"),
+        ("three", "has a size of the token that is not a number"),
     ],
 )
 def test_a_token_of_an_etcd_that_does_not_do(run_module, serve, size, words):

@@ -257,7 +257,7 @@ def test_a_write_that_stays_uncertain_fails_and_says_so(run_module, serve):
     rounds = [read(["/a"], {}), write([guard("/a", 0)], [put("/a", "x")], hang_up=True)] * 5
     result = run_module("etcd_kv", endpoints=[serve(*rounds).url], keys={"/a": "x"})
     assert result["failed"] is True
-    assert "the write may have been done: read before it is tried again" in result["msg"]
+    assert "the write may have succeeded: read the key before you retry" in result["msg"]
 
 
 def test_endpoints_are_tried_in_turn_and_the_good_one_is_kept(run_module, serve):
@@ -400,9 +400,9 @@ def test_no_leader_at_first_and_one_in_the_second_round(run_module, serve):
         ({"answer": {"responses": [{"response_range": 3}]}}, "field responses.response_range is not an object"),
         ({"answer": {"responses": [{"response_range": {"kvs": [{"key": "%"}]}}]}}, "kvs.key is not base64"),
         ({"answer": {"responses": [{"response_range": {"count": "9" * 40}}]}}, "count is not a 64-bit integer"),
-        ({"answer": {"error": "boom"}, "status": 503}, "JSON object that is no error of etcd"),
-        ({"answer": b"{}", "headers": {"Content-Length": "50"}}, "closed before a whole answer had come"),
-        ({"hang_up": True}, "closed before a whole answer had come"),
+        ({"answer": {"error": "boom"}, "status": 503}, "JSON object that is not an etcd error"),
+        ({"answer": b"{}", "headers": {"Content-Length": "50"}}, "closed before a complete response arrived"),
+        ({"hang_up": True}, "closed before a complete response arrived"),
     ],
 )
 def test_any_other_answer_is_one_sentence(run_module, serve, answer, words):

@@ -70,7 +70,7 @@ def test_removing(seen, which, words):
         (view(*VOTERS, silent=[2]), True, "m2 does not answer: bring it back, or remove it first"),
         (view(*VOTERS, member(4, joined=False, learner=True)), True, "was added and has not joined yet"),
         (view(*VOTERS, member(4, joined=False)), False, "was added and has not joined yet"),
-        (view(*VOTERS, member(4, learner=True)), True, "m4 is a learner still: promote it first"),
+        (view(*VOTERS, member(4, learner=True)), True, "m4 is still a learner: promote it first"),
     ],
 )
 def test_adding(seen, learner, words):
@@ -189,11 +189,11 @@ def test_a_member_that_is_none_is_told(run_module, serve, state):
     server = serve()
     server._script += look(server)
     result = run_module("etcd_member", endpoints=[server.url], name="m9", state=state)
-    assert result["msg"] == "m9 is none of the members (m1); add it first"
+    assert result["msg"] == "m9 is not one of the members (m1); add it first"
 
 
 def test_no_member_is_added_for_an_id_that_none_has(run_module, serve):
     server = serve()
     server._script += look(server)
     result = run_module("etcd_member", endpoints=[server.url], id="abc", peer_urls=["http://h9:2380"])
-    assert "member abc is none of the members (m1); correct id, or leave it out" in result["msg"]
+    assert "member abc is not one of the members (m1); correct id, or leave it out" in result["msg"]

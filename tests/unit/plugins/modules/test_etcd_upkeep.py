@@ -77,8 +77,8 @@ def test_without_a_majority_the_member_that_got_furthest_is_saved(run_module, se
     ("answer", "words"),
     [
         (lines(WHOLE[:1000], WHOLE[1001:] + b"x"), "is damaged"),
-        (lines(WHOLE[:1024]), "so it is no whole snapshot of etcd"),
-        (b"", "so it is no whole snapshot of etcd"),
+        (lines(WHOLE[:1024]), "so it is not a complete etcd snapshot"),
+        (b"", "so it is not a complete etcd snapshot"),
         (lines(WHOLE[:1024], error={"grpc_code": 14, "message": "etcdserver: no leader"}), "'etcdserver: no leader'"),
         (lines(WHOLE[:1024], error={"code": 13, "message": "disk gone"}), "'disk gone' (gRPC code 13)"),
         (b"<html>", "not JSON"),
@@ -157,7 +157,7 @@ def test_a_restore_needs_the_member_in_the_cluster(run_module, tmp_path):
     path.write_bytes(WHOLE)
     common = {"path": str(path), "state": "restored", "data_dir": str(tmp_path), "token": "t"}
     other = run_module("etcd_snapshot", name="m2", initial_cluster={"m1": "https://h1:2380"}, **common)
-    assert "name 'm2' is none of initial_cluster (m1)" in other["msg"]
+    assert "name 'm2' is not in initial_cluster (m1)" in other["msg"]
     none = run_module(
         "etcd_snapshot", name="m1", initial_cluster={"m1": "https://h1:2380"}, programs=["/nonexistent"], **common
     )
@@ -235,7 +235,7 @@ def test_a_cluster_that_is_not_whole_is_left_alone(run_module, serve):
     listed.answer["members"].append(silent)
     server._script += [listed, _status]
     result = run_module("etcd_maintenance", endpoints=[server.url], keep_revisions=0)
-    assert "nothing is done to a cluster that is not whole: m2 does not answer" in result["msg"]
+    assert "maintenance needs a healthy cluster: m2 does not answer" in result["msg"]
 
 
 RANGE = "/v3/kv/range"

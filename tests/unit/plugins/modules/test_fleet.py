@@ -633,11 +633,11 @@ def test_a_socket_that_nobody_listens_on_is_refused(run_module, serve, tmp_path)
         ({"name": "a b"}, "'a b.service' cannot be the name of a unit: "),
         ({"name": "a/b.service"}, "cannot be the name of a unit: "),
         ({"name": "t@.service", "content": TEXT}, "t@.service is a template, which cannot be launched"),
-        ({"name": "a", "content": "[Service\n"}, "the content of unit a.service is no unit file: line 1: "),
+        ({"name": "a", "content": "[Service\n"}, "the content of unit a.service is not a unit file: line 1: "),
         ({"name": "a", "content": "# nothing\n"}, "it holds no option"),
         (
             {"name": "a", "content": "[X-Fleet]\nMachineID=x\nGlobal=true\n"},
-            "is no unit file: MachineID cannot be used with Global",
+            "is not a unit file: MachineID cannot be used with Global",
         ),
         ({"units": [{"name": "a"}, {"name": "a.service"}]}, "unit a.service is given twice"),
         ({"units": [{"content": TEXT}]}, "missing required arguments: name found in units"),

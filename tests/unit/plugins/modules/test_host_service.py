@@ -706,7 +706,7 @@ def test_who_else_has_changed_the_settings_of_a_unit_that_dies_is_named(world: W
 def test_a_firewall_is_told_without_what_the_unit_says_of_it(world: World) -> None:
     world.systemd.journal = ["lost the connection"] * 15
     result = world.run(ready=[{"type": "tcp", "host": "127.0.0.1", "port": 1}], ready_timeout=1)
-    assert "port 1: Connection refused; let no firewall be in between" in result["msg"]
+    assert "port 1: Connection refused; check that no firewall blocks it" in result["msg"]
     assert "lost the connection" not in result["msg"]
 
 
@@ -854,7 +854,7 @@ def test_a_masked_unit_is_refused(world: World) -> None:
 @pytest.mark.parametrize(
     ("parameters", "message"),
     [
-        ({"name": "web"}, "name: 'web' is no name of a systemd unit such as 'etcd.service'; give it with its type."),
+        ({"name": "web"}, "name: 'web' is not a systemd unit name such as 'etcd.service'; give it with its type."),
         ({"files": [{"path": "/a/../b", "content": ""}]}, "files: '/a/../b' must be an absolute path without"),
         ({"files": [{"path": "/a/b", "content": "", "mode": "9"}]}, "files[/a/b]: mode '9' must be octal in quotes"),
         ({"files": [{"path": "/a/b", "content": "", "mode": "77777"}]}, "files[/a/b]: mode '77777' must be at most"),
@@ -867,14 +867,14 @@ def test_a_masked_unit_is_refused(world: World) -> None:
         ({"trees": [{"root": "/a", "files": {"/b": ""}}]}, "trees[/a]: '/b' must be a relative path inside the tree"),
         ({"trees": [{"root": "/a", "files": {}}]}, "trees[/a]: files is empty; a tree needs at least one file."),
         ({"trees": [{"root": "/a", "link": "0" * 12, "files": {"b": ""}}]}, "trees[/a]: link '000000000000' must be"),
-        ({"groups": [{"name": "a b"}]}, "groups: 'a b' is no name of a system account"),
-        ({"users": [{"name": "-rm"}]}, "users: '-rm' is no name of a system account"),
-        ({"sockets": ["x"]}, "sockets: 'x' is no name of a systemd unit"),
+        ({"groups": [{"name": "a b"}]}, "groups: 'a b' is not a valid account name"),
+        ({"users": [{"name": "-rm"}]}, "users: '-rm' is not a valid account name"),
+        ({"sockets": ["x"]}, "sockets: 'x' is not a systemd unit name"),
         ({"ready": [{"type": "tcp", "port": 70000}]}, "ready: port 70000 must be between 1 and 65535."),
         ({"ready": [{"type": "tcp"}]}, "type is tcp but all of the following are missing: port found in ready"),
         ({"ready": [{"type": "http"}]}, "type is http but any of the following are missing: url, unix_socket"),
         ({"ready": [{"type": "http", "url": "ftp://x/"}]}, "ready: url 'ftp://x/' must look like https://host:port/"),
-        ({"ready": [{"type": "http", "url": "http://x:y/"}]}, "ready: url 'http://x:y/' has no number as its port."),
+        ({"ready": [{"type": "http", "url": "http://x:y/"}]}, "ready: url 'http://x:y/' has a non-numeric port."),
         ({"ready": [{"type": "command", "argv": []}]}, "ready: argv of a command must name a program."),
         ({"ready_timeout": 0}, "ready_timeout: 0 must be at least 1 second."),
         ({"restart": "perhaps"}, "value of restart must be one of: auto, defer, never, got: perhaps"),
@@ -1001,7 +1001,7 @@ def test_users_wait_for_a_unit_that_is_not_waited_for(world: World, access: t.An
     [
         ({"nobody": 1}, "etcd_auth: "),
         ({"users": [], "enabled": True}, "etcd_auth: users has no root with the role root"),
-        ({"machines": ["core-01"]}, "etcd_auth: machines has 'core-01', which is no machine id"),
+        ({"machines": ["core-01"]}, "etcd_auth: machines has 'core-01', which is not a machine id"),
     ],
 )
 def test_the_option_is_judged_before_anything_is_done(

@@ -211,7 +211,7 @@ def test_another_authority_is_refused(ask, folder, installed):
 def test_an_authority_that_has_ended_is_refused(ask, folder):
     old = Authority()
     pem = old._sign(old.name, old.key.public_key(), [], start=NOW - 9 * DAY, end=NOW - DAY).decode()
-    assert "authority etcd-client-ca ended on" in ask(authorities={"etcd-client-ca": pem})["msg"]
+    assert "authority etcd-client-ca expired on" in ask(authorities={"etcd-client-ca": pem})["msg"]
     assert not list(folder.glob("*.crt"))
 
 
@@ -246,7 +246,7 @@ def test_another_authority_can_be_allowed(ask, folder, installed):
 def test_a_folder_that_hides_files_of_others_is_not_opened(ask, folder):
     folder.mkdir(mode=0o750, parents=True)
     (folder / "mine.key").touch()
-    assert "holds files of others" in ask()["msg"]
+    assert "holds unrelated files" in ask()["msg"]
     assert (mode(folder), os.listdir(folder)) == (0o750, ["mine.key"])
 
 
@@ -319,7 +319,7 @@ def test_a_certificate_that_does_not_fit_is_not_installed(ask, folder, authority
     for signed, words in (
         (Authority().sign(request), "etcd-client-ca did not sign it"),
         (authority.sign(request, start=NOW + DAY), "it is valid only from"),
-        ("no certificate", "holds no certificate in PEM form"),
+        ("no certificate", "holds no PEM certificate"),
     ):
         result = ask(signed={"etcd-server": signed})
         assert result["failed"]
@@ -456,7 +456,7 @@ def test_check_mode_knows_a_user_that_would_be_made(ask):
     owner = {"owner": "flotilla-test-user", "group": "flotilla-test-user"}
     assert ask(_ansible_check_mode=True, users=users, **owner)["changed"]
     result = ask(_ansible_check_mode=True, **owner)
-    assert "shall belong to user 'flotilla-test-user', which does not exist" in result["msg"]
+    assert "must belong to user 'flotilla-test-user', which does not exist" in result["msg"]
 
 
 def test_no_key_is_shown(ask, folder, authority):
@@ -475,15 +475,15 @@ def test_no_key_is_shown(ask, folder, authority):
         ({"sans": ["a b"]}, "'a b' cannot be a subject alternative name"),
         ({"sans": ["*.example"]}, "cannot be a subject alternative name"),
         ({"name": "../x"}, "certificate name '../x' is a file name"),
-        ({"authority": "other"}, "names authority 'other', which is none of 'authorities' (etcd-client-ca)"),
+        ({"authority": "other"}, "names authority 'other', which is not one of 'authorities' (etcd-client-ca)"),
         ({"mode": "0444"}, "other users must have no access"),
         ({"mode": "u=r"}, "give an octal number"),
-        ({"owner": "nobody-here"}, "shall belong to user 'nobody-here', which does not exist"),
+        ({"owner": "nobody-here"}, "must belong to user 'nobody-here', which does not exist"),
         (
             {"authorities": {"etcd-client-ca": ""}, "signed": {"etcd-server": "x"}},
             "authority etcd-client-ca has no content",
         ),
-        ({"authorities": {"etcd-client-ca": "text"}}, "holds no certificate in PEM form"),
+        ({"authorities": {"etcd-client-ca": "text"}}, "holds no PEM certificate"),
         ({"signed": {"other": "x"}}, "'signed' holds other"),
     ],
 )
@@ -557,7 +557,7 @@ def test_a_renewed_certificate_restarts_what_reads_it_in_the_same_call(with_serv
 def test_no_service_starts_without_its_certificate(with_service, played):
     result = with_service(signed={})
     assert result["failed"]
-    assert result["msg"] == ("pki: these certificates are to be signed first: etcd-server (there is no private key).")
+    assert result["msg"] == ("pki: these certificates must be signed first: etcd-server (there is no private key).")
     assert played.systemd.calls == []
 
 

@@ -33,14 +33,14 @@ def ends(days, *, authority=False, life=None):
     ("certificate", "words"),
     [
         (ends(21), None),
-        (ends(20.9), "the certificate /pki/a.crt ends on 2026-12-14, in 21 days, and the limit is 21: run site.yml"),
-        (ends(-1), "the certificate /pki/a.crt ended on 2026-11-22, and the limit is 21: run site.yml"),
+        (ends(20.9), "the certificate /pki/a.crt expires on 2026-12-14, in 21 days, and the limit is 21: run site.yml"),
+        (ends(-1), "the certificate /pki/a.crt expired on 2026-11-22, and the limit is 21: run site.yml"),
         # machines renew theirs when half of its life has passed
         (ends(14, life=30), None),
-        (ends(9, life=30), "the certificate /pki/a.crt ends on 2026-12-02, in 9 days, and the limit is 10"),
-        (ends(20, life=365), "the certificate /pki/a.crt ends on 2026-12-13, in 20 days, and the limit is 21"),
+        (ends(9, life=30), "the certificate /pki/a.crt expires on 2026-12-02, in 9 days, and the limit is 10"),
+        (ends(20, life=365), "the certificate /pki/a.crt expires on 2026-12-13, in 20 days, and the limit is 21"),
         (ends(90, authority=True), None),
-        (ends(30, authority=True), "the authority /pki/a.crt ends on 2026-12-23, in 30 days, and the limit is 90"),
+        (ends(30, authority=True), "the authority /pki/a.crt expires on 2026-12-23, in 30 days, and the limit is 90"),
         (limits.Certificate("/a", problem="No such file"), "the certificate /a cannot be read: No such file"),
     ],
 )
@@ -104,7 +104,7 @@ def test_the_quota(size, used, quota, words):
 
 def test_the_certificate_that_a_member_serves():
     (found,) = findings(view((1, 1)), [check.Detail(0, ends(3))])
-    assert found.startswith("m1: the certificate /pki/a.crt ends on 2026-11-26, in 3 days")
+    assert found.startswith("m1: the certificate /pki/a.crt expires on 2026-11-26, in 3 days")
 
 
 def test_data_that_differ():
@@ -128,7 +128,7 @@ def test_a_member_that_does_not_answer_is_left_to_the_problems():
     ("changed", "words"),
     [
         ({"certificate_days": -1}, "limits.certificate_days is -1"),
-        ({"quota": 80.0}, "limits.quota is 80; give a share"),
+        ({"quota": 80.0}, "limits.quota is 80; give a fraction"),
     ],
 )
 def test_limits_that_cannot_be(changed, words):

@@ -107,7 +107,7 @@ def test_the_other_branch_of_a_transaction(serve):
 def test_a_write_is_never_sent_twice(serve, trouble):
     server = serve(Exchange("POST", "/v3/kv/deleterange", ANY, **trouble))
     client = EtcdClient([server.url, "http://127.0.0.1:1"])
-    with pytest.raises(EtcdUncertain, match="the write may have been done"):
+    with pytest.raises(EtcdUncertain, match="the write may have succeeded"):
         client.delete(b"k")
 
 
@@ -123,7 +123,7 @@ def test_a_read_goes_round_all_endpoints_and_says_what_each_said(serve):
         EtcdClient(["http://127.0.0.1:1", server.url]).range(b"k")
     assert f"{server.url}: 'etcdserver: no leader'" in str(caught.value)
     assert "http://127.0.0.1:1: connection refused" in str(caught.value)
-    assert "check that a majority of the members runs" in str(caught.value)
+    assert "check that a quorum of members is running" in str(caught.value)
 
 
 def test_the_whole_run_ends_at_its_deadline(serve):

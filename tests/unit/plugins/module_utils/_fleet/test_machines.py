@@ -60,7 +60,7 @@ def test_only_what_is_lacking_is_done(machine, drained, metadata, drain, lacks):
     ("metadata", "words"),
     [
         ({"disk/type": "ssd"}, "has the key 'disk/type'; a key has letters, digits"),
-        ({"ssd": True}, "has True for ssd; give text, which for true and false is in quotes"),
+        ({"ssd": True}, "has True for ssd; give a string, and quote true and false"),
         ({"racks": ["a"]}, "has \\['a'\\] for racks; give text"),
     ],
 )

@@ -55,7 +55,7 @@ def test_tcp() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         check = {"type": "tcp", "host": "127.0.0.1", "port": server.getsockname()[1]}
         assert ready.try_check(check) is None
-    assert ready.try_check(check) == "Connection refused; let no firewall be in between"
+    assert ready.try_check(check) == "Connection refused; check that no firewall blocks it"
     assert ready.describe(check) == f"a connection to 127.0.0.1 port {check['port']}"
 
 
@@ -124,7 +124,7 @@ def test_commands() -> None:
         "it ended with 127: /nonexistent/x: no such program"
     )
     assert ready.try_check({"type": "command", "argv": ["sleep", "5"]}, left=0.5) == (
-        "it ended with 124: sleep did not end within 0.5 s"
+        "it ended with 124: sleep did not finish within 0.5 s"
     )
     assert ready.describe({"type": "command", "argv": ["echo", "a b"]}) == "'echo 'a b''"
 
@@ -170,7 +170,7 @@ def test_waiting_ends_at_the_deadline_and_names_what_never_answered() -> None:
     checks = [{"type": "command", "argv": ["true"]}, {"type": "tcp", "host": "127.0.0.1", "port": port}]
     begin = time.monotonic()
     missing = ready.wait_ready(checks, begin + 0.3, lambda: True)
-    assert missing == [(checks[1], "Connection refused; let no firewall be in between")]
+    assert missing == [(checks[1], "Connection refused; check that no firewall blocks it")]
     assert ready.describe(checks[1]) == f"a connection to 127.0.0.1 port {port}"
     assert time.monotonic() - begin < 5
 

@@ -118,7 +118,7 @@ def test_who_asks_gets_what_he_had(member, authority):
         renewal.issue(member, authority.pem, NOW)
     with pytest.raises(pki.PkiError, match="none of this cluster's authorities"):
         renewal.issue(member, Authority().sign(WANTED, pki.new_key()[0], NOW + DAY), NOW)
-    with pytest.raises(pki.PkiError, match="no certificate in PEM form"):
+    with pytest.raises(pki.PkiError, match="no PEM certificate"):
         renewal.issue(member, b"\x00" * 100, NOW)
 
 
@@ -143,7 +143,7 @@ def test_nobody_is_taken_from_an_authority_to_the_one_that_replaces_it(member, a
 def test_who_has_a_role_has_to_be_a_host(member, authority):
     key = pki.new_key()[0]
     pem = authority.sign(WANTED._replace(organizations=frozenset({"fleet:admin"})), key, NOW + DAY)
-    with pytest.raises(pki.PkiError, match="no host of the inventory"):
+    with pytest.raises(pki.PkiError, match="not in the inventory"):
         renewal.issue(member, pem, NOW)
     assert renewal.issue(member._replace(known=[pki.fingerprint_of_key(key)]), pem, NOW)
 

@@ -126,7 +126,7 @@ def test_whatever_variables_are_set_to_ends_in_sentences(wrong):
     ("name", "value", "sentence"),
     [
         ("fleet_metadata", ["rack"], "argument 'fleet_metadata' is of type list"),
-        ("fleet_engine_reconcile_interval", -2, "fleet_engine_reconcile_interval is -2.0: give a number from 0 on"),
+        ("fleet_engine_reconcile_interval", -2, "fleet_engine_reconcile_interval is -2.0: must be 0 or greater"),
         ("firewall_enabled", "enabled", "argument 'firewall_enabled' is of type str"),
         ("etcd_data_dir", "etcd", "etcd_data_dir is 'etcd': give an absolute path"),
         ("etcd_heartbeat_interval", 0, "etcd_heartbeat_interval is 0: give milliseconds"),
@@ -323,9 +323,9 @@ def test_what_a_host_still_runs_of_a_group_that_it_has_left_is_told():
     groups = {"etcd": ["core-01", "core-03"], "machines": ["core-01", "core-02"]}
     hosts = dataclasses.replace(cluster(host(1, etcd_allow_even=True), member, machine), groups=groups)
     of_etcd, of_fleet = plans.plan(hosts, Memory(), ROLES).warnings
-    assert of_etcd.startswith("core-02 is a member and no host of the group etcd: put it back into the group, or")
+    assert of_etcd.startswith("core-02 is a member and not in the group etcd: put it back into the group, or")
     assert """etcd_scale.yml -e '{"etcd_scale_remove": ["core-02"]}'""" in of_etcd
-    assert of_fleet.startswith("core-03 runs fleet and is no host of the group machines: put it back")
+    assert of_fleet.startswith("core-03 runs fleet and is not in the group machines: put it back")
     assert "systemctl disable --now fleet.socket fleet.service" in of_fleet
     # whoever runs a role on hosts of his choice needs no groups
     assert plans.plan(hosts, Memory(), ["fleet"], "core-03").warnings == []

@@ -57,7 +57,7 @@ def test_all_who_ask_at_the_same_time_get_the_same(run):
 def test_an_empty_password_is_no_password(run, tmp_path):
     run("root")
     (tmp_path / "users/root").write_text("")
-    with pytest.raises(ValueError, match="is empty: write the password into it"):
+    with pytest.raises(ValueError, match="is empty: write the password that etcd knows into it"):
         run("root")
 
 

@@ -57,17 +57,17 @@ def test_the_bridge_is_no_network_of_a_host_and_of_no_pool():
     (sentence,) = said(bip="192.0.2.1/24")
     assert "docker_bridge_address is 192.0.2.1/24, which overlaps 192.0.2.0/24" in sentence
     (sentence,) = said(pools=[{"base": "10.9.0.0/16", "size": 24}], bip="10.9.3.1/24")
-    assert "overlaps 10.9.0.0/16, of which containers get addresses as well" in sentence
+    assert "overlaps 10.9.0.0/16, which also supplies container addresses" in sentence
 
 
 @pytest.mark.parametrize(
     ("pool", "wrong"),
     [
-        ({"base": "10.1.0.1/16", "size": 24}, "has the base '10.1.0.1/16', which is no network"),
-        ({"base": "10.1.0.0", "size": 24}, "has the base '10.1.0.0', which is no network"),
-        ({"base": "nonsense/8", "size": 24}, "has the base 'nonsense/8', which is no network"),
-        ({"size": 24}, "has the base None, which is no network"),
-        ("10.1.0.0/16", "has the base None, which is no network"),
+        ({"base": "10.1.0.1/16", "size": 24}, "has the base '10.1.0.1/16', which is not a network"),
+        ({"base": "10.1.0.0", "size": 24}, "has the base '10.1.0.0', which is not a network"),
+        ({"base": "nonsense/8", "size": 24}, "has the base 'nonsense/8', which is not a network"),
+        ({"size": 24}, "has the base None, which is not a network"),
+        ("10.1.0.0/16", "has the base None, which is not a network"),
         ({"base": "10.1.0.0/16", "size": 8}, "into networks of /8: give a size from 16 to 31"),
         ({"base": "10.1.0.0/16", "size": 32}, "into networks of /32: give a size from 16 to 31"),
         ({"base": "10.1.0.0/16"}, "into networks of /None: give a size from 16 to 31"),
@@ -88,9 +88,9 @@ def test_a_bridge_address_of_a_wrong_form(bip):
 @pytest.mark.parametrize(
     ("text", "wrong"),
     [
-        ("", "which is not there or is empty"),
-        ("{", "which holds no JSON"),
-        ("[1]", "which holds a list and no object"),
+        ("", "which is missing or empty"),
+        ("{", "which is not valid JSON"),
+        ("[1]", "which holds a list instead of an object"),
         ("{}", ""),
     ],
 )
@@ -107,13 +107,13 @@ CA = "-----BEGIN CERTIFICATE-----\nabc\n-----END CERTIFICATE-----"
 @pytest.mark.parametrize(
     ("registry", "wrong"),
     [
-        ({"name": "https://registry.example"}, "give it as images begin with it"),
-        ({"name": "registry.example/path"}, "give it as images begin with it"),
-        ({"name": ""}, "give it as images begin with it"),
+        ({"name": "https://registry.example"}, "give it as it appears in image names"),
+        ({"name": "registry.example/path"}, "give it as it appears in image names"),
+        ({"name": ""}, "give it as it appears in image names"),
         ({"name": "registry.example", "username": "me"}, "registry.example has no password"),
         ({"name": "registry.example", "password": SECRET}, "registry.example has no username"),
-        ({"name": "registry.example", "username": "m:e", "password": SECRET}, "holds a colon"),
-        ({"name": "registry.example", "ca": "/etc/ssl/ca.crt"}, "is no certificate in PEM form"),
+        ({"name": "registry.example", "username": "m:e", "password": SECRET}, "contains a colon"),
+        ({"name": "registry.example", "ca": "/etc/ssl/ca.crt"}, "is not a PEM certificate"),
     ],
 )
 def test_registries_of_a_wrong_form(registry, wrong):
@@ -132,7 +132,7 @@ def test_registries_as_they_should_be():
 @pytest.mark.parametrize(
     ("mirror", "wrong"),
     [
-        ("http://mirror.example", "anybody on the way could replace"),
+        ("http://mirror.example", "could be altered in transit"),
         ("mirror.example", "give a URL such as"),
         ("ftp://mirror.example", "give a URL such as"),
         ("https://mirror.example", ""),
@@ -149,8 +149,8 @@ def test_mirrors(mirror, wrong):
 @pytest.mark.parametrize(
     ("listen", "wrong"),
     [
-        ("0.0.0.0:2376", "whose address is none of the host's"),
-        ("[::]:2376", "whose address is none of the host's"),
+        ("0.0.0.0:2376", "whose address is not one of the host's"),
+        ("[::]:2376", "whose address is not one of the host's"),
         (":2376", "give an address and a port"),
         ("2376", "give an address and a port"),
         ("192.0.2.11:0", "give an address and a port"),

@@ -82,7 +82,7 @@ def test_a_killed_recovery_resumes_when_the_survivor_leads():
 @pytest.mark.parametrize(
     ("there", "options", "words"),
     [
-        (seen([]), {"survivor": ""}, 'etcd_recover_survivor is "": give the host whose data are to be kept, one of'),
+        (seen([]), {"survivor": ""}, 'etcd_recover_survivor is "": give the host whose data is to be kept, one of'),
         (seen([]), {"survivor": "core-03", "playing": NAMES[:2]}, "core-03, which has failed in this play"),
         (seen([member(1)]), {"confirm": ""}, "there is nothing to recover"),
         (seen([member(1)], unfinished="etcd_restore.yml"), {}, "there is nothing to recover"),
@@ -155,4 +155,4 @@ def test_a_restore_is_refused():
 
 def test_findings_name_their_host_and_one_that_did_not_answer():
     plan = decided(etcd_check, of_cluster=["no leader"], of_hosts={"core-01": [], "core-03": ["full"]}, wanted=NAMES)
-    assert plan.problems == ["no leader", "core-02: it cannot be looked at, see above", "core-03: full"]
+    assert plan.problems == ["no leader", "core-02: it cannot be inspected, see above", "core-03: full"]

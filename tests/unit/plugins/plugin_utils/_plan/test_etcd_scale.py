@@ -82,7 +82,7 @@ def test_hosts_on_which_etcd_stops():
     found = decided([1], [member(1), member(2, name="b"), member(3)], remove=["b"], others=[2, 3, 4])
     assert found.stop == ["core-02"]
     assert found.problems == [
-        "core-03 is a member and no host of the group etcd: put it back into the group, or remove it with"
+        "core-03 is a member and not in the group etcd: put it back into the group, or remove it with"
         """ etcd_scale.yml -e '{"etcd_scale_remove": ["core-03"]}'"""
     ]
     # a run that was killed has removed it already

@@ -53,7 +53,7 @@ def test_hosts_with_data_just_start():
 def test_a_new_cluster_needs_all_members_in_the_play():
     found = plan(core_02=host())
     assert found["start"] == {}
-    assert "core-01, core-03 of the etcd group take no part in this play" in found["problems"][0]
+    assert "core-01, core-03 of the etcd group are not in this play" in found["problems"][0]
 
 
 def test_an_interrupted_forming_goes_on():
@@ -65,7 +65,7 @@ def test_an_interrupted_forming_goes_on():
 def test_forming_with_other_members_than_those_begun_is_refused():
     found = plan(core_01=host(data=True, bootstrap="--initial-cluster=old"), core_02=host(), core_03=host())
     assert found["start"] == {}
-    assert "core-01 had begun to form another cluster (--initial-cluster=old)" in found["problems"][0]
+    assert "core-01 had begun to form a different cluster (--initial-cluster=old)" in found["problems"][0]
 
 
 def test_data_that_a_restore_was_changing_form_no_empty_cluster():
@@ -132,7 +132,7 @@ def test_a_host_whose_joining_was_interrupted_gets_its_vote(data):
 def test_nobody_joins_in_the_place_of_a_member_that_may_come_back():
     seen = {"core-03": host(members=[entry(1), entry(2), entry(4)])}
     assert decide(MEMBERS, seen, token="t")["problems"] == [
-        "core-04 is a member and no host of the group etcd: put it back into the group, or remove it with"
+        "core-04 is a member and not in the group etcd: put it back into the group, or remove it with"
         """ etcd_scale.yml -e '{"etcd_scale_remove": ["core-04"]}'"""
     ]
     # that play has the new one join first
@@ -151,7 +151,7 @@ def test_a_member_with_another_address_is_told(data):
 
 def test_data_of_a_member_that_was_removed():
     (problem,) = plan(core_03=host(data=True, members=[entry(1), entry(2)]))["problems"]
-    assert problem.startswith("core-03 has data of a member that the cluster which runs does not know: run")
+    assert problem.startswith("core-03 has data of a member that the running cluster does not know: run")
 
 
 def test_a_cluster_without_quorum_keeps_an_empty_host_out():

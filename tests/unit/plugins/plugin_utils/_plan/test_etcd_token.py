@@ -43,7 +43,7 @@ def test_a_token_with_strangers_or_with_members_that_registered_before():
     stranger = entry(9, name="other", peer_urls=["https://192.0.2.99:2380"])
     found = judged(token(entry(2), stranger))
     assert len(found) == 2
-    assert "another cluster's: other (https://192.0.2.99:2380) registered" in found[0]
+    assert "another cluster: other (https://192.0.2.99:2380) registered" in found[0]
     assert "core-02 registered with the token already" in found[1]
 
 
@@ -51,9 +51,9 @@ def test_members_that_boot_by_themselves_register_at_any_time():
     for found in (token(entry(2)), token(*ALL, status="full")):
         assert judged(found, booting=True) == []
     stranger = token(*ALL[:2], entry(9, peer_urls=["https://192.0.2.99:2380"]), status="full")
-    assert "another cluster's" in judged(stranger, booting=True)[0]
-    burnt = token(status="burnt", summary="the token is burnt")
-    assert judged(burnt, booting=True) == ["the token is burnt"]
+    assert "another cluster" in judged(stranger, booting=True)[0]
+    burnt = token(status="burnt", summary="the token is unusable")
+    assert judged(burnt, booting=True) == ["the token is unusable"]
 
 
 def test_all_members_registered_as_themselves():
@@ -70,7 +70,7 @@ def test_each_member_is_compared_by_id_name_and_url():
     found = judged(moved, running=ALL)
     assert found == [
         "core-02 (https://192.0.2.12:2380) has not registered with the token that the cluster was formed with",
-        "core-02 (https://192.0.2.99:2380) registered with the token and is no host of the inventory",
+        "core-02 (https://192.0.2.99:2380) registered with the token and is not in the inventory",
     ]
 
 

@@ -54,12 +54,12 @@ def test_steps_that_etcd_takes(present, target, flush):
         (
             ("3.6.14",) * 3,
             "3.5.33",
-            "its data are not readable for 3.5.33: stay on 3.6 or later, or restore a snapshot",
+            "its data cannot be read by 3.5.33: stay on 3.6 or later, or restore a snapshot",
         ),
-        (("3.6.14",) * 3, "2.3.8", "not readable"),
-        (("3.6.14",) * 3, "4.0.0", "not readable"),
+        (("3.6.14",) * 3, "2.3.8", "cannot be read"),
+        (("3.6.14",) * 3, "4.0.0", "cannot be read"),
         (("3.6.14", ""), "3.6.16", "the version of m2 is not known: bring all members up first"),
-        (("3.6.14",), "newest", "the version to go to is 'newest'"),
+        (("3.6.14",), "newest", "the target version is 'newest'"),
     ],
 )
 def test_steps_that_it_does_not_take(present, target, words):

@@ -114,7 +114,7 @@ def test_an_even_number_can_be_allowed():
 
 
 def test_an_address_that_is_not_the_hosts():
-    assert "etcd_address of core-01 is 192.0.2.11, which is none of the host's addresses (192.0.2.99)" in problems(
+    assert "etcd_address of core-01 is 192.0.2.11, which is not one of the host's addresses (192.0.2.99)" in problems(
         addresses=["192.0.2.99"]
     )
 

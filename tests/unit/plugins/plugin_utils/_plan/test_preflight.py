@@ -89,7 +89,7 @@ def test_the_etcd_of_something_else_is_left_alone() -> None:
             {"os": {"id": "fedora", "version_id": "41", "pretty_name": "Fedora Linux 41"}},
             "the operating system is Fedora Linux 41 (fedora 41); supported are: debian 12, 13; ubuntu 22.04, 24.04"
             " (bootstrap_systems). To try this one at your own risk, set bootstrap_systems: {}, and"
-            " bootstrap_package_names for packages that Debian calls otherwise.",
+            " bootstrap_package_names for packages that Debian names differently.",
         ),
         (
             {"os": {"id": "debian", "version_id": "", "pretty_name": ""}},
@@ -116,8 +116,8 @@ def test_the_etcd_of_something_else_is_left_alone() -> None:
         ),
         (
             {"hostname": "core_02"},
-            "the name 'core_02' is no host name: each part must be 1 to 63 letters, digits or '-', and start and end"
-            " with a letter or digit; set bootstrap_hostname or rename it.",
+            "the name 'core_02' is not a valid host name: each part must be 1 to 63 letters, digits or '-', and start"
+            " and end with a letter or digit; set bootstrap_hostname or rename it.",
         ),
         (
             {"time": NOW + 37.4},
@@ -165,7 +165,7 @@ def test_names_that_are_no_host_names(name: str) -> None:
     hosts = three()
     hosts["core-02"].values["bootstrap_hostname"] = name
     (problem,) = problems(hosts)
-    assert problem.startswith(f"core-02: the name {name!r} is no host name")
+    assert problem.startswith(f"core-02: the name {name!r} is not a valid host name")
 
 
 @pytest.mark.parametrize(

@@ -85,7 +85,7 @@ def test_some_keys_are_encrypted_and_some_are_not():
 def test_an_authority_that_nobody_has_is_named_once():
     mine = [{"name": name, "authority": "mine", "common_name": ""} for name in "ab"]
     assert of_pki(extra_certificates=mine) == [
-        "a certificate names the authority mine, which is none of pki_authorities (etcd-peer-ca, etcd-client-ca):"
+        "a certificate names the authority mine, which is not in pki_authorities (etcd-peer-ca, etcd-client-ca):"
         " add it there"
     ]
 
@@ -100,7 +100,7 @@ def test_an_authority_that_nobody_has_is_named_once():
         ({"metadata": {"a b": "c"}}, 'fleet_metadata holds "a b": '),
         ({"metadata": {"a": "b,c"}}, 'fleet_metadata holds "b,c": '),
         ({"metadata": {"a": ""}}, 'fleet_metadata holds "": '),
-        ({"metadata": {"a": True}}, "fleet_metadata has True for a, and metadata are text: put it in quotes"),
+        ({"metadata": {"a": True}}, "fleet_metadata has True for a, and metadata values are strings: quote it"),
         ({"metadata": {"a": None}}, "fleet_metadata has None for a"),
         ({"agent_ttl": "soon"}, "fleet_agent_ttl is 'soon'; allowed is a duration"),
         ({"agent_ttl": "0s"}, "fleet_agent_ttl is '0s': give at least 2s"),
@@ -112,7 +112,7 @@ def test_an_authority_that_nobody_has_is_named_once():
         ),
         (
             {"public_ip": "192.0.2.99"},
-            "fleet_public_ip of core-01 is 192.0.2.99, which is none of the host's addresses (192.0.2.11, ",
+            "fleet_public_ip of core-01 is 192.0.2.99, which is not one of the host's addresses (192.0.2.11, ",
         ),
     ],
 )

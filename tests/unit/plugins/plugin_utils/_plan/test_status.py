@@ -164,14 +164,14 @@ def stopped_unit(seen):
         (without_fleet, ["fleet does not answer: no such socket"]),
         (lost_machine, ["core-02 is not in the fleet"]),
         (failed_unit, ["unit web.service is failed on core-01"]),
-        (unit_in_a_loop, ["unit web.service is active on core-01, ending again and again on core-02"]),
-        (unit_that_is_up_between_two_failures, ["unit web.service is ending again and again on core-01"]),
+        (unit_in_a_loop, ["unit web.service is active on core-01, restarting repeatedly on core-02"]),
+        (unit_that_is_up_between_two_failures, ["unit web.service is restarting repeatedly on core-01"]),
         (
             fleetd_that_ends_again_and_again,
-            ["core-02: fleet.service ends again and again: look at journalctl -u fleet.service"],
+            ["core-02: fleet.service keeps restarting: look at journalctl -u fleet.service"],
         ),
         (flushed_rules, ["core-02: docker: its rules are gone: run site.yml"]),
-        (no_root, ["core-01 was looked at as user 1000, not as root: set ansible_become: true"]),
+        (no_root, ["core-01 was inspected as user 1000, not as root: set ansible_become: true"]),
         (stopped_unit, ["unit web.service is inactive on core-01"]),
         (job_that_never_ran, ["unit job.service is inactive on core-01: db.service, which it needs, did not start"]),
         (homeless_unit, ["unit web.service is on no machine: no machine has metadata disk=ssd"]),
@@ -238,14 +238,14 @@ def test_a_host_of_etcd_alone_needs_no_fleet_and_no_docker(seen):
 
 def test_what_will_fail_is_told_by_machines_and_for_members_that_are_none(seen):
     seen["machines"]["machines"][0]["warnings"] = ["the disk of / is 90% full", "etcd 3.4.23 is older"]
-    seen["hostvars"]["core-02"]["__status_member"] = {"findings": ["the certificate x ends on 2027-01-02"]}
+    seen["hostvars"]["core-02"]["__status_member"] = {"findings": ["the certificate x expires on 2027-01-02"]}
     status = cluster_status(**seen, advice=["core-03 runs fleet"], now=NOW)
     assert status["problems"] == []
     assert status["advice"] == [
         "core-03 runs fleet",
         "core-01: the disk of / is 90% full",
         "etcd 3.4.23 is older",
-        "core-02: the certificate x ends on 2027-01-02",
+        "core-02: the certificate x expires on 2027-01-02",
     ]
 
 

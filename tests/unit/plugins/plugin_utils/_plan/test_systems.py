@@ -132,7 +132,7 @@ def test_it_is_refused_in_one_sentence(name: str, shown: str) -> None:
         + (
             "."
             if name.startswith(("debian", "ubuntu"))
-            else ", and bootstrap_package_names for packages that Debian calls otherwise."
+            else ", and bootstrap_package_names for packages that Debian names differently."
         )
     ]
     assert problems(name, bootstrap_systems={}) == []

@@ -90,12 +90,12 @@ def test_the_password_is_in_no_unit_and_another_one_restarts_nothing() -> None:
 @pytest.mark.parametrize(
     ("change", "sentence"),
     [
-        ({"schedule": "daily"}, "backup and schedule exclude one another"),
-        ({"once": True}, "backup and once exclude one another"),
+        ({"schedule": "daily"}, "backup and schedule are mutually exclusive"),
+        ({"once": True}, "backup and once are mutually exclusive"),
         ({"volumes": ["/etc/db:/etc/db"]}, "backup needs volumes in which the service keeps data"),
         (
             {"constraints": {"sticky": True}, "backup": {**BACKUP, "restore": True}},
-            "exclude one another: with the first",
+            "are mutually exclusive: with the first",
         ),
         ({"backup": {**BACKUP, "keep": 0}}, "backup.keep is 0: give 1 or more"),
         ({"backup": {**BACKUP, "times": "at noon;"}}, 'backup.times is "at noon;": give a calendar event'),

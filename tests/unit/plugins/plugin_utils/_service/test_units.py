@@ -37,8 +37,8 @@ def stored(units: list[dict[str, t.Any]]) -> list[dict[str, t.Any]]:
 def test_misspelt_keys_are_told_and_no_value_that_may_be_a_password():
     wrong = {"name": "web", "image": "x", "volume": ["a:/a"], "backup": "s3cret", "restart": "allways"}
     problems = service_plan([wrong], [], "g")["problems"]
-    assert problems[0] == "service web: volume is not known: volumes may be meant"
-    assert any(text.startswith("service web: backup is no dictionary: give one with target") for text in problems)
+    assert problems[0] == "service web: volume is not known: did you mean volumes?"
+    assert any(text.startswith("service web: backup is not a dictionary: give one with target") for text in problems)
     assert "allways" in str(problems)
     assert "s3cret" not in str(problems)
 
@@ -283,7 +283,7 @@ def test_a_name_that_is_no_image_is_refused_at_once() -> None:
     (problem,) = service_plan(
         [{**WEB, "image": "registry.example/shop/" + "frontendservice" * 5 + ":latest "}], [], "g"
     )["problems"]
-    assert "which is no name of an image" in problem
+    assert "which is not an image name" in problem
     assert time.monotonic() - begun < 1
 
 
@@ -353,37 +353,40 @@ def test_words_of_a_command_line(text: str, shown: str) -> None:
 @pytest.mark.parametrize(
     ("change", "sentence"),
     [
-        ({"image": "Web Server"}, 'service web: image is "Web Server", which is no name of an image'),
+        ({"image": "Web Server"}, 'service web: image is "Web Server", which is not an image name'),
         ({"replicas": -1}, "service web: replicas is -1: give 0 to 1000"),
-        ({"replicas": 2, "global": True}, "service web: global and replicas exclude one another"),
+        ({"replicas": 2, "global": True}, "service web: global and replicas are mutually exclusive"),
         (
             {"ports": ["http"]},
             'service web: ports holds "http": give [[ADDRESS:]HOST:]CONTAINER[/udp], such as 8080:80',
         ),
         ({"ports": ["70000:80"]}, 'service web: ports holds "70000:80"'),
-        ({"environment": {"A B": "c"}}, 'service web: environment holds "A B", which is no name of a variable'),
-        ({"secret_environment": {"#A": "c"}}, 'service web: secret_environment holds "#A", which is no name of'),
-        ({"secret_environment": {"A": None}}, "service web: secret_environment[A] is no text: put what"),
+        ({"environment": {"A B": "c"}}, 'service web: environment holds "A B", which is not a variable name'),
+        (
+            {"secret_environment": {"#A": "c"}},
+            'service web: secret_environment holds "#A", which is not a variable name',
+        ),
+        ({"secret_environment": {"A": None}}, "service web: secret_environment[A] is not a string: quote the value"),
         ({"secret_environment": {"A": "b\nc"}}, "service web: secret_environment[A] has several lines"),
         ({"environment": {"A": "50% off"}}, 'service web: environment[A] is "50% off": "%" begins a specifier'),
         ({"environment": {"A": "%%%"}}, 'service web: environment[A] is "%%%": "%" begins a specifier'),
-        ({"environment": {"A": None}}, "service web: environment[A] is null, which is no text: put what"),
-        ({"environment": {"A": True}}, "service web: environment[A] is true, which is no text: put what"),
-        ({"command": ["sh", False]}, "service web: command holds false, which is no text"),
+        ({"environment": {"A": None}}, "service web: environment[A] is null, which is not a string: quote the value"),
+        ({"environment": {"A": True}}, "service web: environment[A] is true, which is not a string: quote the value"),
+        ({"command": ["sh", False]}, "service web: command holds false, which is not a string"),
         ({"environment": {"A": "b" * 2100}}, 'service web: "--env=A=bbb'),
         ({"global": True, "constraints": {"sticky": True}}, "service web: global and constraints.sticky exclude one"),
         (
             {"replicas": 2, "ports": ["80:80"], "constraints": {"machine_id": "abc"}},
             "service web: replicas is 2, but constraints.machine_id is one machine",
         ),
-        ({"health": {"command": ["curl -f a"]}}, 'service web: health.command is the one word "curl -f a": give each'),
-        ({"health": {"command": ["check", None]}}, "service web: health.command is null, which is no text"),
+        ({"health": {"command": ["curl -f a"]}}, 'service web: health.command is the one word "curl -f a": split it'),
+        ({"health": {"command": ["check", None]}}, "service web: health.command is null, which is not a string"),
         ({"replicas": "many"}, 'service web: replicas is "many": give a whole number'),
         ({"start_timeout": True}, "service web: start_timeout is true: give a whole number"),
-        ({"stop_timeout": "-1"}, "service web: stop_timeout is -1: give a number from 0 on"),
+        ({"stop_timeout": "-1"}, "service web: stop_timeout is -1: must be 0 or greater"),
         ({"ports": 80}, "service web: ports is 80: give a list"),
-        ({"environment": "A=b"}, "service web: environment is no dictionary"),
-        ({"constraints": {"conflicts": "db*"}}, 'service web: constraints.conflicts is the text "db*": give a list'),
+        ({"environment": "A=b"}, "service web: environment is not a dictionary"),
+        ({"constraints": {"conflicts": "db*"}}, 'service web: constraints.conflicts is the string "db*": give a list'),
         ({"constraints": {"machine_of": "a\nb"}}, 'service web: constraints.machine_of has "a\\nb": give a name'),
         ({"files": [{"path": "/a", "content": "", "mode": 0o440}]}, "service web: file /a has the mode 288: give one"),
         ({"command": ["a\0b"]}, "service web: command has a null character"),
@@ -563,9 +566,9 @@ def test_a_proxy_gets_the_port_of_a_service_that_goes() -> None:
 def test_a_text_in_place_of_a_list_is_refused() -> None:
     service = {**WEB, "command": "httpd -f", "uses": "db", "volumes": "notes:/data"}
     assert _service_problems.problems([service], "g") == [
-        'service web: command is the text "httpd -f": give a list, such as ["httpd", "-f"]',
-        'service web: uses is the text "db": give a list, such as ["db"]',
-        'service web: volumes is the text "notes:/data": give a list, such as ["notes:/data"]',
+        'service web: command is the string "httpd -f": give a list, such as ["httpd", "-f"]',
+        'service web: uses is the string "db": give a list, such as ["db"]',
+        'service web: volumes is the string "notes:/data": give a list, such as ["notes:/data"]',
     ]
 
 
@@ -712,10 +715,13 @@ def test_a_job_has_a_timer_where_it_is() -> None:
             {"announce": 8080, "ports": ["8080:80"]},
             "service web: announce holds 8080, a port of the host: give that of",
         ),
-        ({"announce": 80, "ports": ["80"], "schedule": "daily"}, "service web: announce is for what answers all"),
+        ({"announce": 80, "ports": ["80"], "schedule": "daily"}, "service web: announce is for long-running services"),
         ({"schedule": "daily\nExecStart=x"}, "service web: schedule is"),
-        ({"schedule": "daily", "replicas": 2}, "service web: schedule and replicas exclude"),
-        ({"schedule": "daily", "health": {"command": "true"}}, "service web: schedule and health exclude"),
+        ({"schedule": "daily", "replicas": 2}, "service web: schedule and replicas are mutually exclusive"),
+        (
+            {"schedule": "daily", "health": {"command": "true"}},
+            "service web: schedule and health are mutually exclusive",
+        ),
     ],
 )
 def test_what_is_wrong_with_jobs_and_announcements(change: dict[str, t.Any], sentence: str) -> None:
@@ -863,7 +869,7 @@ def test_what_is_not_started_again_counts_as_up_when_it_has_ended() -> None:
         ),
         (
             [{**WEB, "once": True, "replicas": 2}],
-            "service web: once and replicas exclude one another: what runs once is well when it ends with 0",
+            "service web: once and replicas are mutually exclusive: what runs once is well when it ends with 0",
         ),
     ],
 )
