@@ -49,7 +49,7 @@ async def run(config: Config, member: Machine, members: Members, renew: Callable
     """Until ``renew``, which has clients show the certificate of now, finds other authorities: systemd starts anew."""
     client, keys = members.connect(members.urls), Keys(config.etcd_key_prefix)
     warnings: dict[str, tuple[str, ...]] = {}
-    health = HealthCheck(config, client, leads=lambda: False, tell=lambda found: warnings.update(health=found))
+    health = HealthCheck(config, client, leads=lambda: False, tell=lambda texts: warnings.update(health=texts))
     rebooter = Rebooter(
         config.reboot_window,
         member,
@@ -59,7 +59,7 @@ async def run(config: Config, member: Machine, members: Members, renew: Callable
         _ForReboot(lambda _name, _state: None, lambda: None, lambda: None),
         StateFiles(Path(config.state_directory)),
         count_units=lambda: 0,
-        tell=lambda found: warnings.update(reboot=found),
+        tell=lambda texts: warnings.update(reboot=texts),
         in_fleet=False,
     )
 

@@ -156,7 +156,7 @@ class Sidekick:
         self._port = port
         self._engine = engine
         self._linger = linger
-        self._news: queue.SimpleQueue[tuple[str, Any]] = queue.SimpleQueue()
+        self._events: queue.SimpleQueue[tuple[str, Any]] = queue.SimpleQueue()
         self._place: Place | None = None
         self._stream: Stream | None = None
         self._said = ""
@@ -164,12 +164,12 @@ class Sidekick:
 
     def run(self) -> int:
         for number in (signal.SIGTERM, signal.SIGINT):
-            signal.signal(number, lambda *_args: self._news.put(("end", None)))
+            signal.signal(number, lambda *_args: self._events.put(("end", None)))
         threading.Thread(target=self._listen, daemon=True).start()
         while True:
             rest = HEALTH_RETRY if self._starting else RETRY if self._place and not self._stream else None
             try:
-                what, value = taken(self._news, rest)
+                what, value = taken(self._events, rest)
             except queue.Empty:
                 what, value = ("container", self._starting) if self._starting else ("again", None)
             if what == "end":
@@ -239,13 +239,13 @@ class Sidekick:
             if line.strip():
                 self._say(f"announced at {place.address or 'the address of this machine'}, port {place.port}")
         stream.close()
-        self._news.put(("lost", stream))
+        self._events.put(("lost", stream))
 
     def _listen(self) -> None:
         """While the engine is away nothing changes: its containers go on without it."""
         while True:
             try:
-                self._engine.follow(lambda container: self._news.put(("container", container)))
+                self._engine.follow(lambda container: self._events.put(("container", container)))
             except (OSError, WireError) as exc:
                 self._say(f"cannot ask the container engine: {exc}")
             time.sleep(ENGINE_RETRY)

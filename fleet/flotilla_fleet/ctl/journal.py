@@ -205,7 +205,7 @@ def _all_at_once(session: Session, choice: Choice) -> int:
     return result
 
 
-class _News(NamedTuple):
+class _Event(NamedTuple):
     """What a thread has for the main one: a ``line`` of a source, its ``end``, or that it is time to ``look``."""
 
     kind: str
@@ -227,7 +227,7 @@ class _Follower:
         self._client = session.client  # of other threads, too; the main one opens another when its tunnel has ended
         self._choice = choice
         self._begun = time.time()
-        self._news: queue.SimpleQueue[_News] = queue.SimpleQueue()
+        self._events: queue.SimpleQueue[_Event] = queue.SimpleQueue()
         self._streams: dict[Source, Stream | None] = {}
         self._after: dict[Source, float] = {}
         self._gone_since: float | None = None
@@ -247,45 +247,45 @@ class _Follower:
         threading.Thread(target=self._listen, daemon=True).start()
         while True:
             try:
-                news = taken(self._news, self._merger.pause(time.monotonic()))
+                event = taken(self._events, self._merger.pause(time.monotonic()))
             except queue.Empty:
-                news = None
-            if news is not None and news.kind == "unable":
+                event = None
+            if event is not None and event.kind == "unable":
                 name, machine = self._choice
                 placed = machines_of(self._session, f"{name}@{machine}" if machine else name)
                 only_one(self._session, placed, "follow")
                 return run_on(self._session, placed.machines[0], _command(self._session, placed.unit).words)
-            if news is not None:
-                self._take(news)
+            if event is not None:
+                self._take(event)
             sys.stdout.write(self._merger.ready(time.monotonic()))
             sys.stdout.flush()
 
-    def _take(self, news: _News) -> None:
-        source = news.source
-        if news.kind == "line":
+    def _take(self, event: _Event) -> None:
+        source = event.source
+        if event.kind == "line":
             label = _label(self._session, self._choice, source) if self._labelled else ""
-            self._merger.add(source, news.text, label, time.monotonic(), self._after.get(source, 0.0))
-        elif news.kind == "look":
+            self._merger.add(source, event.text, label, time.monotonic(), self._after.get(source, 0.0))
+        elif event.kind == "look":
             self._look()
         elif source in self._streams:  # else it was ended, as the unit has left
             del self._streams[source]
-            self._count_end(news)
-            if news.text not in ("", self._said):
-                err(f"{news.text} (trying again)")
-            self._said = news.text
+            self._count_end(event)
+            if event.text not in ("", self._said):
+                err(f"{event.text} (trying again)")
+            self._said = event.text
             self._look_later()
 
-    def _count_end(self, news: _News) -> None:
+    def _count_end(self, event: _Event) -> None:
         """Raise the error when no journal is left and none was ever heard, or they end at once again and again."""
-        quick = time.monotonic() - self._started.get(news.source, 0.0) < QUICK
+        quick = time.monotonic() - self._started.get(event.source, 0.0) < QUICK
         self._ends = self._ends + 1 if quick else 0
-        if not self._streams and ((news.text and not self._heard) or self._ends > MOST_ENDS):
-            raise CtlError(news.text or f"the journal of {news.source.unit} keeps disconnecting")
+        if not self._streams and ((event.text and not self._heard) or self._ends > MOST_ENDS):
+            raise CtlError(event.text or f"the journal of {event.source.unit} keeps disconnecting")
 
     # main thread: where the units are
 
     def _look_later(self) -> None:
-        _later(RETRY, lambda: self._news.put(_News("look")))
+        _later(RETRY, lambda: self._events.put(_Event("look")))
 
     def _look(self) -> None:
         try:
@@ -315,10 +315,10 @@ class _Follower:
         """Have the main thread look when one of the units may have got another place."""
         while True:
             events = Events(self._client)
-            self._news.put(_News("look"))  # for what happened before the stream began
+            self._events.put(_Event("look"))  # for what happened before the stream began
             while events.open:
                 if events.expect(lambda _kind, name: self._choice.has(name), LOOK, SETTLE):
-                    self._news.put(_News("look"))
+                    self._events.put(_Event("look"))
             events.close()
             time.sleep(RETRY)
 
@@ -328,16 +328,16 @@ class _Follower:
                 self._session, lambda output: self._client.follow(*source, lines=str(lines), output=output)
             )
         except CtlError as exc:
-            self._news.put(_News("end", source, str(exc)))
+            self._events.put(_Event("end", source, str(exc)))
             return
         if stream is None:
-            self._news.put(_News("unable"))
+            self._events.put(_Event("unable"))
             return
         if source not in self._streams:  # the unit has left before it was heard
             stream.close()
             return
         self._streams[source], self._heard = stream, True
         for line in stream.lines():
-            self._news.put(_News("line", source, line.decode("utf-8", "replace")))
+            self._events.put(_Event("line", source, line.decode("utf-8", "replace")))
         stream.close()
-        self._news.put(_News("end", source))
+        self._events.put(_Event("end", source))

@@ -293,7 +293,7 @@ def login_text(notices: Sequence[Notice]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def news(record: Record) -> tuple[str, dict[str, str]]:
+def unsent(record: Record) -> tuple[str, dict[str, str]]:
     """What the command has not been told yet, a line each, and what it was told of when it has run."""
     # The command's own failures cannot be told by it.
     now = {notice.key: notice.text for notice in record.notices if notice.kind != "command"}

@@ -185,7 +185,7 @@ class Notifier:
 
     async def _tell(self, record: n.Record) -> None:
         """Run the command if there is something new."""
-        text, told = n.news(record)
+        text, told = n.unsent(record)
         if not text:
             return
         if await asyncio.to_thread(run_command, self._command, text):

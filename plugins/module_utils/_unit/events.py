@@ -31,7 +31,7 @@ DEAF = 1.0  # seconds after which a Ctrl-C is heard at the latest
 T = TypeVar("T")
 
 
-def taken(news: queue.SimpleQueue[T], seconds: float | None) -> T:
+def taken(events: queue.SimpleQueue[T], seconds: float | None) -> T:
     """What comes next in ``seconds``, or ever; else ``queue.Empty``.
 
     A signal that comes right before Python begins to wait is handled when the wait ends: no wait is longer than DEAF.
@@ -40,7 +40,7 @@ def taken(news: queue.SimpleQueue[T], seconds: float | None) -> T:
     while True:
         left = max(end - time.monotonic(), 0)
         try:
-            return news.get(timeout=min(left, DEAF))
+            return events.get(timeout=min(left, DEAF))
         except queue.Empty:
             if left <= DEAF:
                 raise

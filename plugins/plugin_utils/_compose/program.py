@@ -122,8 +122,8 @@ class Compose:
     def variables(self, names: t.Iterable[str], project: str) -> dict[str, str]:
         """Those of these variables that the environment or .env has. Raises ComposeError."""
         # docker compose 2.26 has no "config --environment"
-        found = self._environment_of(sorted(names), project)
-        return {name: value for name, value in found.items() if value is not None}
+        values = self._environment_of(sorted(names), project)
+        return {name: value for name, value in values.items() if value is not None}
 
     def filled(self, texts: t.Iterable[str], project: str, env_files: t.Iterable[str]) -> dict[str, str]:
         """Those of these texts that have variables, each with what becomes of it.
@@ -134,10 +134,10 @@ class Compose:
         more = [path for path in env_files if os.path.isfile(path)]
         more += [path for path in [os.path.join(self.folder, ".env")] if more and os.path.isfile(path)]
         try:
-            found = self._environment_of(asked, project, *(f"--env-file={path}" for path in more)) if asked else {}
+            values = self._environment_of(asked, project, *(f"--env-file={path}" for path in more)) if asked else {}
         except ComposeError:  # it has taken the files themselves, and only a warning depends on this
             return {}
-        return {text: found[key] for key, text in asked.items()}
+        return {text: values[key] for key, text in asked.items()}
 
     def _environment_of(self, environment: t.Collection[str], project: str, *words: str) -> dict[str, t.Any]:
         """What a service that is made up gets of its C(environment)."""

@@ -38,17 +38,17 @@ def plan(
     :arg again: whether to restore what was restored already
     """
     answers = {name: own["__volume_found"] for name, own in gathered.items()}
-    found = {name: json.loads(answer["stdout"]) for name, answer in answers.items() if answer.get("stdout")}
-    if not found:
+    candidates = {name: json.loads(answer["stdout"]) for name, answer in answers.items() if answer.get("stdout")}
+    if not candidates:
         silent = [name for name, answer in answers.items() if answer.get("unreachable")]
         asked = ", ".join(name for name in answers if name not in silent)
         cure = "give the whole name of a unit that `fleetctl list-units` shows, such as db@1.service"
         if silent:
             cure = f"{', '.join(silent)} did not answer, so run this again when it is back"
         return Plan([f"{unit} is on none of {asked}: {cure}"], {}, {}, "")
-    backups = {name: backup["id"] for name, backup in found.items() if again or not backup["is_there"]}
+    backups = {name: backup["id"] for name, backup in candidates.items() if again or not backup["is_there"]}
     told = {}
-    for name, backup in found.items():
+    for name, backup in candidates.items():
         fate = "will be replaced by" if name in backups else "have been restored already from"
         told[name] = f"{unit} on {name}: {', '.join(backup['folders'])} {fate} {backup['told']}"
     return Plan([], told, backups, re.sub(r"^([^@]+)(@.*)?[.]service$", r"\1-backup\2.service", unit))

@@ -209,11 +209,11 @@ const day = (seconds) => new Date(seconds * 1000).toLocaleDateString(undefined, 
 
 /** What is wrong, the worst first: what is seen here, in fleet's own words as soon as it has some, and what else it tells. */
 function troubles() {
-  const notices = new Set(records.notices.notices.map(({ text }) => text)), found = [];
+  const notices = new Set(records.notices.notices.map(({ text }) => text)), problems = [];
   const add = (subject, word, text, target, words) => {
     const told = [...notices].find((notice) => words.every((one) => notice.includes(one)));
     notices.delete(told);
-    found.push({ subject, word, text: named(told ?? text), target });
+    problems.push({ subject, word, text: named(told ?? text), target });
   };
   for (const id of Object.keys(records.notices.machines).filter(isGone)) {
     const left = tiles.get(id)?.units.childElementCount;
@@ -224,17 +224,17 @@ function troubles() {
     const { key, name, word, reason, machine } = mark.place;
     if (word !== LOST) add(short(name), word, reason || `on ${machineName(machine)}; its journal tells why`, key, [`unit ${name} `]);
   }
-  return found.concat([...notices].map((text) => ({ subject: "notice", word: "", text: named(text) })));
+  return problems.concat([...notices].map((text) => ({ subject: "notice", word: "", text: named(text) })));
 }
 
 function drawTroubles() {
-  const found = troubles(), text = JSON.stringify(found), section = $("trouble");
-  document.title = `${found.length ? `${found.length} wrong · ` : ""}${session.name}`;
+  const problems = troubles(), text = JSON.stringify(problems), section = $("trouble");
+  document.title = `${problems.length ? `${problems.length} wrong · ` : ""}${session.name}`;
   if (section.shown === text) return;
   section.shown = text;
-  section.hidden = !found.length;
-  const rows = found.slice(0, 30).map(({ subject, word, text, target }) => h("li", {}, target ? h("button", { textContent: subject, onclick: () => open(target) }) : h("span", { textContent: subject }), h("em", { textContent: word }), h("p", { textContent: text })));
-  if (found.length > rows.length) rows.push(h("li", {}, `and ${found.length - rows.length} more`));
+  section.hidden = !problems.length;
+  const rows = problems.slice(0, 30).map(({ subject, word, text, target }) => h("li", {}, target ? h("button", { textContent: subject, onclick: () => open(target) }) : h("span", { textContent: subject }), h("em", { textContent: word }), h("p", { textContent: text })));
+  if (problems.length > rows.length) rows.push(h("li", {}, `and ${problems.length - rows.length} more`));
   section.querySelector("ul").replaceChildren(...rows);
 }
 
