@@ -108,4 +108,4 @@ def test_people_are_told_when_updates_of_etcd_wait_for_days(client: Any, held: P
     os.utime(held, (0, time.time() - 3 * 86400))
     asyncio.run(prepare(client, A, without(B.ip)))
     (warning,) = health.machine_warnings((), ())
-    assert warning.startswith("updates of etcd have waited for 3 days (etcd is not whole: no answer): ")
+    assert warning.startswith("updates of etcd have waited for 3 days (etcd is not healthy: no answer): ")

@@ -61,7 +61,7 @@ def test_only_what_is_lacking_is_done(machine, drained, metadata, drain, lacks):
     [
         ({"disk/type": "ssd"}, "has the key 'disk/type'; a key has letters, digits"),
         ({"ssd": True}, "has True for ssd; give a string, and quote true and false"),
-        ({"racks": ["a"]}, "has \\['a'\\] for racks; give text"),
+        ({"racks": ["a"]}, "has \\['a'\\] for racks; give a string"),
     ],
 )
 def test_metadata_that_would_become_something_else_are_refused(metadata, words):

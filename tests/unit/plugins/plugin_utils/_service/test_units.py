@@ -374,7 +374,7 @@ def test_words_of_a_command_line(text: str, shown: str) -> None:
         ({"environment": {"A": True}}, "service web: environment[A] is true, which is not a string: quote the value"),
         ({"command": ["sh", False]}, "service web: command holds false, which is not a string"),
         ({"environment": {"A": "b" * 2100}}, 'service web: "--env=A=bbb'),
-        ({"global": True, "constraints": {"sticky": True}}, "service web: global and constraints.sticky exclude one"),
+        ({"global": True, "constraints": {"sticky": True}}, "service web: global and constraints.sticky are mutually"),
         (
             {"replicas": 2, "ports": ["80:80"], "constraints": {"machine_id": "abc"}},
             "service web: replicas is 2, but constraints.machine_id is one machine",
