@@ -12,7 +12,7 @@ options:
   endpoints:
     description:
       - Client URLs of the cluster's members, each C(https://host:port) or C(http://host:port).
-      - They are tried in turn. One that cannot be reached, or has no leader, is passed over for the next.
+      - They are tried in turn. One that cannot be reached, or has no leader, is skipped.
       - The members must serve the JSON gateway at C(/v3/). It is on by default since etcd 3.4.
     type: list
     elements: str
@@ -21,14 +21,14 @@ options:
   ca_cert:
     description:
       - PEM file with the authorities that may have signed the members' certificates, on the host that runs the module.
-      - An empty string stands for the host's own trusted authorities.
+      - An empty string means the host's trust store.
       - Not used for C(http) endpoints.
     type: path
     default: /etc/flotilla/pki/etcd-client-ca.crt
   client_cert:
     description:
       - PEM file with the client certificate, on the host that runs the module.
-      - An empty string means that none is shown to the members; O(client_key) is not read then.
+      - An empty string means that none is sent to the members; O(client_key) is not read then.
       - Not used for C(http) endpoints.
     type: path
     default: /etc/flotilla/pki/etcd-client.crt
@@ -39,7 +39,7 @@ options:
   username:
     description:
       - User of etcd's own authentication. One token is fetched for the whole run of the module.
-      - A cluster whose authentication is off accepts the request all the same.
+      - A cluster with authentication disabled still accepts the request.
       - etcd's gateway does not take the user's name from a client certificate. With authentication on it refuses every
         O(client_cert) that has a common name.
     type: str
@@ -47,11 +47,11 @@ options:
     description: Password of O(username).
     type: str
   request_timeout:
-    description: Seconds that one try at one endpoint may take.
+    description: Timeout per attempt and endpoint, in seconds.
     type: float
     default: 5
   timeout:
-    description: Seconds that all requests of the module may take together, tries at other endpoints included.
+    description: Total timeout for all requests, in seconds, including retries at other endpoints.
     type: float
     default: 30
 requirements:

@@ -12,20 +12,20 @@ options:
   endpoint:
     description:
       - Where fleet's HTTP API answers, C(unix:///path/to/socket), C(https://host:port) or C(http://host:port).
-      - The API of any one machine speaks for the whole cluster.
+      - The API of any machine serves the whole cluster.
     type: str
     default: unix:///run/fleet.sock
   ca_cert:
     description:
       - PEM file with the authorities that may have signed the API's certificate, on the host that runs the module.
-      - An empty string stands for the host's own trusted authorities.
+      - An empty string means the host's trust store.
       - Used for C(https) only.
     type: path
     default: /etc/flotilla/pki/fleet-api-ca.crt
   client_cert:
     description:
       - PEM file with the client certificate, on the host that runs the module.
-      - An empty string means that none is shown; O(client_key) is not read then.
+      - An empty string means that none is sent; O(client_key) is not read then.
       - Used for C(https) only.
     type: path
     default: /etc/flotilla/pki/fleet-api.crt
@@ -34,7 +34,7 @@ options:
     type: path
     default: /etc/flotilla/pki/fleet-api.key
   request_timeout:
-    description: Seconds that one request may take.
+    description: Timeout per request, in seconds.
     type: float
     default: 10
 requirements:

@@ -53,7 +53,7 @@ options:
         elements: str
         default: []
   directories: &directories
-    description: Directories that have to exist. Parents that are missing are made with mode V(0755).
+    description: Directories that have to exist. Missing parents are created with mode V(0755).
     type: list
     elements: dict
     default: []
@@ -81,14 +81,14 @@ options:
     default: []
     suboptions:
       path:
-        description: Absolute path. Directories that are missing are made with mode V(0755).
+        description: Absolute path. Missing directories are created with mode V(0755).
         type: str
         required: true
       content:
         description: The content. Exactly one of O(files[].content) and O(files[].content_b64) is needed.
         type: str
       content_b64:
-        description: The content in base64, for bytes that are no text.
+        description: The content in base64, for binary data.
         type: str
       owner:
         description: Owner, by name or number.
@@ -110,7 +110,7 @@ options:
           - A program that is itself one of O(files) is run with its new content.
         type: str
       sensitive:
-        description: Never show the content, neither in differences nor in the invocation or in messages.
+        description: Never show the content, whether in diffs, the invocation or messages.
         type: bool
         default: false
       restart:
@@ -163,7 +163,7 @@ options:
         description: Relative paths and their contents. Exactly one of O(trees[].files) and O(trees[].packed) is needed.
         type: dict
       packed:
-        description: The same as one text, which is JSON, compressed with zlib, in base64.
+        description: The same as one string of zlib-compressed, base64-encoded JSON.
         type: str
       compile:
         description: Whether to compile Python files, with the Python that runs this module.
@@ -175,7 +175,7 @@ options:
         default: true
   absent: &absent
     description:
-      - Files, links and directories to remove, directories with all they hold.
+      - Files, links and directories to remove, directories with their contents.
       - A directory that a disk is mounted on is emptied.
       - Removing something restarts the unit.
     type: list
@@ -183,8 +183,8 @@ options:
     default: []
   restore: &restore
     description:
-      - Files and links that this module has written for the unit, to give back what stood there before. Where nothing
-        did, they are removed. Users leave the groups that this module has put them in for the unit.
+      - Files and links that this module has written for the unit, to restore what was there before. Where nothing
+        was, they are removed. Users leave the groups that this module has put them in for the unit.
     type: list
     elements: str
     default: []
@@ -204,7 +204,7 @@ options:
       - Whether the unit runs.
       - V(restored) leaves a unit alone that ran before this module wrote files for it, and stops and disables others.
         It ignores O(enabled) and never restarts.
-      - With O(restore) nothing changes where this module never wrote anything for the unit, or has given all back.
+      - With O(restore) nothing changes where this module never wrote anything for the unit, or has restored it all.
     type: str
     choices: [started, stopped, restored]
     default: started
@@ -222,7 +222,7 @@ options:
       - V(auto) restarts it.
       - V(defer) leaves it alone and returns RV(restart_pending); a later call with V(auto) and the same description
         restarts it.
-      - V(never) leaves it alone and takes it as up to date, for a service that reads its files again by itself.
+      - V(never) leaves it alone and treats it as up to date, for a service that reloads its files itself.
     type: str
     choices: [auto, defer, never]
     default: auto
@@ -235,7 +235,7 @@ options:
     default: []
     suboptions:
       type:
-        description: Kind of check. A connection, an HTTP request or a command that ends with 0.
+        description: Kind of check. A connection, an HTTP request or a command that exits with 0.
         type: str
         choices: [tcp, http, command]
         required: true
@@ -289,7 +289,7 @@ options:
     default: 60
   wait: &wait
     description:
-      - Whether to wait until the unit has started and its checks pass, and to fail when it does not come to that.
+      - Whether to wait until the unit has started and its checks pass, and to fail otherwise.
       - V(false) starts it without waiting, tries each check once and returns RV(ready). It suits a service that needs
         other hosts, when those get their turn later.
     type: bool
@@ -303,7 +303,7 @@ options:
       - It is left out while O(wait=false) and the service is not ready.
     type: dict
   warnings: &warnings
-    description: Sentences about this service that Ansible is to show as warnings when all is done.
+    description: Warnings about this service for Ansible to show at the end.
     type: list
     elements: str
     default: []
@@ -318,8 +318,8 @@ options:
   services:
     description:
       - Several services in one call. Each entry has the options of this module.
-      - All are looked at before the first change; their files are written one after the other, systemd is told once,
-        and they start side by side. When one does not come up, the others still do before the call fails.
+      - All are checked before the first change; their files are written one after the other, systemd is reloaded once,
+        and they start in parallel. When one does not come up, the others still do before the call fails.
     type: list
     elements: dict
     suboptions:

@@ -30,12 +30,12 @@ options:
       - The description of a machine. Its keys are those of a CoreOS cloud-config, spelled with underscores, and
         C(links), C(directories), C(networks), C(filesystems), C(groups) and C(packages); the role C(cloud_config)
         has examples of all of them.
-      - C($private_ipv4) and its like stand for values of O(addresses); C(\\$private_ipv4) stands for itself.
+      - C($private_ipv4) and similar stand for values of O(addresses); C(\\$private_ipv4) stands for itself.
     type: dict
   machines:
     description:
-      - Descriptions of many machines, in place of O(config), O(addresses) and O(dest) of one. What else is given is the
-        same for all.
+      - Descriptions of many machines, in place of O(config), O(addresses) and O(dest) of one. Other options apply to
+        all.
       - When one of them is wrong, nothing is written for any.
     type: list
     elements: dict
@@ -60,7 +60,7 @@ options:
     description: An existing document to check, to migrate, or to render in another format.
     type: str
   src:
-    description: File that holds such a document; it may be packed with gzip or be of several parts (MIME).
+    description: File that holds such a document; it may be gzip-compressed or multipart (MIME).
     type: path
   secret_files:
     description:
@@ -93,7 +93,7 @@ options:
   migrate:
     description:
       - Whether to bring O(document) or O(src) to today's spelling.
-      - Comments stay, also in what O(format=coreos) renders. Where a document has to be written anew, the answer names
+      - Comments stay, also in what O(format=coreos) renders. Where a document has to be rewritten, the result names
         the lines whose comments are lost.
     type: bool
     default: false
@@ -135,17 +135,17 @@ options:
         in its place. An Ignition stub holds the document's hash.
     type: str
   fail_on:
-    description: From which severity on a finding makes the module fail.
+    description: Lowest severity of a finding that makes the module fail.
     type: str
     choices: [error, warning, never]
     default: error
   dest:
     description:
-      - Directory to write the documents to, with the names that O(target) wants. It is made when it is missing.
+      - Directory to write the documents to, with the names that O(target) wants. It is created if missing.
       - Documents that an earlier call wrote there and that are not rendered any more are removed.
     type: path
   mode:
-    description: Mode of the files. Directories that are made get the same with the right to enter.
+    description: Mode of the files. Directories that are created get the same plus the execute bit.
     type: str
     default: '0600'
 requirements:
@@ -206,7 +206,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 findings:
-  description: What was found, in the order of lines.
+  description: Findings, in line order.
   returned: always
   type: list
   elements: dict
@@ -249,7 +249,7 @@ size:
   type: int
   sample: 1234
 limit:
-  description: Bytes that O(target) takes, 0 for any number.
+  description: Bytes that O(target) takes, 0 for no limit.
   returned: when O(format) is given
   type: int
   sample: 16384

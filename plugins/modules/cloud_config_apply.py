@@ -8,7 +8,7 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: cloud_config_apply
-short_description: Bring a running host to the description of its first boot
+short_description: Apply a first-boot description to a running host
 version_added: 1.0.0
 description:
   - Writes the files that CoreOS's agent would write for a cloud-config, makes the users, and enables and commands the
@@ -17,7 +17,7 @@ description:
     there before. What somebody else has changed since stays, with a warning.
   - Units that came from an earlier call are stopped, and those that it enabled are disabled.
   - systemd is reloaded once. A unit is started when it does not run, and restarted when its own files have changed; a
-    note of that is kept, so that a call that was killed is made up for by the next one.
+    note of that is kept, so that the next call completes one that was killed.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
 attributes:
@@ -29,7 +29,7 @@ options:
     type: dict
     required: true
   addresses:
-    description: Values of C(private_ipv4) and its like; C(/etc/environment) gets them as well.
+    description: Values of C(private_ipv4) and similar; C(/etc/environment) gets them as well.
     type: dict
     default: {}
   persistent:
@@ -42,7 +42,7 @@ options:
 notes:
   - C(networks) become files of systemd-networkd, which has to run the host's network. C(filesystems) and C(packages)
     are refused, as they are for a first boot.
-  - Needs PyYAML on no host, and nothing else but Python's standard library and systemd.
+  - Does not need PyYAML on hosts, only Python's standard library and systemd.
 seealso:
   - module: flotilla.cluster.cloud_config
 """
@@ -74,7 +74,7 @@ files_changed:
   elements: str
   sample: [/etc/motd]
 users_added:
-  description: Users that were made.
+  description: Users that were created.
   returned: success
   type: list
   elements: str

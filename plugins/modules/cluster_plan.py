@@ -14,8 +14,8 @@ description:
   - Takes what M(flotilla.cluster.host_info) has returned for all hosts of the play, and decides for all of them at once
     which packages they lack, which certificates are due, how etcd starts, and how their services are described.
   - Fails with everything that is wrong, in one message, before anything is changed.
-  - Runs on the controller and changes nothing, but for passwords of etcd's users, which it makes where they are
-    missing.
+  - Runs on the controller and changes nothing, except that it creates missing passwords of etcd's
+    users.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
 attributes:
@@ -41,7 +41,7 @@ options:
     type: bool
     default: false
   only:
-    description: Hosts of C(etcd_group) whose members are meant, all that take part in the play without it.
+    description: Hosts of C(etcd_group) whose members are meant. Defaults to all in the play.
     type: list
     elements: str
   first_boot:
@@ -53,7 +53,7 @@ options:
     type: bool
     default: true
 notes:
-  - Its answer is not shown, as passwords are in it. Register it with C(run_once).
+  - Its result is hidden, as it contains passwords. Register it with C(run_once).
 seealso:
   - module: flotilla.cluster.host_info
   - module: flotilla.cluster.host_service
@@ -79,7 +79,7 @@ hosts:
   returned: success
   type: dict
 advice:
-  description: What will be wrong one day, one sentence each with the cure. Without O(refuse) nothing else tells it.
+  description: What will be wrong one day, one sentence each with the fix. Without O(refuse) nothing else shows it.
   returned: success
   type: list
   elements: str

@@ -13,7 +13,7 @@ version_added: 1.0.0
 description:
   - Hands the variables of a host to a function of this collection, and returns what that decides. What all hosts of a
     cluster get together is decided by M(flotilla.cluster.cluster_plan).
-  - Runs on the controller and changes nothing, but for secrets of role P(flotilla.cluster.netboot#role), which it makes
+  - Runs on the controller and changes nothing, except secrets of role P(flotilla.cluster.netboot#role), which it makes
     where they are missing.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
@@ -47,7 +47,7 @@ options:
     type: bool
     default: true
 notes:
-  - Its answer is not shown, as secrets may be in it.
+  - Its result is hidden, as it may contain secrets.
 seealso:
   - module: flotilla.cluster.cluster_plan
 """

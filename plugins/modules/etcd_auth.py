@@ -11,9 +11,9 @@ module: etcd_auth
 short_description: Users, roles and permissions of an etcd cluster
 version_added: 1.0.0
 description:
-  - Makes, changes and removes roles and users, and switches etcd's own authentication on, all in one call. Roles and
+  - Creates, changes and removes roles and users, and enables etcd's own authentication, all in one call. Roles and
     users that are not named are left alone.
-  - What was half done by a call that was killed is finished by the next one. Authentication is switched on last.
+  - The next call completes one that was killed. Authentication is enabled last.
   - With authentication on, etcd's gateway refuses client certificates that have a common name, and takes C(root), given
     as O(username), for what this module does.
 extends_documentation_fragment:
@@ -40,13 +40,13 @@ options:
         type: str
         required: true
       permissions:
-        description: What the role may do. A permission that it has beside these is taken away.
+        description: What the role may do. Any other permission is revoked.
         type: list
         elements: dict
         default: []
         suboptions:
           access:
-            description: What may be done with the keys. V(write) includes to delete them.
+            description: What may be done with the keys. V(write) includes deleting them.
             type: str
             choices: [read, write, readwrite]
             default: read
@@ -66,7 +66,7 @@ options:
                 byte stands for the end of all keys.
             type: str
       state:
-        description: Whether the role is to be there. One that is removed is taken from all its users.
+        description: Whether the role should exist. A removed role is revoked from all its users.
         type: str
         choices: [present, absent]
         default: present
@@ -97,18 +97,18 @@ options:
         default: on_create
       roles:
         description:
-          - Names of its roles. A role that it has beside these is taken away.
-          - Without this option it keeps its roles, and gets the one that is called like the user if there is one.
+          - Names of its roles. Any other role is revoked.
+          - Without this option it keeps its roles, and gets the one with the user's name if there is one.
         type: list
         elements: str
       state:
-        description: Whether the user is to be there. etcd keeps C(root) while authentication is on.
+        description: Whether the user should exist. etcd keeps C(root) while authentication is on.
         type: str
         choices: [present, absent]
         default: present
   enabled:
     description:
-      - Whether the cluster asks for a user at all. That takes C(root) with the role C(root) among O(users).
+      - Whether the cluster requires authentication. That needs C(root) with the role C(root) among O(users).
       - Without this option authentication is switched on if O(users) has that, and else left as it is.
     type: bool
 """

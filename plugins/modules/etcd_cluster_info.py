@@ -9,11 +9,11 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 module: etcd_cluster_info
-short_description: Tell whether an etcd cluster is whole and healthy, and what a host knows of it
+short_description: Report the health of an etcd cluster, and what a host knows of it
 version_added: 1.0.0
 description:
   - Asks for the member list and every member for its state, and judges both. Healthy means that
-    every member of the list has started, answers under its own id, follows one and the same leader
+    every member of the list has started, answers under its own id, follows the same leader
     and reports no alarm, and that all of O(members) are in the list.
   - Returns what it found; with O(wait=true) it waits for a healthy cluster and fails when there is
     none in time. That makes it a gate before and after any step that stops a member.
@@ -47,15 +47,15 @@ options:
   hash:
     description:
       - Whether to ask each member for the hash of its data at one revision, which is the same in all members whose data
-        are. It takes the longer the more keys there are. etcd 3.4 does not tell it.
+        are. More keys take longer. etcd 3.4 does not have it.
     type: bool
     default: false
   limits:
-    description: What must not be exceeded. What is, is told in RV(findings), beside RV(problems).
+    description: Limits to check. Violations are listed in RV(findings), beside RV(problems).
     type: dict
     suboptions:
       certificate_days:
-        description: Fewest days that a certificate may have left. For one with a short life a third of it is enough.
+        description: Minimum days that a certificate must have left. For one with a short life a third of it is enough.
         type: int
         default: 21
       authority_days:
@@ -63,20 +63,20 @@ options:
         type: int
         default: 365
       quota:
-        description: Greatest share of its quota that a database may have.
+        description: Max fraction of its quota that a database may have.
         type: float
         default: 0.8
       disk:
-        description: Greatest share of its disk that may be in use, where O(data_dir) lies.
+        description: Max fraction of its disk that may be in use, where O(data_dir) lies.
         type: float
         default: 0.85
   certificates:
-    description: PEM files with certificates on this host, to look at their ends.
+    description: PEM files with certificates on this host, to check for expiry.
     type: list
     elements: path
     default: []
   data_dir:
-    description: Data directory of the member on this host. Without it the host's data are not looked at.
+    description: Data directory of the member on this host. Without it the host's data is not inspected.
     type: path
   bootstrap_file:
     description:
@@ -115,7 +115,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 healthy:
-  description: Whether the cluster is whole and healthy; V(true) when it was not asked.
+  description: Whether the cluster is healthy; V(true) when it was not asked.
   returned: always
   type: bool
   sample: true
@@ -134,7 +134,7 @@ findings:
     - "core-01: its database has 1.7 GiB, 85% of its quota of 2.0 GiB, and the limit is 80%: defragment it, as only 0.3
       GiB are in use"
 leader:
-  description: Name of the member that leads, "" when there is none.
+  description: Name of the leader, "" when there is none.
   returned: when the cluster was asked
   type: str
   sample: core-01
@@ -146,7 +146,7 @@ restart_order:
   elements: str
   sample: [core-02, core-03, core-01]
 alarms:
-  description: Alarms that are on.
+  description: Active alarms.
   returned: with O(details) or O(limits)
   type: list
   elements: dict
@@ -208,7 +208,7 @@ members:
       description: Version of its etcd, "" when it does not answer.
       type: str
     term:
-      description: The election that it goes by, V(0) when it does not answer; so with all numbers below.
+      description: Its raft term, V(0) when it does not answer; likewise all numbers below.
       type: int
     revision:
       description: Revision of its store.
@@ -220,7 +220,7 @@ members:
       description: Bytes of its database.
       type: int
     db_size_in_use:
-      description: Bytes of its database that hold something.
+      description: Bytes of its database in use.
       type: int
     errors:
       description: Alarms and other errors that it reports.
@@ -230,7 +230,7 @@ members:
       description: Bytes that its database may have; with O(details) or O(limits), and V(0) when it does not tell.
       type: int
     certificate_until:
-      description: When the certificate that it serves ends; with O(details) or O(limits), and "" when it shows none.
+      description: When its serving certificate expires; with O(details) or O(limits), and "" when it shows none.
       type: str
     hash:
       description: Hash of its data at a revision that all members have; with O(hash), and "" when it does not tell.
@@ -253,7 +253,7 @@ local:
       description: Bytes of the disk that O(data_dir) lies on, and how many are free; null when it is not there.
       type: dict
     certificates:
-      description: Each of O(certificates), with its end, of several in one file the first, or why it cannot be read.
+      description: Each of O(certificates), with its expiry (the first in a bundle), or why it cannot be read.
       type: list
       elements: dict
     data:

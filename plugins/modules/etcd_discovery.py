@@ -46,7 +46,7 @@ options:
   url:
     description:
       - URL of the discovery service, the part before the token.
-      - Needed with O(protocol=v2) without O(token), and with a O(token) that is no URL.
+      - Needed with O(protocol=v2) without O(token), and with a O(token) that is not a URL.
     type: str
   endpoints:
     description: Client URLs of the etcd that keeps tokens, for O(protocol=v3).
@@ -64,7 +64,7 @@ options:
   ca_cert:
     description:
       - PEM file with the authorities that may have signed the service's certificate, on the host that runs the module.
-      - Without it the host's own trusted authorities count.
+      - Defaults to the host's trust store.
     type: path
   client_cert:
     description: PEM file with a client certificate, for a private service that asks for one.
@@ -73,17 +73,17 @@ options:
     description: PEM file with the key of O(client_cert), not encrypted.
     type: path
   request_timeout:
-    description: Seconds that one request may take.
+    description: Timeout per request, in seconds.
     type: float
     default: 10
   timeout:
-    description: Seconds that all requests of the module may take together.
+    description: Total timeout for all requests, in seconds.
     type: float
     default: 30
 requirements:
   - requests (C(python3-requests) of Debian and Ubuntu, which role P(flotilla.cluster.bootstrap#role) installs)
 notes:
-  - The proxy variables of the environment count, as a service may be far away.
+  - The proxy variables of the environment apply, as a service may be remote.
   - Services do not let anyone delete a token as such. O(state=absent) deletes its members and its size; the empty
     directory that is left in the service's etcd does no harm.
 """
@@ -159,8 +159,8 @@ members:
       sample: ["https://192.0.2.11:2380"]
 status:
   description:
-    - V(open) when members are missing, V(full) when all have registered, V(burnt) when no cluster can come of it any
-      more, V(absent) when the token is not there.
+    - V(open) when members are missing, V(full) when all have registered, V(burnt) when it can no longer form a
+      cluster, V(absent) when the token is not there.
   returned: success
   type: str
   sample: open

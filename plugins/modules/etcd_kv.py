@@ -11,15 +11,15 @@ module: etcd_kv
 short_description: Write, compare and delete many keys of etcd in one call
 version_added: 1.0.0
 description:
-  - Makes keys of etcd have the values asked for, or makes them not exist.
+  - Sets etcd keys to the given values, or deletes them.
   - One call takes any number of keys. They are read and written in transactions of at most 128 keys and 1.4 MB,
-    so that a thousand keys cost about as much as one. What fits into one transaction happens as a whole or not at all.
+    so that a thousand keys cost about as much as one. What fits into one transaction is atomic.
   - Only keys that differ are written. Each write holds only if its key still is what was read before; if someone else
-    was faster, the keys are read again and the rest is decided anew.
+    was faster, the keys are read again and the rest is decided again.
   - After a write that got no answer, the keys are read before it is tried again.
   - With O(prune) the keys below a prefix become exactly those that are listed.
   - An entry with a condition is written only if its key is what the condition says (compare-and-swap). The conditions
-    of all entries are looked at before anything is written. A key that has the wanted value already is right, whatever
+    of all entries are checked before anything is written. A key that has the wanted value already is right, whatever
     the condition, so that a second run changes nothing.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
@@ -35,28 +35,28 @@ options:
       - An entry is a mapping with C(key), and with C(value), text or a whole number, or C(value_base64), any bytes in
         base64, or C(value_file), the path of a file on the host that runs the module, whose bytes are the value.
         It may have a C(state) of its own, V(present) or V(absent), which wins over O(state).
-      - With C(ttl), in seconds, the key ends after that time, unless the task runs again before; it is bound to a lease
-        that is granted so long. A key that has its value and such a lease already is no change, only its time starts
-        anew. With C(ttl=0) a key is bound to no lease; without C(ttl) the lease of a key that has its value is left
+      - With C(ttl), in seconds, the key expires after that time, unless the task reruns first; it is bound to a lease
+        that is granted that long. A key that has its value and such a lease already is no change, only its TTL
+        restarts. With C(ttl=0) a key is bound to no lease; without C(ttl) the lease of a key that has its value is left
         alone.
       - A condition is C(if_value) or C(if_value_base64), the value that the key has to have, or C(if_revision), the
         C(mod_revision) that it has to have, as M(flotilla.cluster.etcd_kv_info) returns it. C(if_revision=0) stands for
         a key that must not exist.
       - An entry with C(state=absent) has no value. With C(prefix=true) it stands for all keys that begin with C(key),
-        which are deleted at one stroke.
+        which are deleted atomically.
       - With O(state=absent) the list may name keys alone.
       - Other values are refused rather than turned into text, among them booleans and numbers with a fraction.
       - They are kept out of the host's log.
     type: raw
     required: true
   state:
-    description: Whether the keys are to exist, for all entries that do not say it themselves.
+    description: Whether the keys should exist, for all entries that do not say it themselves.
     type: str
     choices: [present, absent]
     default: present
   prune:
     description:
-      - Prefixes below which no other keys are to be. Keys that begin with one of them and that O(keys) does not name
+      - Prefixes that must hold no other keys. Keys that begin with one of them and that O(keys) does not name
         are deleted, each only if nobody changes it meanwhile.
       - With O(keys) empty these are all keys below it.
     type: list
@@ -144,7 +144,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 created:
-  description: Keys that did not exist before, in order. A key that is not text stands as its base64 after C(base64:).
+  description: Keys that did not exist before, in order. A key that is not text appears in base64 after C(base64:).
   returned: success
   type: list
   elements: str

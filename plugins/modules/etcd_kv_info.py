@@ -34,7 +34,7 @@ options:
     type: bool
     default: false
   limit:
-    description: Greatest number of keys to return for each prefix, V(0) for all.
+    description: Maximum number of keys to return for each prefix, V(0) for all.
     type: int
     default: 0
 notes:
@@ -64,7 +64,7 @@ kvs:
   elements: dict
   contains:
     key:
-      description: The key. One that is not text stands as its base64 after C(base64:).
+      description: The key. One that is not text appears in base64 after C(base64:).
       type: str
       sample: /app/listen
     value:

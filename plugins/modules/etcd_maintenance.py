@@ -11,9 +11,9 @@ module: etcd_maintenance
 short_description: Compact and defragment etcd, and disarm its alarms
 version_added: 1.0.0
 description:
-  - Does what a database that has run full needs, in the order in which it helps; old revisions are forgotten, the room
-    that they leave is given back, alarms are disarmed.
-  - Members are defragmented one at a time, the leader last, and only those that have enough to give back. A member
+  - Recovers a full database. Compacts old revisions, reclaims their space and disarms alarms, in that
+    order.
+  - Members are defragmented one at a time, the leader last, and only those that have enough to reclaim. A member
     answers nothing while it is defragmented.
   - A cluster with a member that does not answer is left alone.
 extends_documentation_fragment:
@@ -22,22 +22,22 @@ extends_documentation_fragment:
   - flotilla.cluster._etcd
 attributes:
   check_mode:
-    details: What a compaction would leave to be given back is not foreseen.
+    details: The space that a compaction would free is not predicted.
   diff_mode:
     support: none
     details: There is no content that changes.
 options:
   keep_revisions:
     description:
-      - Forgets all but so many of the newest revisions. The present value of each key stays.
-      - Watches and reads at a revision that is forgotten end with an error. Without this option none is forgotten.
+      - Compacts all but this many of the newest revisions. The present value of each key stays.
+      - Watches and reads at a compacted revision fail. Without this option none is compacted.
     type: int
   defragment:
-    description: Whether to give back room that nothing uses.
+    description: Whether to reclaim unused space.
     type: bool
     default: false
   unused:
-    description: Share of a member's database that nothing may use before it is defragmented, V(0) for any.
+    description: Fraction of a member's database that may be unused before it is defragmented, V(0) for any.
     type: float
     default: 0.5
   least_bytes:
@@ -54,7 +54,7 @@ options:
     default: []
 notes:
   - A member that is defragmented has at least a minute for it, and two more for each gibibyte of its database, whatever
-    O(request_timeout) and O(timeout) say. It answers nobody else meanwhile.
+    O(request_timeout) and O(timeout) say. It serves no requests meanwhile.
 """
 
 EXAMPLES = r"""
@@ -74,7 +74,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 compacted:
-  description: Newest revision that was forgotten, V(0) when none was.
+  description: Newest compacted revision, V(0) when none was.
   returned: success
   type: int
   sample: 1041

@@ -11,10 +11,10 @@ module: etcd_member
 short_description: Add, promote and remove members of an etcd cluster, and move its leadership
 version_added: 1.0.0
 description:
-  - Changes the member list of a cluster that runs. It starts and stops no etcd.
+  - Changes the member list of a running cluster. It starts and stops no etcd.
   - A member is added as a learner by default. It has no vote, so a wrong URL or a host that never starts cannot cost
-    the cluster its majority. It is promoted when it has caught up.
-  - What would leave the cluster without a majority of members that answer is refused, as is a second member while one
+    the cluster its quorum. It is promoted when it has caught up.
+  - A change that would break quorum is refused, as is a second member while one
     that was added has not joined yet.
   - After a request without a clear answer the member list is read before anything is tried again.
 extends_documentation_fragment:
@@ -50,7 +50,7 @@ options:
     default: true
   force:
     description:
-      - Skips this module's own checks for O(state=present) and O(state=absent). etcd has some left that it does itself.
+      - Skips this module's own checks for O(state=present) and O(state=absent). etcd still runs its own.
     type: bool
     default: false
 seealso:
@@ -104,7 +104,7 @@ member:
       type: list
       elements: str
 leader:
-  description: Name of the member that leads, "" when there is none.
+  description: Name of the leader, "" when there is none.
   returned: success
   type: str
   sample: core-01

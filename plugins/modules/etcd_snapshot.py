@@ -11,8 +11,8 @@ module: etcd_snapshot
 short_description: Save, verify and restore snapshots of etcd
 version_added: 1.0.0
 description:
-  - Saves a snapshot through the members' own gateway, without any program of etcd. It is the follower that has got
-    furthest which is asked, so that the leader is left alone. The file is there as a whole and verified, or not at all.
+  - Saves a snapshot through the members' own gateway, without any program of etcd. It asks the most up-to-date
+    follower, so that the leader is left alone. The file is verified and written atomically.
   - Verifies a snapshot by the SHA-256 at its end, without a cluster.
   - Restores a snapshot into the data directory of one member, with C(etcdutl) or, before etcd 3.6, C(etcdctl).
   - A snapshot holds every secret in the store. It belongs to the user who runs the module, with mode V(0600).
@@ -67,9 +67,9 @@ options:
     type: str
   bump_revision:
     description:
-      - Whether to raise the store's revision by a thousand million, so that no client that saw the old cluster takes an
+      - Whether to raise the store's revision by one billion, so that no client that saw the old cluster takes an
         old revision for a new one, and to end watches that would miss something.
-      - Debian's C(etcdctl) 3.4 and early C(etcdutl) 3.5 cannot do it. If it is not given, a warning tells so; with
+      - Debian's C(etcdctl) 3.4 and early C(etcdutl) 3.5 cannot do it. If it is not given, a warning says so; with
         V(true) the restore fails.
     type: bool
   programs:
@@ -119,7 +119,7 @@ sha256:
   returned: success
   type: str
 removed:
-  description: Paths of the snapshots that were too many.
+  description: Paths of the removed snapshots.
   returned: with O(keep)
   type: list
   elements: str

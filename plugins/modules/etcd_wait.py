@@ -11,8 +11,8 @@ module: etcd_wait
 short_description: Wait for a key of etcd
 version_added: 1.0.0
 description:
-  - Waits until a key exists, has a certain value, or is gone. It watches the key and does not ask again and again, so
-    it ends as soon as that is so.
+  - Waits until a key exists, has a certain value, or is gone. It watches the key and does not poll, so it returns as
+    soon as the condition holds.
   - To wait for a healthy cluster use M(flotilla.cluster.etcd_cluster_info).
 extends_documentation_fragment:
   - flotilla.cluster._attributes.info_module

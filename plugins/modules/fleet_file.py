@@ -13,7 +13,7 @@ version_added: 1.0.0
 description:
   - Stores files in the cluster, encrypted. A unit that names the path of one has it on whichever machine it runs, in
     memory, readable by root and by what the unit gives it to.
-  - Another content has another path. So a unit with the new path is rolled out, waited for and rolled back like any
+  - New content gets a new path. So a unit with the new path is rolled out, waited for and rolled back like any
     other change of it.
   - Needs this collection's fleetd. Upstream's keeps no files.
 options:
@@ -37,9 +37,9 @@ options:
         default: "0444"
       versioned:
         description:
-          - Whether another content has another path.
+          - Whether new content gets a new path.
           - Without it the path stays, and units that name it are reloaded when the content changes. That is for what
-            programs read anew, such as certificates.
+            programs reload, such as certificates.
         type: bool
         default: true
   remove:

@@ -13,11 +13,11 @@ version_added: 1.0.0
 description:
   - Takes all units off a machine and waits until they run elsewhere, so that it can be switched off without loss, and
     lets it be used again. Sets metadata for units to choose by.
-  - Needs this collection's fleetd. Upstream's knows no drain.
+  - Needs this collection's fleetd. Upstream's cannot drain.
 options:
   machine:
     description:
-      - Name of the machine's host, its address, its id, or the beginning of that.
+      - Name of the machine's host, its address, its id, or a prefix of that.
       - If it is not given, the machine that the module runs on.
     type: str
   drained:
@@ -27,8 +27,8 @@ options:
     type: bool
   metadata:
     description:
-      - Metadata to set. An empty value takes a key away; keys that are not named stay.
-      - It goes over what the machine's own configuration says, and stays when its fleetd restarts.
+      - Metadata to set. An empty value removes a key; keys that are not named stay.
+      - It overrides the machine's own configuration, and stays when its fleetd restarts.
     type: dict
     default: {}
   wait:
@@ -36,7 +36,7 @@ options:
     type: bool
     default: true
   timeout:
-    description: Seconds that this may take.
+    description: Timeout in seconds.
     type: float
     default: 300
 extends_documentation_fragment:

@@ -61,7 +61,7 @@ machines:
       type: bool
       sample: false
     warnings:
-      description: What will fail on it before long, one sentence each with the cure.
+      description: What will fail on it before long, one sentence each with the fix.
       type: list
       elements: str
       sample: []

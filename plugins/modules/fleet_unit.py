@@ -14,7 +14,7 @@ description:
   - Brings one or many units of a fleet to the content and the state asked for, and waits until they are there.
   - Nothing is sent for a unit that is as it should be. Contents are compared the way fleet keeps them, without comments
     and layout.
-  - To wait costs no polling where fleetd streams its events, as this collection's does. Upstream's fleetd is asked
+  - Waiting needs no polling where fleetd streams its events, as this collection's does. Upstream's fleetd is asked
     four times a second.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
@@ -45,7 +45,7 @@ options:
       - V(launched) places and starts it.
       - V(absent) stops and deletes it.
       - A template can only be V(inactive) or V(absent).
-      - With O(units) it counts for those that do not say it themselves.
+      - With O(units) it is the default for each entry.
     type: str
     choices: [inactive, loaded, launched, absent]
     default: launched
@@ -70,7 +70,7 @@ options:
         choices: [inactive, loaded, launched, absent]
       after:
         description:
-          - Units that stand before this one in the list. Nothing is done for it until they are where they should be.
+          - Units that come before this one in the list. Nothing is done for it until they are where they should be.
         type: list
         elements: str
   wait:

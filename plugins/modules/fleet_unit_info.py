@@ -25,7 +25,7 @@ options:
     elements: str
   fields:
     description:
-      - What to return of each unit beside its C(name). Without this option everything is returned.
+      - What to return of each unit besides C(name). Without this option everything is returned.
       - With hundreds of units, few fields save most of the time.
     type: list
     elements: str

@@ -23,7 +23,7 @@ options:
     elements: str
     default: []
   ports:
-    description: Whether to return the ports that somebody listens on.
+    description: Whether to return the listening ports.
     type: bool
     default: true
   look_at:
@@ -43,7 +43,7 @@ options:
     default: false
   assumed:
     description:
-      - With O(settings) what is taken for granted of a machine that cannot be asked, because it boots for the first
+      - With O(settings) what is assumed about a machine that cannot be asked, because it boots for the first
         time later.
     type: dict
   installed:
@@ -152,7 +152,7 @@ host:
       description: Where the ssh connection comes from that runs this module; empty for other connections.
       type: str
     listening:
-      description: Ports that somebody listens on, sorted by protocol and port.
+      description: Listening ports, sorted by protocol and port.
       returned: when O(ports=true)
       type: list
       elements: dict

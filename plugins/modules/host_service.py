@@ -13,7 +13,7 @@ version_added: 1.0.0
 description:
   - Makes accounts, directories, files, links and versioned trees, enables and starts the unit, restarts it when what it
     runs is not what is on disk, and waits until it answers; all in one module call, for one service or for several.
-  - Everything is looked at first. Nothing is written when the host already matches, and nothing at all when one entry
+  - Everything is checked first. Nothing is written when the host already matches, and nothing at all when one entry
     cannot be carried out.
   - All new files are written beside their targets, checked with their O(files[].validate) command and only then
     switched, each atomically.

@@ -16,7 +16,7 @@ description:
   - The archive is read on the controller. Only hosts that lack one of its images get it, all at the same time, and its
     SHA-256 is checked again before it is loaded.
   - Of an image for several architectures a host takes the one for its own.
-  - An image is told by the digest of its configuration, never by its name; a name that points at another image, or at
+  - An image is known by the digest of its configuration, never by its name; a name that points at another image, or at
     none, is set.
 extends_documentation_fragment:
   - flotilla.cluster._attributes

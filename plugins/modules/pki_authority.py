@@ -12,7 +12,7 @@ module: pki_authority
 short_description: Make authorities on the controller, and sign requests with them
 version_added: 1.0.0
 description:
-  - Makes the authorities that are missing, each a key, encrypted when O(passphrase) is given, and a
+  - Creates missing authorities, each a key, encrypted when O(passphrase) is given, and a
     certificate signed with it, and signs any number of requests, all in one call.
   - This action runs on the controller, for whatever host the task is.
 options:
@@ -46,7 +46,7 @@ options:
     description:
       - Days that a signed certificate is valid, counted from one day before it is signed, as a host's
         clock may be behind.
-      - It ends with its authority at the latest.
+      - It expires with its authority at the latest.
     type: int
     default: 365
   requests:
@@ -62,10 +62,10 @@ options:
     type: str
   rotation:
     description:
-      - Takes O(authorities) one step further in their rotation, instead of all else. A step that was made is not made
-        again.
-      - V(trust) makes a new authority beside the old one, which goes on signing; hosts are to trust both.
-      - V(switch) lets the new one sign; hosts are to get new certificates.
+      - Takes O(authorities) one step further in their rotation, instead of all else. A completed step is not
+        repeated.
+      - V(trust) makes a new authority beside the old one, which keeps signing; hosts must trust both.
+      - V(switch) lets the new one sign; hosts must get new certificates.
       - V(drop) leaves out the old one, which no certificate may need any more.
     type: str
     choices: [trust, switch, drop]
@@ -100,7 +100,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 made:
-  description: Names of the authorities that were made.
+  description: Names of the authorities that were created.
   returned: always
   type: list
   elements: str

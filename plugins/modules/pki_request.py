@@ -24,13 +24,13 @@ description:
   - Every file is written to a temporary name and renamed.
 options:
   directory:
-    description: Where keys, certificates and authorities lie. It is made with mode 0755, owned by root.
-      One with another owner or mode that holds only files of others is refused.
+    description: Where keys, certificates and authorities live. It is created with mode 0755, owned by root.
+      One with another owner or mode that holds only unrelated files is refused.
     type: path
     default: /etc/flotilla/pki
   authorities:
     description:
-      - The authorities that the host shall trust, name to certificates in PEM form.
+      - The authorities that the host must trust, name to certificates in PEM form.
         Each becomes C(<name>.crt) in O(directory).
       - The first certificate of a text signs; further ones are trusted too.
       - On the host several certificates lie in an order of their own, so that the file is the same whoever signs.
@@ -39,7 +39,7 @@ options:
     type: dict
     default: {}
   certificates:
-    description: The certificates that the host shall have.
+    description: The certificates that the host must have.
     type: list
     elements: dict
     default: []
@@ -127,12 +127,12 @@ options:
         type: path
         default: /usr/sbin/nologin
   renew_days:
-    description: A certificate with fewer days left than this is requested anew, unless it ends with its authority.
+    description: A certificate with fewer days left than this is reissued, unless it expires with its authority.
     type: int
     default: 30
   reissue_before:
     description:
-      - A certificate issued before this time is requested anew, whenever it ends. As C(2026-11-23T18:00:00Z), in UTC.
+      - A certificate issued before this time is reissued, whenever it expires. As C(2026-11-23T18:00:00Z), in UTC.
       - A certificate counts as issued one day after it becomes valid, because M(flotilla.cluster.pki_authority) dates
         them back by that.
     type: str
@@ -207,7 +207,7 @@ requests:
       description: Name of the certificate.
       type: str
     authority:
-      description: Name of the authority that shall sign it.
+      description: Name of the authority that must sign it.
       type: str
     csr:
       description: The request in PEM form; empty in check mode when its key is still to be made.
@@ -222,7 +222,7 @@ requests:
         - M(flotilla.cluster.pki_authority) signs nothing that asks for more.
       type: dict
 certificates:
-  description: The certificates that are installed and in order, by name.
+  description: The certificates that are installed and valid, by name.
   returned: always
   type: dict
   sample:

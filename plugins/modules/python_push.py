@@ -22,7 +22,7 @@ attributes:
 options:
   archive:
     description:
-      - The archive, a C(.tar.gz) on the controller, with one folder at its top in which C(bin/python3) is.
+      - The archive, a C(.tar.gz) on the controller, with one top-level folder that contains C(bin/python3).
       - Without it, a host that has no Python is an error.
     type: path
   sha256:
@@ -33,7 +33,7 @@ options:
     type: path
     default: /opt/flotilla/python
   minimum:
-    description: Lowest version that is good enough.
+    description: Minimum acceptable version.
     type: str
     default: '3.9'
 """
