@@ -15,7 +15,7 @@ ENVIRONMENT = "FLEETCTL_"  # what the names of variables with flags of all comma
 GLOBAL_FLAGS = (
     Flag("cluster", "", "the cluster, by its name in 'fleetctl cluster', or a file like those", completes="cluster"),
     Flag("endpoint", "unix:///var/run/fleet.sock", "where fleetd is: unix:///PATH or https://HOST:PORT"),
-    Flag("ca-file", "", "authority of the certificate of an https endpoint (default: the system's)", completes="file"),
+    Flag("ca-file", "", "CA certificate of an https endpoint (default: the system's)", completes="file"),
     Flag("cert-file", "", "certificate to show to an https endpoint", completes="file"),
     Flag("key-file", "", "key of that certificate", completes="file"),
     Flag(
@@ -105,18 +105,18 @@ _UNITS = "UNIT..."
 COMMANDS = {
     "acme": Command(
         "acme:acme",
-        "obtain certificates from an ACME authority and renew them; runs on one machine for all proxies",
+        "obtain certificates from an ACME CA and renew them; runs on one machine for all proxies",
         "SERVICE FOLDER HOST...",
         (
-            Flag("email", "", "address to which the authority writes"),
-            Flag("directory", "", "URL of the authority's directory (default: that of Let's Encrypt)"),
-            Flag("authority", "", "authority of its own certificate (default: the system's)", completes="file"),
+            Flag("email", "", "contact address for the CA"),
+            Flag("directory", "", "URL of the ACME directory (default: Let's Encrypt)"),
+            Flag("authority", "", "CA certificate of the ACME server (default: the system's)", completes="file"),
         ),
         example="fleetctl acme --email=ops@shop.example front-acme /run/fleet/files/shop-tls shop.example",
     ),
     "announce": Command(
         "announce:announce",
-        "tell the cluster where a container of this machine answers, for as long as it is up; runs beside it",
+        "announce the address of a container on this machine while it is up; runs beside it",
         "SERVICE UNIT",
         (
             Flag("container", "", "name of the container; healthy, when it has a health check, or running"),

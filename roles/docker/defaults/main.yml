@@ -17,7 +17,7 @@ docker_repository_components: [stable]
 # Path on the controller of the key, ASCII-armored, that signs the repository.
 docker_repository_key: ""
 
-# Fingerprint of that key, 40 hexadecimal digits. A file with any other key in it is refused.
+# Fingerprint of that key, 40 hexadecimal digits. apt trusts only this key of the file.
 docker_repository_fingerprint: ""
 
 # Packages to install from that repository.
