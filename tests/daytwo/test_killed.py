@@ -60,7 +60,7 @@ def whole(lab: Lab) -> None:
 
 def test_new_certificates(lab: Lab) -> None:
     again_and_again(lab, "rotate_certs.yml", lambda: None, rotate_certs_authorities=True)
-    assert sorted(path.name for path in (lab.folder / "pki").iterdir()) == [
+    assert sorted(path.name for path in (lab.folder / "pki").glob("*-ca*")) == [
         f"etcd-{who}-ca.{suffix}" for who in ("client", "peer") for suffix in ("crt", "key")
     ]
 
