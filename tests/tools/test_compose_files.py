@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.keys import KEYS, above
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import compose
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
 from support.compose_files import Files
 
 

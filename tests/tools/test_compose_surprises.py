@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.compose import Plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
 from support.compose_files import Files
 
 ROOT = Path(__file__).resolve().parents[2]

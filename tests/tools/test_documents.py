@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 import yaml
-from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
 from run_ansible_test import is_ignored
 
 from flotilla_fleet.ctl.commands import COMMANDS

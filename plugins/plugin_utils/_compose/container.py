@@ -10,8 +10,8 @@ import itertools
 import re
 import typing as t
 
-from .._service import ports as _service_ports
 from .._service import units as _service_units
+from .._service.description import PORT, Service
 from . import jobs, keys, options
 from .mounts import Mounts
 from .report import Project, Report
@@ -84,6 +84,11 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         "start_timeout": None if once or "--no-healthcheck" in checks else _start_timeout(service),
         "stop_timeout": options.seconds(service["stop_grace_period"]) if service.get("stop_grace_period") else None,
     }
+
+
+def outline(draft: Model) -> Service:
+    """When and where a description runs, before x-flotilla has added what may be of any type."""
+    return Service.of({key: draft[key] for key in ("name", "image", "global", "once", "schedule", "after", "ports")})
 
 
 def _has_to_be_healthy(name: str, project: Project) -> bool:
@@ -169,7 +174,7 @@ def _ports(
 
 def _refuse_twice(name: str, ports: list[str], everywhere: list[Description], report: Report) -> None:
     """One without an address has the port at all addresses."""
-    matches = [match for text in ports if (match := _service_ports.PORT.fullmatch(text)) and match["host"]]
+    matches = [match for text in ports if (match := PORT.fullmatch(text)) and match["host"]]
     taken = [(int(match["host"]), match["protocol"], (match["address"] or "").strip("[]")) for match in matches]
     taken += [(entry["port"], None, entry.get("address", "")) for entry in everywhere]
     for one, other in itertools.combinations(taken, 2):

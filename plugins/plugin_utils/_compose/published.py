@@ -10,10 +10,8 @@ import re
 import typing as t
 
 from .._service import names as _names
-from .._service import ports as _service_ports
+from .container import Description, outline
 from .report import Report
-
-Description = dict[str, t.Any]
 
 _SPAN = re.compile(r"--publish=(?:.*:)?([0-9]+)-([0-9]+):[0-9]+")
 
@@ -39,7 +37,7 @@ def listen(
             title = _names.title(draft["name"], announced, entry.pop("target"))
             entries.append({"service": title, "mode": "tcp", **entry})
     for name, draft in drafts.items():
-        of_its_machine = {int(port) for _ip, port, protocol in _service_ports.host_ports(draft) if protocol == "tcp"}
+        of_its_machine = {int(port) for _ip, port, protocol in outline(draft).host_ports if protocol == "tcp"}
         _refuse(name, of_its_machine, owners, report)
         # docker passes over what others have, but may be faster than the proxy that comes with it
         spans = [range(int(match[1]), int(match[2]) + 1) for match in map(_SPAN.fullmatch, draft["arguments"]) if match]

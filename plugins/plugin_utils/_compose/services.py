@@ -12,7 +12,6 @@ import re
 import typing as t
 
 from .._service import order as _service_order
-from .._service import ports as _service_ports
 from . import builds, container, jobs, keys, mounts, names, plain, published
 from .report import Project, Report
 from .source import Source
@@ -185,8 +184,8 @@ def _connect(
         files = [entry["content"] for entry in drafts[name]["files"]]
         drafts[name]["arguments"] += names.of_itself(name, services, files)
         uses = names.uses(name, services, files)
-        used[name] = [use for use in uses if not _service_order.ends(drafts[use.service])]
-    running = {name: service for name, service in services.items() if not _service_order.ends(drafts[name])}
+        used[name] = [use for use in uses if not container.outline(drafts[use.service]).ends]
+    running = {name: service for name, service in services.items() if not container.outline(drafts[name]).ends}
     names.add_unnamed(running, {name: draft["image"] for name, draft in drafts.items()}, used)
     for use in itertools.chain.from_iterable(used.values()):
         asked.setdefault(use.service, set()).add(use.port)
@@ -242,7 +241,7 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Col
 
     Of these one chooses the machine: the one that did so before, or that is started first.
     """
-    level_of = _service_order.levels(list(drafts.values()))
+    level_of = _service_order.levels([container.outline(draft) for draft in drafts.values()])
     groups: list[tuple[set[str], set[str]]] = []
     for name, volumes in data.items():
         if volumes and not drafts[name]["global"]:
@@ -259,7 +258,7 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Col
         first = min(members, key=rank)
         drafts[first]["constraints"]["sticky"] = True
         for name in members - {first}:
-            drafts[name]["constraints"]["machine_of"] = _service_ports.units_named(drafts[first]).replace("*", "1")
+            drafts[name]["constraints"]["machine_of"] = container.outline(drafts[first]).unit("1")
 
 
 def _ours(model: Model, report: Report) -> Model:

@@ -12,17 +12,16 @@ import os
 import re
 import typing as t
 
-from .. import _variables
 from .._compose import builds, program, services
 from .._compose.report import Project
 from .._compose.source import Source
 from .._service import data as _data
 from .._service import https as _https
-from .._service import names as _names
 from .._service import ports as _service_ports
 from .._service import problems as _service_problems
 from .._service import turns as _turns
 from .._service import units as _service_units
+from .._service.description import Service
 from .hosts import Cluster, Controller, Host
 
 _UNSET = re.compile(r'The "(\w+)" variable is not set')
@@ -92,19 +91,12 @@ def _published(stored: t.Sequence[t.Mapping[str, t.Any]], name: str) -> dict[int
     }
 
 
-def _unfit(described: t.Iterable[t.Mapping[str, t.Any]]) -> list[str]:
-    """What the role would refuse of services; x-flotilla may hold anything."""
-    _typed, wrong = _variables.checked("service", {"service_list": list(described)})
-    return wrong
-
-
-def _chosen(service: t.Mapping[str, t.Any]) -> set[int]:
+def _chosen(service: Service) -> set[int]:
     """Ports that others reach, for which the service has no port of its machine: docker chooses one."""
-    matches = [_service_ports.PORT.fullmatch(str(text)) for text in service.get("ports") or []]
-    return set(_names.ports_of(service)) - {int(match["container"]) for match in matches if match and match["host"]}
+    return set(service.announce) - {int(match["container"]) for match in service.published if match["host"]}
 
 
-def _open(project: Project, described: t.Iterable[t.Mapping[str, t.Any]], host: Host) -> list[str]:
+def _open(project: Project, described: t.Iterable[Service], host: Host) -> list[str]:
     """With docker compose nobody outside reaches what has no ports, or has them at 127.0.0.1; here machines have to."""
     public = {
         project.named(name): {
@@ -112,7 +104,7 @@ def _open(project: Project, described: t.Iterable[t.Mapping[str, t.Any]], host: 
         }
         for name, service in project.model["services"].items()
     }
-    names = [one["name"] for one in described if _chosen(one) - public.get(one["name"], set())]
+    names = [one.name for one in described if _chosen(one) - public.get(one.name, set())]
     if not names or host.values["firewall_enabled"]:
         return []
     return [
@@ -181,8 +173,7 @@ def plan(
     :arg present: machines that fleet has
     :arg removes: whether the deployment is to be removed
     """
-    wrong: list[str] = []
-    proxies = _service_problems.typed("proxy", proxies, wrong)
+    _none, fronts, wrong = _service_problems.read([], proxies)
     if wrong:
         return Plan(wrong)
     given = {key: str(value) for key, value in (variables or {}).items()}
@@ -203,7 +194,7 @@ def plan(
         is_key = "additional propert" in str(error).lower()
         return Plan([str(error), *(services.unknown_keys(source, str(error)) if is_key else [])])
     commands = {text for service in model["services"] for text in source.commands(service).values()}
-    taken = {port for proxy in proxies for _address, port in _https.ports(proxy)}
+    taken = {port for proxy in fronts for _address, port in _https.ports(proxy)}
     own, machines = _own_ports(stored, model["name"]), _data.said(gathered)
     project = Project(model, compose.folder, known, compose.filled(commands, model["name"], source.env_files), given)
     imported = services.read(
@@ -214,7 +205,7 @@ def plan(
             _settled(stored),
             taken,
             {**_listening(machines, own), **_published(stored, model["name"])},
-            {str(entry.get("service")) for proxy in proxies for entry in proxy.get("listen") or []},
+            {entry.service for proxy in fronts for entry in proxy.listen},
             _mounted(stored, model["name"]),
             _volumes(machines, cluster.group(host.values["fleet_group"])),
             may_build,
@@ -236,13 +227,15 @@ def plan(
             f"{built} would be built, and reach one machine only: push the image to a registry, and give image with"
             " its name there in place of build"
         )
-    problems = problems or _unfit(imported.services)
-    problems = problems or _service_problems.problems(imported.services, model["name"], [*proxies, *imported.proxies])
+    # x-flotilla may hold anything
+    described, own_fronts, wrong = _service_problems.read(imported.services, imported.proxies)
+    problems = problems or wrong
+    problems = problems or _service_problems.problems(described, model["name"], fronts + own_fronts, controller.now)
     return Plan(
         problems,
         [
             *imported.warnings,
-            *([] if removes or problems else _open(project, imported.services, host)),
+            *([] if removes or problems else _open(project, described, host)),
             *(text for text in said if _OBSOLETE not in text and not _UNSET.search(text)),
         ],
         model["name"],

@@ -13,6 +13,7 @@ import os
 import secrets
 import string
 import subprocess
+import time
 import typing as t
 import zlib
 from pathlib import Path
@@ -90,6 +91,7 @@ class Disk:
     """
 
     def __init__(self, folder: str, keep: bool, compiled: jinja2.BytecodeCache | None = None) -> None:
+        self.now = time.time()
         self._folder = folder
         self._keep = keep
         self._texts: dict[str, str] = {}

@@ -104,6 +104,9 @@ class Cluster:
 class Controller(t.Protocol):
     """What decisions need of the controller's disk; a test has one in memory."""
 
+    #: its clock when the decision began
+    now: float
+
     def exists(self, path: str) -> bool:
         """Whether a file is there."""
 

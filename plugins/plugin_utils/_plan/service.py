@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from .._service import changes, data
+from .._service import changes, data, problems
 from .hosts import Cluster, Controller, Host
 
 Record = t.Mapping[str, t.Any]
@@ -97,14 +97,18 @@ def plan(
     values, machines = host.values, data.said(gathered)
     composed = composed if values["service_compose"] else {}
     group, stays = values["service_group"] or composed.get("name", ""), values["service_state"] == "present"
-    services = [*values["service_list"], *composed.get("services", ())] if stays else []
-    proxies = [*values["service_proxies"], *composed.get("proxies", ())] if stays else []
+    services, proxies, wrong = problems.read(
+        [*values["service_list"], *composed.get("services", ())] if stays else [],
+        [*values["service_proxies"], *composed.get("proxies", ())] if stays else [],
+    )
+    if wrong:
+        return Plan(wrong)
     # Data from before may be on any machine: on one that --limit leaves out, too. A deployment from git asks none.
     left_out = dict.fromkeys(cluster.group(values["fleet_group"]) if composed else (), ())
     with_data = {**left_out, **machines} if any(machines.values()) else None
     paths = {file["name"]: file["path"] for file in files}
     wanted = changes.decide(
-        *(services, stored, group, proxies, paths, _address(host, present)),
+        *(services, stored, group, proxies, controller.now, paths, _address(host, present)),
         machines=with_data if values["service_builds"] else {},
         new_volumes=values["service_new_volumes"],
     )
@@ -112,14 +116,14 @@ def plan(
         return Plan(wanted.problems)
     last = [file for file in wanted.files if file["name"] in wanted.certificates["replaced"]]
     look = bool(wanted.volumes or wanted.containers or wanted.sites)
-    environment_files = any(service.get("environment_files") for service in services)
+    environment_files = any(service.environment_files for service in services)
     return dataclasses.replace(
         Plan(**vars(wanted)),
         problems=wanted.problems + _in_the_way(wanted.containers, machines) + _without_address(wanted.sites, machines),
         files=[file for file in wanted.files if file not in last],
         file_groups=sorted({*wanted.file_groups, *([f"{group}/"] if wanted.files else [])}),
         group=group,
-        timeout=max([values["service_timeout"], *(int(float(one.get("start_timeout") or 0)) for one in services)]),
+        timeout=max([values["service_timeout"], *(one.start_timeout for one in services)]),
         look=look,
         prepare=bool(look or wanted.packages or wanted.names or wanted.files),
         finish=bool(last or wanted.certificates["old"] or environment_files or composed.get("outdated")),

@@ -20,12 +20,27 @@ from . import problems as _problems
 from . import proxy as _proxy
 from . import turns as _turns
 from . import units as _units
-from .units import Description, Unit
+from .description import PROGRAM, Service
+from .https import Proxy
+from .turns import Unit
 
 
 @dataclasses.dataclass(frozen=True)
 class Changes:
-    """The fields are those that filter P(flotilla.cluster.service_plan#filter) describes."""
+    """What a deployment takes.
+
+    :ivar units: for M(flotilla.cluster.fleet_unit); C(back) are those that change or go, as they are now
+    :ivar files: for M(flotilla.cluster.fleet_file)
+    :ivar certificates: names of files that are C(new) or C(replaced), and of C(old) ones that are not served any more
+    :ivar file_groups: groups of files that the deployment has already, each with a slash behind it
+    :ivar volumes: those of which has to be known which machine has them
+    :ivar packages: what machines need beside docker
+    :ivar containers: names and volumes of containers that come for the first time
+    :ivar names: address and port that containers have to reach, when they are the first to find others by name
+    :ivar sites: host names that are to get a certificate from an authority for the first time
+    :ivar doubts: what may not be meant, in sentences
+    :ivar answers: where services answer behind proxies, in sentences
+    """
 
     problems: list[str]
     units: list[Unit] = dataclasses.field(default_factory=list)
@@ -48,8 +63,8 @@ def _differs(unit: Unit, stored: Unit) -> bool:
     return not same or stored["desired_state"] != unit["state"]
 
 
-def _packages(services: t.Sequence[Description], proxies: t.Sequence[Description], by_name: bool) -> list[str]:
-    packages = ["restic"] if any(service.get("backup") for service in services) else []
+def _packages(services: t.Sequence[Service], proxies: t.Sequence[Proxy], by_name: bool) -> list[str]:
+    packages = ["restic"] if any(service.backup for service in services) else []
     packages += ["haproxy"] if proxies else []
     packages += ["lego"] if any(map(_https.obtained, proxies)) else []
     return sorted({*packages, "haproxy", "iproute2", "nftables"}) if by_name else packages
@@ -66,7 +81,7 @@ def _needed_alone(units: t.Iterable[Unit]) -> list[str]:
     needed = set()
     for unit in units:
         commands = [option.value for option in _turns.options_of(unit["content"]) if option.name == "ExecStart"]
-        if unit["state"] != "inactive" and any(command.startswith(_units.PROGRAM) for command in commands):
+        if unit["state"] != "inactive" and any(command.startswith(PROGRAM) for command in commands):
             needed.add(unit["name"].removesuffix(".service").replace("@", "-"))
             needed |= {thing for thing in _turns.held_by(*commands) - {"host"} if not re.search("[ /]", thing)}
     return sorted(needed)
@@ -83,26 +98,31 @@ def _taken(units: t.Iterable[Unit], group: str) -> list[str]:
 
 
 def decide(
-    services: t.Sequence[Description],
+    services: t.Sequence[Service],
     stored: t.Sequence[Unit],
     group: str,
-    proxies: t.Sequence[Description] = (),
+    proxies: t.Sequence[Proxy],
+    now: float,
     paths: t.Mapping[str, str] | None = None,
     machine: str = "",
     machines: t.Mapping[str, t.Sequence[str]] | None = None,
     new_volumes: bool = False,
 ) -> Changes:
-    """The arguments are those of filter P(flotilla.cluster.service_plan#filter)."""
-    if problems := _problems.problems(services, group, proxies):
+    """Compare the descriptions with the units that fleet has stored.
+
+    :arg paths: where machines have the files of services, by their names
+    :arg machine: address of one of the machines, for C(answers)
+    :arg machines: as for :func:`data.at_home`, like C(new_volumes)
+    """
+    if problems := _problems.problems(services, group, proxies, now):
         return Changes(problems)
-    services, proxies = _problems.typed("service", services, []), _problems.typed("proxy", proxies, [])
     known = {unit["name"]: unit for unit in stored}
-    now = {name: unit["content"] for name, unit in known.items()}
-    services, problems, volumes = _data.at_home(services, now, machines, new_volumes)
+    there = {name: unit["content"] for name, unit in known.items()}
+    services, problems, volumes = _data.at_home(services, there, machines, new_volumes)
     wanted = _units.wanted_units(services, group, proxies, stored, paths)
     contents = {unit["name"]: unit["content"] for unit in wanted}
     new = {name: content for name, content in contents.items() if name not in known}
-    gone = {name: now[name] for name in sorted(known.keys() - contents) if _units.owner_of(known[name]) == group}
+    gone = {name: there[name] for name in sorted(known.keys() - contents) if _units.owner_of(known[name]) == group}
     changed = [unit["name"] for unit in wanted if unit["name"] in known and _differs(unit, known[unit["name"]])]
     others = (unit["content"] for unit in stored if " announce " in unit["content"] and _units.owner_of(unit) != group)
     unheard, doubts = _names.unheard(services, proxies, others)
@@ -113,7 +133,7 @@ def decide(
             *unheard,
             *_ports.taken(services, proxies, _units.proxies_of_others(stored, group)),
         ],
-        units=_turns.in_turn(wanted, gone, now),
+        units=_turns.in_turn(wanted, gone, there),
         # The first replica is the one that has failed. Were it well again first, fleet would go on with the others.
         back=_turns.in_turn([_as_before(known[name]) for name in [*reversed(changed), *gone]], new, contents),
         files=[*_units.files_of(services, group), *_https.files(proxies, group)],
@@ -121,13 +141,13 @@ def decide(
         file_groups=[
             name
             for name in (f"{group}/", f"{_https.group_of(group)}/")
-            if any(f"{FILES}/{name}" in content for content in now.values())
+            if any(f"{FILES}/{name}" in content for content in there.values())
         ],
         volumes=volumes,
         packages=_packages(services, proxies, f"{group}-names.service" in contents),
         containers=_needed_alone(unit for unit in wanted if unit["name"] in new),
         names=_names.PLACE if f"{group}-names.service" in new else [],
         sites=_https.new_sites(proxies, stored, group),
-        doubts=_data.doubts(services, now) + doubts,
+        doubts=_data.doubts(services, there) + doubts,
         answers=_proxy.answers(proxies, machine),
     )

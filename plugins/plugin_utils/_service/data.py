@@ -9,62 +9,60 @@ fleet itself remembers where it ran what keeps data.
 
 from __future__ import annotations
 
+import dataclasses
 import re
 import typing as t
 
-from . import backup as _backup
-from . import ports as _ports
 from . import turns as _turns
+from .description import DATA, Service
 
-Description = t.Mapping[str, t.Any]
-#: in section X-Fleet of a unit: the machine on which its data were found, which a later run keeps
-DATA = "DataOn"
 # A volume with options of its driver stands among the arguments. What lies on another server is no machine's.
 _LOCAL = re.compile(r"--mount=type=volume,source=([^,]+),.*volume-driver=local(?!.*volume-opt=type=(?:nfs|cifs))")
 
 
-def said(gathered: t.Mapping[str, Description] | None) -> dict[str, list[str]]:
+def said(gathered: t.Mapping[str, t.Mapping[str, t.Any]] | None) -> dict[str, list[str]]:
     """The lines of C(machine.sh) by hosts, none of those that do not answer, from what these have registered."""
     return {
         host: list(own.get("__service_machine", {}).get("stdout_lines", ())) for host, own in (gathered or {}).items()
     }
 
 
-def _named(services: t.Iterable[Description]) -> set[str]:
+def _named(services: t.Iterable[Service]) -> set[str]:
     """Volumes of services that have a name and are no folders."""
     names = set[str]()
     for one in services:
-        names.update(str(volume).partition(":")[0].replace("%i", "1") for volume in one.get("volumes") or [])
-        names.update(match[1] for text in one.get("arguments") or [] if (match := _LOCAL.match(str(text))))
+        names.update(volume.partition(":")[0].replace("%i", "1") for volume in one.volumes)
+        names.update(match[1] for text in one.arguments if (match := _LOCAL.match(text)))
     return {name for name in names if "/" not in name}
 
 
-def _before(service: Description, stored: t.Mapping[str, str]) -> str | None:
+def _before(service: Service, stored: t.Mapping[str, str]) -> str | None:
     """The content of a unit of the service, None when it comes for the first time, or again."""
-    return stored.get(f"{service['name']}@1.service", stored.get(f"{service['name']}.service"))
+    return stored.get(f"{service.name}@1.service", stored.get(f"{service.name}.service"))
 
 
-def doubts(services: t.Iterable[Description], stored: t.Mapping[str, str]) -> list[str]:
+def doubts(services: t.Iterable[Service], stored: t.Mapping[str, str]) -> list[str]:
     """Sentences about services that come for the first time, and whose data would stay behind when they move."""
     return [
-        f"service {service['name']} leaves its data ({', '.join(sorted(volumes))}) behind when its machine is lost: set"
+        f"service {service.name} leaves its data ({', '.join(sorted(volumes))}) behind when its machine is lost: set"
         " constraints.sticky to true to have it wait there, to false if they may go, or backup to have them restored"
         for service in services
-        if not (service.get("backup") or service.get("global") or _before(service, stored))
-        and not {"sticky", "machine_id", "machine_of"}.intersection(service.get("constraints") or {})
+        if not (service.backup or service.is_global or _before(service, stored))
+        and service.constraints.sticky is None
+        and not (service.constraints.machine_id or service.constraints.machine_of)
         and (volumes := _named([service]))
     ]
 
 
-def _volumes(service: Description, services: t.Iterable[Description]) -> set[str]:
+def _volumes(service: Service, services: t.Iterable[Service]) -> set[str]:
     """Names of volumes that decide where the only replica of a service goes, and what runs beside it."""
-    constraints = service.get("constraints") or {}
-    if constraints.get("sticky") is False or service.get("global") or (service.get("replicas") or 1) > 1:
+    constraints = service.constraints
+    if constraints.sticky is False or service.is_global or (service.replicas or 1) > 1:
         return set()
-    if constraints.get("machine_id") or constraints.get("machine_of"):
+    if constraints.machine_id or constraints.machine_of:
         return set()
-    unit = _ports.units_named(service).replace("*", "1")
-    return _named([service, *(one for one in services if (one.get("constraints") or {}).get("machine_of") == unit)])
+    unit = service.unit("1")
+    return _named([service, *(one for one in services if one.constraints.machine_of == unit)])
 
 
 def _machine_with(volumes: set[str], machines: t.Mapping[str, t.Sequence[str]]) -> tuple[str, str]:
@@ -82,11 +80,11 @@ def _machine_with(volumes: set[str], machines: t.Mapping[str, t.Sequence[str]]) 
 
 
 def at_home(
-    services: t.Sequence[Description],
+    services: t.Sequence[Service],
     stored: t.Mapping[str, str],
     machines: t.Mapping[str, t.Sequence[str]] | None,
     new_volumes: bool = False,
-) -> tuple[list[Description], list[str], list[str]]:
+) -> tuple[list[Service], list[str], list[str]]:
     """Services with the machines that have their data; problems; and volumes of which has to be known who has them.
 
     :arg stored: contents of units by their names; with one of a service comes what an earlier run has found
@@ -94,10 +92,9 @@ def at_home(
         None as long as nobody has asked
     :arg new_volumes: whether services may begin without data where it is not clear who has them
     """
-    placed, problems, unknown = list[Description](), list[str](), set[str]()
+    placed, problems, unknown = list[Service](), list[str](), set[str]()
     for service in services:
         volumes, before, machine = _volumes(service, services), _before(service, stored), ""
-        keeps = (service.get("constraints") or {}).get("sticky") or _backup.sticks(service)
         if volumes and before is not None:
             machine = next((option.value for option in _turns.options_of(before) if option.name == DATA), "")
         elif volumes and machines is None:
@@ -106,8 +103,8 @@ def at_home(
             machine, problem = _machine_with(volumes, machines or {})
             if problem and new_volumes:
                 # else fleet would wait for the machine where it ran before
-                service = {**service, "begins_anew": True}
-            elif problem and keeps:
-                problems.append(f"service {service['name']} {problem}")
-        placed.append({**service, "data": machine} if machine else service)
+                service = dataclasses.replace(service, begins_anew=True)
+            elif problem and service.sticks:
+                problems.append(f"service {service.name} {problem}")
+        placed.append(dataclasses.replace(service, data_on=machine))
     return placed, problems, sorted(unknown)

@@ -2,18 +2,18 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Hosts of proxies: which are served where, and with which certificates.
+"""Proxies as the user describes them: which hosts are served where, and with which certificates.
 
 Pure. All machines have the certificates of a deployment in one folder, which fleetd fills from the cluster.
 """
 
 from __future__ import annotations
 
-import datetime
+import dataclasses
 import re
 import typing as t
 
-Description = t.Mapping[str, t.Any]
+from .turns import Unit
 
 HTTP, HTTPS = 80, 443
 HOST = re.compile(r"(?=.{1,120}$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*")
@@ -22,44 +22,67 @@ _PLAIN = re.compile(r"[^\s\"'%$\\-][^\s\"'%$\\]{0,500}")
 _SERVED = re.compile(r"^Line=use_backend \S+ if { req\.hdr\(host\),host_only -i (\S+) }$", re.MULTILINE)
 
 
+@dataclasses.dataclass(frozen=True)
+class Listen:
+    service: str
+    port: int
+    host: str = ""
+    tls: object = dataclasses.field(default=None, repr=False)
+    address: str = ""
+    mode: str = "http"
+
+
+@dataclasses.dataclass(frozen=True)
+class Acme:
+    email: str = ""
+    directory_url: str = ""
+    ca_file: str = ""
+
+
+@dataclasses.dataclass(frozen=True)
+class Proxy:
+    """An entry of C(service_proxies); the role's C(argument_specs.yml) says what each key means."""
+
+    name: str
+    program: str = ""
+    listen: t.Sequence[Listen] = ()
+    acme: Acme = Acme()
+    template: str = ""
+    metadata: t.Sequence[str] = ()
+
+    @classmethod
+    def of(cls, keys: t.Mapping[str, t.Any]) -> Proxy:
+        """The proxy of a dictionary that fits the role's specification."""
+        listen = [
+            Listen(**{"port": HTTPS if one.get("tls") else HTTP, **one, "host": one.get("host", "").lower()})
+            for one in keys.get("listen", ())
+        ]
+        return cls(**{**keys, "listen": listen, "acme": Acme(**keys.get("acme", {}))})
+
+
 def group_of(deployment: str) -> str:
     """The group of files that holds the certificates of a deployment."""
     return f"{deployment}-tls"
 
 
-def host_of(entry: Description) -> str:
-    return str(entry.get("host") or "").lower()
-
-
-def port_of(entry: Description) -> int:
-    port = entry.get("port")
-    return int(port) if port is not None else HTTPS if entry.get("tls") else HTTP
-
-
-def ports(proxy: Description) -> dict[tuple[str, int], list[Description]]:
+def ports(proxy: Proxy) -> dict[tuple[str, int], list[Listen]]:
     """The entries of each address and port. Where there is HTTPS there is port 80, too, for those who ask there."""
-    entries: dict[tuple[str, int], list[Description]] = {}
-    for entry in proxy.get("listen") or []:
-        address = str(entry.get("address") or "")
-        entries.setdefault((address, port_of(entry)), []).append(entry)
-        if entry.get("tls"):
-            entries.setdefault((address, HTTP), [])
+    entries: dict[tuple[str, int], list[Listen]] = {}
+    for entry in proxy.listen:
+        entries.setdefault((entry.address, entry.port), []).append(entry)
+        if entry.tls:
+            entries.setdefault((entry.address, HTTP), [])
     return entries
 
 
-def obtained(proxy: Description) -> list[str]:
+def obtained(proxy: Proxy) -> list[str]:
     """The hosts that get their certificates from an authority."""
-    return sorted({host_of(entry) for entry in proxy.get("listen") or [] if entry.get("tls") is True})
+    return sorted({entry.host for entry in proxy.listen if entry.tls is True})
 
 
-def files(proxies: t.Iterable[Description], deployment: str) -> list[dict[str, t.Any]]:
+def files(proxies: t.Iterable[Proxy], deployment: str) -> list[dict[str, t.Any]]:
     """The certificates that users bring, as M(flotilla.cluster.fleet_file) takes them."""
-    own = {
-        host_of(entry): entry["tls"]
-        for proxy in proxies
-        for entry in proxy.get("listen") or []
-        if isinstance(entry.get("tls"), t.Mapping)
-    }
+    own = {entry.host: entry.tls for proxy in proxies for entry in proxy.listen if isinstance(entry.tls, t.Mapping)}
     return [
         {
             "name": f"{group_of(deployment)}/{host}.pem",
@@ -72,7 +95,7 @@ def files(proxies: t.Iterable[Description], deployment: str) -> list[dict[str, t
     ]
 
 
-def _served(stored: t.Iterable[Description], group: str) -> set[str]:
+def _served(stored: t.Iterable[Unit], group: str) -> set[str]:
     """Hosts that have HTTPS with a certificate of this group of files."""
     return {
         host
@@ -83,64 +106,64 @@ def _served(stored: t.Iterable[Description], group: str) -> set[str]:
     }
 
 
-def new_sites(proxies: t.Iterable[Description], stored: t.Iterable[Description], deployment: str) -> list[str]:
+def new_sites(proxies: t.Iterable[Proxy], stored: t.Iterable[Unit], deployment: str) -> list[str]:
     """Hosts that get their certificates from an authority, and have had no HTTPS until now."""
     return sorted({host for proxy in proxies for host in obtained(proxy)} - _served(stored, group_of(deployment)))
 
 
-def changes(proxies: t.Sequence[Description], stored: t.Iterable[Description], deployment: str) -> dict[str, list[str]]:
+def changes(proxies: t.Sequence[Proxy], stored: t.Iterable[Unit], deployment: str) -> dict[str, list[str]]:
     """Names of the user's certificates for hosts that come (``new``) and stay (``replaced``), and of all that go.
 
     What an authority has given for a host that comes is kept for the next try, as it gives few.
     """
     group = group_of(deployment)
     before = {f"{group}/{host}.pem" for host in _served(stored, group)}
-    entries = [entry for proxy in proxies for entry in proxy.get("listen") or []]
-    after = {f"{group}/{host_of(entry)}.pem" for entry in entries if entry.get("tls")}
+    entries = [entry for proxy in proxies for entry in proxy.listen]
+    after = {f"{group}/{entry.host}.pem" for entry in entries if entry.tls}
     own = {file["name"] for file in files(proxies, deployment)}
     return {
         "new": sorted(own - before),
         "replaced": sorted(own & before),
         # a template may serve any host
-        "old": [] if any(proxy.get("template") for proxy in proxies) else sorted(before - after),
+        "old": [] if any(proxy.template for proxy in proxies) else sorted(before - after),
     }
 
 
-def problems(proxy: Description) -> list[str]:
+def problems(proxy: Proxy, now: float) -> list[str]:
     """What is wrong with hosts and certificates, as sentences without the name of the proxy."""
     sentences = []
-    for entry in proxy.get("listen") or []:
-        if entry.get("host") or entry.get("tls"):
-            sentences += _entry_problems(entry)
+    for entry in proxy.listen:
+        if entry.host or entry.tls:
+            sentences += _entry_problems(entry, now)
     for (_address, port), entries in ports(proxy).items():
-        hosts = [host_of(entry) for entry in entries if host_of(entry)]
+        hosts = [entry.host for entry in entries if entry.host]
         sentences += [
             f"listen holds host {host} more than once for port {port}: keep one"
             for host in sorted({host for host in hosts if hosts.count(host) > 1})
         ]
-        if len({bool(entry.get("tls")) for entry in entries if host_of(entry)}) > 1:
+        if len({bool(entry.tls) for entry in entries if entry.host}) > 1:
             sentences.append(f"listen holds hosts with and without tls for port {port}: give them ports of their own")
     return sentences + _acme_problems(proxy)
 
 
-def _entry_problems(entry: Description) -> list[str]:
-    host, tls, sentences = host_of(entry), entry.get("tls"), []
+def _entry_problems(entry: Listen, now: float) -> list[str]:
+    host, tls, sentences = entry.host, entry.tls, []
     if not host:
-        sentences.append(f"listen holds tls for service {entry['service']} without a host: give it host")
+        sentences.append(f"listen holds tls for service {entry.service} without a host: give it host")
     elif not HOST.fullmatch(host):
         sentences.append(f'listen holds host "{host}", which is no name such as shop.example (up to 120 characters)')
-    if entry.get("mode") == "tcp":
+    if entry.mode == "tcp":
         sentences.append(f"listen holds host {host} with mode tcp, in which a host is not seen: leave mode out")
-    if tls and port_of(entry) == HTTP:
+    if tls and entry.port == HTTP:
         sentences.append(f"listen holds host {host} with tls for port 80, which is for plain HTTP: leave port out")
     if isinstance(tls, t.Mapping):
-        sentences += [f"the certificate of host {host} {problem}" for problem in _certificate_problems(host, tls)]
+        sentences += [f"the certificate of host {host} {problem}" for problem in _certificate_problems(host, tls, now)]
     elif not isinstance(tls, (bool, type(None))):
         sentences.append(f"tls of host {host} is neither true nor a certificate with its key")
     return sentences
 
 
-def _certificate_problems(host: str, tls: Description) -> list[str]:
+def _certificate_problems(host: str, tls: t.Mapping[str, object], now: float) -> list[str]:
     """Why browsers would not take it, or HAProxy could not."""
     # only who brings certificates needs Python's cryptography
     from ...module_utils._pki import certificates as _pki
@@ -161,19 +184,18 @@ def _certificate_problems(host: str, tls: Description) -> list[str]:
         sentences.append("has the key of another one: give the key that it was made with")
     if not names & {host, f"*.{host.partition('.')[2]}"}:
         sentences.append(f"is for {', '.join(sorted(names)) or 'no host'}: give one for {host}")
-    if end < datetime.datetime.now(datetime.timezone.utc):
+    if end.timestamp() < now:
         sentences.append(f"ended on {end:%Y-%m-%d}: give a new one")
     return sentences
 
 
-def _acme_problems(proxy: Description) -> list[str]:
+def _acme_problems(proxy: Proxy) -> list[str]:
     if not obtained(proxy):
         return []
-    acme = proxy.get("acme") or {}
-    if not acme.get("email"):
+    if not proxy.acme.email:
         return ["tls: true needs acme with email, the address to which the authority writes"]
     return [
         f'acme.{key} is "{value}": allowed is one word without quotes, "%", "$" and backslashes'
-        for key, value in sorted(acme.items())
-        if value and not _PLAIN.fullmatch(str(value))
+        for key, value in sorted(vars(proxy.acme).items())
+        if value and not _PLAIN.fullmatch(value)
     ]

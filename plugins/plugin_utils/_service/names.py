@@ -16,8 +16,9 @@ import typing as t
 import zlib
 
 from . import proxy as _proxy
-
-Description = t.Mapping[str, t.Any]
+from .description import Service
+from .https import Proxy
+from .turns import Unit
 
 # 198.18.0.0/15 is for tests of networks (RFC 2544), so that nobody is reached there: 512 blocks, one a deployment
 _BLOCKS = 512
@@ -38,20 +39,16 @@ class Use(t.NamedTuple):
     port: int
 
 
-def use_of(text: t.Any) -> Use | None:
+def use_of(text: str) -> Use | None:
     """C([NAME=]SERVICE[:PORT]), None for what is none."""
-    match = _USE.fullmatch(str(text))
+    match = _USE.fullmatch(text)
     if not match or int(match["port"] or 1) > 65535:
         return None
     return Use(match["name"] or match["service"], match["service"], int(match["port"] or 0))
 
 
-def ports_of(service: Description) -> list[int]:
-    """The ports of the container at which others find the service."""
-    announced = service.get("announce")
-    return (
-        [] if announced is None else [int(port) for port in (announced if isinstance(announced, list) else [announced])]
-    )
+def _uses(*services: Service) -> list[Use]:
+    return [use for service in services for text in service.uses if (use := use_of(text))]
 
 
 def title(service: str, ports: t.Sequence[int], port: int) -> str:
@@ -59,13 +56,13 @@ def title(service: str, ports: t.Sequence[int], port: int) -> str:
     return service if port == ports[0] else f"{service}.{port}"
 
 
-def problems(services: t.Sequence[Description]) -> list[str]:
+def problems(services: t.Sequence[Service]) -> list[str]:
     """What is wrong with what services use, each in one sentence."""
-    here = {str(service["name"]): ports_of(service) for service in services}
+    here = {service.name: service.announce for service in services}
     sentences = []
     for service in services:
-        for text in service.get("uses") or []:
-            use, who = use_of(text), f"service {service['name']}: uses holds"
+        for text in service.uses:
+            use, who = use_of(text), f"service {service.name}: uses holds"
             if use is None:
                 sentences.append(f'{who} "{text}": give [NAME=]SERVICE, or SERVICE:PORT for one of another deployment')
             elif use.service in here and not here[use.service]:
@@ -76,16 +73,16 @@ def problems(services: t.Sequence[Description]) -> list[str]:
 
 
 def unheard(
-    services: t.Sequence[Description], proxies: t.Iterable[Description], others: t.Iterable[str]
+    services: t.Sequence[Service], proxies: t.Iterable[Proxy], others: t.Iterable[str]
 ) -> tuple[list[str], list[str]]:
     """Problems and doubts about names for which proxies listen in vain.
 
     :arg others: contents of units that are not of this deployment
     """
-    here = {str(one["name"]): [title(one["name"], ports_of(one), port) for port in ports_of(one)] for one in services}
+    here = {one.name: [title(one.name, one.announce, port) for port in one.announce] for one in services}
     known = {word for content in others for line in re.findall(r" announce (.*)", content) for word in line.split()}
     known.update(*here.values())
-    asked = {(proxy["name"], str(entry["service"])) for proxy in proxies for entry in proxy.get("listen") or []}
+    asked = {(proxy.name, entry.service) for proxy in proxies for entry in proxy.listen}
     sentences, doubts = [], []
     for proxy, name in sorted(pair for pair in asked if pair[1] not in known):
         titles = here.get(name, here.get(re.sub(r"\.[0-9]+$", "", name)))
@@ -100,11 +97,11 @@ def unheard(
     return sentences, doubts
 
 
-def _block(group: str, stored: t.Iterable[Description]) -> str:
+def _block(group: str, stored: t.Iterable[Unit]) -> str:
     """The beginning of the deployment's addresses: what it has already, or one that no other deployment has."""
     own, taken = f"{group}-names.service", {}
     for unit in stored:
-        if str(unit["name"]).endswith("-names.service") and (match := _OWN.search(unit["content"])):
+        if unit["name"].endswith("-names.service") and (match := _OWN.search(unit["content"])):
             taken[(int(match[1]) - 18) * 256 + int(match[2])] = unit["name"]
     mine = [number for number, name in taken.items() if name == own]
     start = zlib.crc32(group.encode()) % _BLOCKS
@@ -113,9 +110,9 @@ def _block(group: str, stored: t.Iterable[Description]) -> str:
     return f"198.{18 + number // 256}.{number % 256}"
 
 
-def addresses(services: t.Sequence[Description], group: str, stored: t.Iterable[Description]) -> dict[str, str]:
+def addresses(services: t.Sequence[Service], group: str, stored: t.Iterable[Unit]) -> dict[str, str]:
     """The address of each service that is used. One more service leaves those of the others as they are."""
-    uses = {use.service for service in services for text in service.get("uses") or [] if (use := use_of(text))}
+    uses = {use.service for use in _uses(*services)}
     if not uses:
         return {}
     block, numbers = _block(group, stored), dict[int, str]()
@@ -125,25 +122,22 @@ def addresses(services: t.Sequence[Description], group: str, stored: t.Iterable[
     return {name: f"{block}.{number}" for number, name in numbers.items()}
 
 
-def hosts(service: Description, known: t.Mapping[str, str]) -> list[str]:
+def hosts(service: Service, known: t.Mapping[str, str]) -> list[str]:
     """C(NAME:ADDRESS) for each name that the containers of a service are to know."""
-    uses = [use for text in service.get("uses") or [] if (use := use_of(text))]
-    return [f"{use.name}:{known[use.service]}" for use in uses]
+    return [f"{use.name}:{known[use.service]}" for use in _uses(service)]
 
 
-def _targets(services: t.Sequence[Description]) -> list[tuple[str, int, str]]:
+def _targets(services: t.Sequence[Service]) -> list[tuple[str, int, str]]:
     """Each service and port that is used, with the name under which it is announced."""
-    here = {str(service["name"]): ports_of(service) for service in services}
+    here = {service.name: service.announce for service in services}
     targets = set()
-    for service in services:
-        for text in service.get("uses") or []:
-            if use := use_of(text):
-                ports = here.get(use.service) or [use.port]
-                targets |= {(use.service, port, title(use.service, ports, port)) for port in ports}
+    for use in _uses(*services):
+        ports = here.get(use.service) or [use.port]
+        targets |= {(use.service, port, title(use.service, ports, port)) for port in ports}
     return sorted(targets)
 
 
-def _configuration(services: t.Sequence[Description], known: t.Mapping[str, str], directory: str) -> list[str]:
+def _configuration(services: t.Sequence[Service], known: t.Mapping[str, str], directory: str) -> list[str]:
     """Connections of databases rest for hours, and live on in the HAProxy of before a reload; not in many of those."""
     block = next(iter(known.values())).rpartition(".")[0]
     targets = _targets(services)
@@ -160,14 +154,14 @@ def _configuration(services: t.Sequence[Description], known: t.Mapping[str, str]
     return lines
 
 
-def sections(services: t.Sequence[Description], group: str, known: t.Mapping[str, str]) -> dict[str, _proxy.Sections]:
+def sections(services: t.Sequence[Service], group: str, known: t.Mapping[str, str]) -> dict[str, _proxy.Sections]:
     """The units of the machine's own proxy by name, as their sections; none when no service uses another."""
     if not known:
         return {}
     name = f"{group}-names"
     block = next(iter(known.values())).rpartition(".")[0]
     units = _proxy.sections(
-        {"name": name, "template": "\n".join(_configuration(services, known, _proxy.directory(name)))}, group
+        Proxy(name, template="\n".join(_configuration(services, known, _proxy.directory(name)))), group
     )
     table = f"ip flotilla-{block.replace('.', '-')}"
     chain = f"type nat hook %s priority -110; ip daddr {block}.0/24 ip protocol tcp dnat to {block}.1:{PORT};"

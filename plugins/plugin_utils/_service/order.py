@@ -12,44 +12,45 @@ from __future__ import annotations
 import graphlib
 import typing as t
 
-Description = t.Mapping[str, t.Any]
+from .description import Service
 
 
-def ends(service: Description) -> bool:
-    """Whether its containers run to their end, and are well then."""
-    return bool(service.get("schedule") or service.get("once"))
-
-
-def once_problems(service: Description) -> list[str]:
+def once_problems(service: Service) -> list[str]:
     """What does not go together with C(once), in sentences."""
-    if not service.get("once"):
+    if not service.once:
         return []
+    others = {
+        "schedule": service.schedule,
+        "replicas": service.replicas,
+        "health": service.health,
+        "announce": service.announce,
+    }
     sentences = [
-        f"once and {key} are mutually exclusive: what runs once is well when it ends with 0"
-        for key in ("schedule", "replicas", "health", "announce")
-        if service.get(key)
+        f"once and {key} are mutually exclusive: what runs once succeeds when it exits with 0"
+        for key, value in others.items()
+        if value
     ]
-    if service.get("restart") == "always":
+    if service.restart == "always":
         sentences.append("once and restart: always are mutually exclusive: use on-failure")
     return sentences
 
 
-def _waits(services: t.Sequence[Description]) -> dict[str, list[str]]:
+def _waits(services: t.Sequence[Service]) -> dict[str, list[str]]:
     """Names of services with those that they wait for."""
-    names = {str(service["name"]) for service in services}
-    return {str(service["name"]): [x for x in service.get("after") or [] if x in names] for service in services}
+    names = {service.name for service in services}
+    return {service.name: [x for x in service.after if x in names] for service in services}
 
 
-def problems(services: t.Sequence[Description]) -> list[str]:
+def problems(services: t.Sequence[Service]) -> list[str]:
     """Why there is no such order, in sentences."""
-    kinds = {str(service["name"]): service for service in services}
+    kinds = {service.name: service for service in services}
     sentences = [
-        f'service {service["name"]}: after holds "{other}", '
+        f'service {service.name}: after holds "{other}", '
         + ("which runs at its times only" if other in kinds else "which is no service of this deployment")
         + ": remove it"
         for service in services
-        for other in service.get("after") or []
-        if other not in kinds or kinds[other].get("schedule")
+        for other in service.after
+        if other not in kinds or kinds[other].schedule
     ]
     try:
         graphlib.TopologicalSorter(_waits(services)).prepare()
@@ -59,7 +60,7 @@ def problems(services: t.Sequence[Description]) -> list[str]:
     return sentences
 
 
-def levels(services: t.Sequence[Description]) -> dict[str, int]:
+def levels(services: t.Sequence[Service]) -> dict[str, int]:
     """How many others in a row each service waits for. Raises CycleError where :func:`problems` has one."""
     sorter = graphlib.TopologicalSorter(_waits(services))
     sorter.prepare()
@@ -73,7 +74,7 @@ def levels(services: t.Sequence[Description]) -> dict[str, int]:
     return level_of
 
 
-def in_order(services: t.Sequence[Description]) -> list[Description]:
+def in_order(services: t.Sequence[Service]) -> list[Service]:
     """The services, none before one that it waits for."""
     level_of = levels(services)
-    return sorted(services, key=lambda service: level_of[str(service["name"])])
+    return sorted(services, key=lambda service: level_of[service.name])

@@ -9,30 +9,15 @@ Pure, as all that makes units of descriptions.
 
 from __future__ import annotations
 
+import dataclasses
 import itertools
 import re
 import typing as t
 
 from ...module_utils._unit.option import UnitOption
 from . import https as _https
-
-Description = t.Mapping[str, t.Any]
-
-# address:host:container/protocol, of which only the third is needed
-PORT = re.compile(
-    r"(?:(?:(?P<address>\[[0-9a-fA-F:]+\]|[0-9]+(?:\.[0-9]+){3}):)?(?P<host>[0-9]+):)?(?P<container>[0-9]+)(?:/(?P<protocol>tcp|udp|sctp))?"
-)
-
-
-def alone(service: Description) -> bool:
-    """Whether the service is one unit and no replicas with numbers."""
-    return bool(service.get("global") or service.get("schedule") or service.get("once"))
-
-
-def units_named(service: Description) -> str:
-    """The pattern of the units that run its containers."""
-    return f"{service['name']}.service" if alone(service) else f"{service['name']}@*.service"
-
+from .description import Service
+from .https import Proxy
 
 _BOUND = re.compile(r"(?:@ipv6 )?bind (?P<address>\S*):(?P<port>[0-9]+)\b")
 _BEHIND = re.compile(r"default_backend (?P<service>\S+)-(?P<port>[0-9]+)")
@@ -67,38 +52,19 @@ class _Ports(t.NamedTuple):
 def _by_key(texts: t.Iterable[str]) -> dict[str, set[str]]:
     values_of: dict[str, set[str]] = {}
     for text in texts:
-        key, _equals, value = str(text).partition("=")
+        key, _equals, value = text.partition("=")
         values_of.setdefault(key, set()).add(value)
     return values_of
 
 
-def host_ports(service: Description) -> frozenset[tuple[str, str, str]]:
-    matches = [PORT.fullmatch(str(port)) for port in service.get("ports") or []]
-    return frozenset(
-        (
-            "" if match["address"] in (None, "0.0.0.0", "[::]") else match["address"],
-            match["host"],
-            match["protocol"] or "tcp",
-        )
-        for match in matches
-        if match and match["host"]
-    )
+def _ports_of(service: Service) -> _Ports:
+    metadata, machine_id = _by_key(service.constraints.metadata), service.constraints.machine_id
+    return _Ports(f"service {service.name}", service.host_ports, metadata, machine_id, service.is_global)
 
 
-def _ports_of(service: Description) -> _Ports:
-    constraints = service.get("constraints") or {}
-    return _Ports(
-        f"service {service['name']}",
-        host_ports(service),
-        _by_key(constraints.get("metadata") or []),
-        str(constraints.get("machine_id") or ""),
-        bool(service.get("global")),
-    )
-
-
-def _ports_of_proxy(proxy: Description) -> _Ports:
+def _ports_of_proxy(proxy: Proxy) -> _Ports:
     listened = {(address, str(port), "tcp") for address, port in _https.ports(proxy)}
-    return _Ports(f"proxy {proxy['name']}", frozenset(listened), _by_key(proxy.get("metadata") or []), "", True)
+    return _Ports(f"proxy {proxy.name}", frozenset(listened), _by_key(proxy.metadata), "", True)
 
 
 def _ports_of_unit(name: str, deployment: str, options: t.Sequence[UnitOption]) -> _Ports:
@@ -123,14 +89,14 @@ def answering(name: str, deployment: str, options: t.Sequence[UnitOption]) -> di
     }
 
 
-def clashes(services: t.Sequence[Description], proxies: t.Sequence[Description]) -> list[str]:
+def clashes(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -> list[str]:
     """Ports that two want of whom none can go to another machine. All others are kept apart (:func:`kept_apart`)."""
     return _clashes(itertools.combinations([*map(_ports_of, services), *map(_ports_of_proxy, proxies)], 2))
 
 
 def taken(
-    services: t.Sequence[Description],
-    proxies: t.Sequence[Description],
+    services: t.Sequence[Service],
+    proxies: t.Sequence[Proxy],
     others: t.Iterable[tuple[str, str, t.Sequence[UnitOption]]],
 ) -> list[str]:
     """Ports that proxies of other deployments have: ``others`` are their units as name, deployment and options.
@@ -152,7 +118,7 @@ def _clashes(pairs: t.Iterable[tuple[_Ports, _Ports]]) -> list[str]:
     ]
 
 
-def kept_apart(services: t.Sequence[Description]) -> list[Description]:
+def kept_apart(services: t.Sequence[Service]) -> list[Service]:
     """The services, of which those that want one port of a machine share none.
 
     Of two services one names the other, which fleet takes for both: not one that is tied to a machine, as a unit cannot
@@ -160,16 +126,15 @@ def kept_apart(services: t.Sequence[Description]) -> list[Description]:
     """
     conflicts: dict[str, list[str]] = {}
     takers = sorted(
-        ((_ports_of(service), service) for service in services if host_ports(service)), key=lambda x: x[0].who
+        ((_ports_of(service), service) for service in services if service.host_ports), key=lambda x: x[0].who
     )
     for (ports, service), (other_ports, other) in itertools.combinations(takers, 2):
         if ports.shared(other_ports) and ports.meets(other_ports):
             says, named = (service, other) if other_ports.machine_id else (other, service)
-            conflicts.setdefault(str(says["name"]), []).append(units_named(named))
-    return [
-        {**service, "constraints": {**constraints, "conflicts": [*(constraints.get("conflicts") or []), *more]}}
-        if (more := conflicts.get(str(service["name"])))
-        else service
-        for service in services
-        for constraints in [service.get("constraints") or {}]
-    ]
+            conflicts.setdefault(says.name, []).append(named.unit("*"))
+
+    def apart(service: Service) -> Service:
+        patterns = [*service.constraints.conflicts, *conflicts.get(service.name, ())]
+        return dataclasses.replace(service, constraints=dataclasses.replace(service.constraints, conflicts=patterns))
+
+    return [apart(service) for service in services]

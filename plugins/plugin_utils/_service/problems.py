@@ -19,8 +19,8 @@ from . import order as _order
 from . import ports as _ports
 from . import proxy as _proxy
 from . import units as _units
-
-Description = t.Mapping[str, t.Any]
+from .description import PORT, Constraints, Health, Service, run_arguments
+from .https import Proxy
 
 NAME = re.compile(r"[a-z0-9][a-z0-9_.-]{0,47}")
 GROUP = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
@@ -39,19 +39,24 @@ _ON_EACH = "a global service has one replica on each machine that fits"
 FOR_COPIES = ("machine_id", "machine_of", "spread_by", "max_per_machine", "sticky", "single")
 
 
-def _texts(service: Description) -> list[tuple[str, t.Any]]:
+def _texts(service: Service) -> list[tuple[str, object]]:
     """All that goes into the command line as it is: (option, text or number)."""
-    texts = [("image", service["image"])]
-    for option in ("command", "arguments", "volumes", "environment_files"):
-        texts += [(option, value) for value in service.get(option) or []]
-    texts += [(f"environment[{key}]", value) for key, value in (service.get("environment") or {}).items()]
-    check = (service.get("health") or {}).get("command", "")
-    return texts + [("health.command", word) for word in (check if isinstance(check, list) else [check])]
+    check = service.health.command if service.health else ""
+    lists: dict[str, t.Sequence[object]] = {
+        "image": [service.image],
+        "command": service.command,
+        "arguments": service.arguments,
+        "volumes": service.volumes,
+        "environment_files": service.environment_files,
+        **{f"environment[{key}]": [value] for key, value in service.environment.items()},
+        "health.command": check if isinstance(check, list) else [check],
+    }
+    return [(option, value) for option, values in lists.items() for value in values]
 
 
-def _text_problems(service: Description) -> list[str]:
+def _text_problems(service: Service) -> list[str]:
     problems = []
-    check = (service.get("health") or {}).get("command")
+    check = service.health.command if service.health else ""
     if isinstance(check, list) and len(check) == 1 and len(words := str(check[0]).split()) > 1:
         problems.append(f'health.command is the one word "{check[0]}": split it, as in {json.dumps(words)}')
     for option, value in _texts(service):
@@ -63,13 +68,17 @@ def _text_problems(service: Description) -> list[str]:
             problems.append(f"{option} has a null character, which a unit file cannot hold")
         elif SPECIFIER.search(text.replace("%%", "")):
             problems.append(f'{option} is "{text}": "%" begins a specifier such as %i; write %% for a percent sign')
-    return problems or _command_line.problems(_units.run_arguments(service))
+    return problems or _command_line.problems(run_arguments(service))
 
 
-def _number_problems(service: Description) -> list[str]:
-    numbers = {key: service.get(key) for key in ("parallel", "start_timeout", "stop_timeout")}
-    for part in ("health", "constraints"):
-        numbers |= {f"{part}.{key}": value for key, value in (service.get(part) or {}).items()}
+def _number_problems(service: Service) -> list[str]:
+    numbers = {
+        "parallel": service.parallel,
+        "start_timeout": service.start_timeout,
+        "stop_timeout": service.stop_timeout,
+        **{f"health.{key}": value for key, value in vars(service.health or Health()).items()},
+        **{f"constraints.{key}": value for key, value in vars(service.constraints).items()},
+    }
     return [
         f"{key} is {value}: must be 0 or greater"
         for key, value in numbers.items()
@@ -77,30 +86,37 @@ def _number_problems(service: Description) -> list[str]:
     ]
 
 
-def _constraint_problems(constraints: Description) -> list[str]:
+def _constraint_problems(constraints: Constraints) -> list[str]:
     """They stand in the unit file as they are."""
-    words = [(key, constraints.get(key, "")) for key in ("machine_id", "machine_of", "spread_by")]
-    words += [("conflicts", pattern) for pattern in constraints.get("conflicts") or []]
+    words = [
+        ("machine_id", constraints.machine_id),
+        ("machine_of", constraints.machine_of),
+        ("spread_by", constraints.spread_by),
+    ]
+    words += [("conflicts", pattern) for pattern in constraints.conflicts]
     problems = [
         f"constraints.{key} has {json.dumps(word)}: give a name in one line"
         for key, word in words
         if not word.isprintable() or word.endswith("\\")
     ]
-    return problems + _metadata_problems("constraints.metadata", constraints.get("metadata") or [])
+    return problems + _metadata_problems("constraints.metadata", constraints.metadata)
 
 
 def _metadata_problems(option: str, texts: t.Iterable[str]) -> list[str]:
     return [f'{option} holds "{text}": give KEY=VALUE' for text in texts if not METADATA.fullmatch(text)]
 
 
-def _environment_problems(service: Description) -> list[str]:
+def _environment_problems(service: Service) -> list[str]:
     problems = [
         f'{option} holds "{key}", which is not a variable name: leave out blanks, "=" and a "#" at its beginning'
-        for option in ("environment", "secret_environment")
-        for key in service.get(option) or {}
-        if not ENVIRONMENT.fullmatch(str(key))
+        for option, variables in (
+            ("environment", service.environment),
+            ("secret_environment", service.secret_environment),
+        )
+        for key in variables
+        if not ENVIRONMENT.fullmatch(key)
     ]
-    for key, value in (service.get("secret_environment") or {}).items():
+    for key, value in service.secret_environment.items():
         place = f"secret_environment[{key}]"
         if isinstance(value, bool) or not isinstance(value, (str, int, float)):
             problems.append(f"{place} is not a string: quote the value")
@@ -112,106 +128,106 @@ def _environment_problems(service: Description) -> list[str]:
     return problems
 
 
-def _port_problems(service: Description) -> list[str]:
+def _port_problems(service: Service) -> list[str]:
     problems = []
-    for text in map(str, service.get("ports") or []):
-        match = _ports.PORT.fullmatch(text)
+    for text in service.ports:
+        match = PORT.fullmatch(text)
         numbers = [int(number) for number in (match["host"], match["container"]) if number] if match else []
         if not numbers or not all(0 < number < 65536 for number in numbers):
             problems.append(f'ports holds "{text}": give [[ADDRESS:]HOST:]CONTAINER[/udp], such as 8080:80')
     return problems
 
 
-def _announce_problems(service: Description) -> list[str]:
-    ports = _names.ports_of(service)
+def _announce_problems(service: Service) -> list[str]:
+    ports = service.announce
     problems = [f"announce holds {port}: give ports, each from 1 to 65535" for port in ports if not 0 < port < 65536]
-    matches = [match for text in service.get("ports") or [] if (match := _ports.PORT.fullmatch(str(text)))]
+    matches = service.published
     problems += [
         f"announce holds {match['host']}, a port of the host: give that of the container, {match['container']}"
         for match in matches
         if int(match["host"] or 0) in ports and int(match["host"]) not in {int(one["container"]) for one in matches}
     ]
-    if ports and service.get("schedule"):
+    if ports and service.schedule:
         problems.append("announce is for long-running services, not for a job with a schedule")
     return problems
 
 
-def _file_problems(service: Description) -> list[str]:
+def _file_problems(service: Service) -> list[str]:
     problems = []
-    files = service.get("files") or []
-    paths = [str(file["path"]) for file in files]
+    files = service.files
+    paths = [file.path for file in files]
     for path in paths:
         if not FILE.fullmatch(path) or paths.count(path) > 1:
             problems.append(
                 f'files holds the path "{path}": give an absolute one, without blanks and ":", and each once'
             )
     for file in files:
-        if not MODE.fullmatch(file.get("mode", "0444")):
-            problems.append(f'file {file["path"]} has the mode {file["mode"]}: give one in quotes, such as "0440"')
-        size = len(str(file["content"]).encode("utf-8", "surrogatepass"))
+        if not MODE.fullmatch(file.mode):
+            problems.append(f'file {file.path} has the mode {file.mode}: give one in quotes, such as "0440"')
+        size = len(file.content.encode("utf-8", "surrogatepass"))
         if size > FILE_MAX:
-            problems.append(f"file {file['path']} has {size} bytes, and {FILE_MAX} are allowed: put it into the image")
+            problems.append(f"file {file.path} has {size} bytes, and {FILE_MAX} are allowed: put it into the image")
     return problems
 
 
-def _schedule_problems(service: Description) -> list[str]:
-    text = service.get("schedule")
+def _schedule_problems(service: Service) -> list[str]:
+    text = service.schedule
     if text is None:
         return []
     problems = []
-    if not _backup.CALENDAR.fullmatch(str(text)):
+    if not _backup.CALENDAR.fullmatch(text):
         problems.append(f'schedule is "{text}": give a calendar event of systemd, such as daily or *-*-* 03:30:00')
-    if service.get("replicas") is not None:
+    if service.replicas is not None:
         problems.append("schedule and replicas are mutually exclusive: a job runs once at its time, or on each machine")
-    if service.get("health"):
+    if service.health:
         problems.append("schedule and health are mutually exclusive: a job succeeds when it exits with 0")
     return problems
 
 
-def problems_of(service: Description) -> list[str]:
+def problems_of(service: Service) -> list[str]:
     """What is wrong with one description, as sentences without the name of the service."""
     problems = []
-    if not IMAGE.fullmatch(service["image"]):
-        problems.append(f'image is "{service["image"]}", which is not an image name such as registry.example/web:1.2')
-    replicas, constraints = service.get("replicas"), service.get("constraints") or {}
+    if not IMAGE.fullmatch(service.image):
+        problems.append(f'image is "{service.image}", which is not an image name such as registry.example/web:1.2')
+    replicas, constraints = service.replicas, service.constraints
     if replicas is not None and not 0 <= replicas <= MOST_COPIES:
         problems.append(f"replicas is {replicas}: give 0 to {MOST_COPIES}")
-    if (replicas or 1) > 1 and constraints.get("machine_id") and _ports.host_ports(service):
+    if (replicas or 1) > 1 and constraints.machine_id and service.host_ports:
         problems.append(
             f"replicas is {replicas}, but constraints.machine_id is one machine, where only one replica can have a port"
             " of the host: give ports without one"
         )
-    if service.get("global") and replicas is not None:
+    if service.is_global and replicas is not None:
         problems.append(f"global and replicas are mutually exclusive: {_ON_EACH}")
-    if "health" in service and bool(service["health"].get("command")) == bool(service["health"].get("from_image")):
+    if service.health and bool(service.health.command) == service.health.from_image:
         problems.append("health needs either command, or from_image for the check that the image brings")
     problems += _port_problems(service) + _announce_problems(service) + _schedule_problems(service)
     problems += _file_problems(service) + _order.once_problems(service) + _backup.problems(service)
     problems += _environment_problems(service) + _text_problems(service)
-    if service.get("global"):
+    if service.is_global:
         problems += [
             f"global and constraints.{key} are mutually exclusive: {_ON_EACH}"
             for key in FOR_COPIES
-            if constraints.get(key)
+            if getattr(constraints, key)
         ]
     problems += _constraint_problems(constraints) + _number_problems(service)
-    resources = service.get("resources") or {}
-    if resources.get("memory") and not SIZE.fullmatch(str(resources["memory"])):
+    resources = service.resources
+    if resources.memory and not SIZE.fullmatch(resources.memory):
         problems.append(
-            f'resources.memory is "{resources["memory"]}": give a number of bytes, or one with the suffix k, m or g'
+            f'resources.memory is "{resources.memory}": give a number of bytes, or one with the suffix k, m or g'
         )
-    if resources.get("cpus") is not None and not 0 < float(resources["cpus"]) <= 1024:
-        problems.append(f"resources.cpus is {resources['cpus']}: give a number of processors above 0, such as 0.5")
+    if resources.cpus is not None and not 0 < resources.cpus <= 1024:
+        problems.append(f"resources.cpus is {resources.cpus}: give a number of processors above 0, such as 0.5")
     return problems
 
 
-def typed(title: str, descriptions: t.Sequence[t.Any], wrong: list[str]) -> list[Description]:
+def _typed(title: str, descriptions: t.Sequence[t.Any], wrong: list[str]) -> list[dict[str, t.Any]]:
     """Descriptions of each "service" or "proxy" with their values in the types that the role gives them.
 
     :arg wrong: gets sentences about keys that are misspelt or missing, and values of another type
     """
     keys = _variables.keys_of("service", "service_list" if title == "service" else "service_proxies")
-    fitted: list[Description] = []
+    fitted = []
     for number, one in enumerate(descriptions, 1):
         texts: list[str] = []
         fitted.append(_variables.fitted(keys, one, texts))
@@ -225,32 +241,38 @@ def typed(title: str, descriptions: t.Sequence[t.Any], wrong: list[str]) -> list
     return fitted
 
 
-def problems(services: t.Sequence[Description], group: str, proxies: t.Sequence[Description] = ()) -> list[str]:
-    """All that is wrong with the descriptions, each in one sentence."""
-    sentences: list[str] = []
-    services, proxies = typed("service", services, sentences), typed("proxy", proxies, sentences)
-    if sentences:
-        return sentences
+def read(services: t.Sequence[t.Any], proxies: t.Sequence[t.Any]) -> tuple[list[Service], list[Proxy], list[str]]:
+    """What the user's dictionaries describe, or sentences about keys and values that do not fit."""
+    wrong: list[str] = []
+    services, proxies = _typed("service", services, wrong), _typed("proxy", proxies, wrong)
+    if wrong:
+        return [], [], wrong
+    return [Service.of(keys) for keys in services], [Proxy.of(keys) for keys in proxies], []
+
+
+def problems(services: t.Sequence[Service], group: str, proxies: t.Sequence[Proxy], now: float) -> list[str]:
+    """All that is wrong with the descriptions at the time C(now), each in one sentence."""
+    sentences = []
     if not GROUP.fullmatch(group):
         sentences.append(f'service_group is "{group}": use up to 64 letters, digits, ".", "_" and "-"')
-    names = [str(service["name"]) for service in services]
+    names = [service.name for service in services]
     sentences += [
         f'service "{name}" is described more than once: keep one'
         for name in sorted({n for n in names if names.count(n) > 1})
     ]
     for service in services:
-        if not NAME.fullmatch(str(service["name"])):
+        if not NAME.fullmatch(service.name):
             sentences.append(
-                f'service "{service["name"]}": use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
+                f'service "{service.name}": use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
             )
-        sentences += [f"service {service['name']}: {problem}" for problem in problems_of(service)]
+        sentences += [f"service {service.name}: {problem}" for problem in problems_of(service)]
     for proxy in proxies:
-        if not NAME.fullmatch(str(proxy["name"])):
+        if not NAME.fullmatch(proxy.name):
             sentences.append(
-                f'proxy "{proxy["name"]}": use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
+                f'proxy "{proxy.name}": use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
             )
-        own = _proxy.problems_of(proxy) + _metadata_problems("metadata", proxy.get("metadata") or [])
-        sentences += [f"proxy {proxy['name']}: {problem}" for problem in own]
+        own = _proxy.problems_of(proxy, now) + _metadata_problems("metadata", proxy.metadata)
+        sentences += [f"proxy {proxy.name}: {problem}" for problem in own]
     sentences += _names.problems(services) + _order.problems(services)
     return sentences or [
         *_clashes(services, group, proxies),
@@ -259,13 +281,13 @@ def problems(services: t.Sequence[Description], group: str, proxies: t.Sequence[
     ]
 
 
-def _file_clashes(services: t.Sequence[Description], group: str) -> list[str]:
+def _file_clashes(services: t.Sequence[Service], group: str) -> list[str]:
     """Files with one name in the cluster, such as C(/a/b) and C(/a.b): one would get the content of the other."""
     files: dict[str, list[str]] = {}
     for service in services:
-        for file in service.get("files") or []:
+        for file in service.files:
             name = _units.file_name(service, file, group)
-            files.setdefault(name, []).append(f"{file['path']} of service {service['name']}")
+            files.setdefault(name, []).append(f"{file.path} of service {service.name}")
     return [
         f"files {' and '.join(places)} would both be {name} in the cluster: give one of them another path"
         for name, places in files.items()
@@ -273,7 +295,7 @@ def _file_clashes(services: t.Sequence[Description], group: str) -> list[str]:
     ]
 
 
-def _clashes(services: t.Sequence[Description], group: str, proxies: t.Sequence[Description]) -> list[str]:
+def _clashes(services: t.Sequence[Service], group: str, proxies: t.Sequence[Proxy]) -> list[str]:
     """Units that two descriptions want, such as the sidekick of one service and a service of that very name.
 
     And containers: that of a service without replicas may be called like a replica of another one.
@@ -283,8 +305,8 @@ def _clashes(services: t.Sequence[Description], group: str, proxies: t.Sequence[
         f"unit {name} is wanted by two descriptions: give one of them another name"
         for name in sorted({name for name in names if names.count(name) > 1})
     ]
-    copied = {str(service["name"]) for service in services if not _ports.alone(service)}
-    for name in sorted(str(service["name"]) for service in services if _ports.alone(service)):
+    copied = {service.name for service in services if not service.alone}
+    for name in sorted(service.name for service in services if service.alone):
         other, _dash, number = name.rpartition("-")
         if number.isdigit() and other in copied:
             problems.append(

@@ -16,8 +16,8 @@ import typing as t
 
 from ...module_utils._unit.records import FILES
 from . import https as _https
+from .https import Listen, Proxy
 
-Description = t.Mapping[str, t.Any]
 Sections = dict[str, list[tuple[str, str]]]
 """The options of a unit file by their sections."""
 
@@ -41,18 +41,14 @@ def _title(who: str, address: str, port: int) -> str:
     return f"{who}-{port}" + (f"-{where}" if where else "")
 
 
-def _mode(entry: Description) -> str:
-    return str(entry.get("mode") or "http")
-
-
 def directory(name: str) -> str:
     """Where a proxy has its configuration."""
     return f"/run/flotilla-proxy-{name}"
 
 
-def acme_of(proxy: Description) -> str:
+def acme_of(proxy: Proxy) -> str:
     """What obtains certificates for a proxy: its unit, and the name under which it is announced meanwhile."""
-    return f"{proxy['name']}-acme"
+    return f"{proxy.name}-acme"
 
 
 def head(directory: str) -> list[str]:
@@ -87,14 +83,14 @@ def _bind(address: str) -> str:
     return f"[{address}]" if ":" in address else address
 
 
-def _configuration(proxy: Description, group: str) -> list[str]:
-    lines = head(directory(str(proxy["name"])))
-    backends: dict[str, Description] = {}
+def _configuration(proxy: Proxy, group: str) -> list[str]:
+    lines = head(directory(proxy.name))
+    backends: dict[str, Listen] = {}
     for (address, port), entries in _https.ports(proxy).items():
         lines += _frontend(proxy, address, port, entries, group)
-        backends.update({_title(entry["service"], address, port): entry for entry in entries})
+        backends.update({_title(entry.service, address, port): entry for entry in entries})
     for title, entry in backends.items():
-        lines += _backend(title, str(entry["service"]), _mode(entry))
+        lines += _backend(title, entry.service, entry.mode)
     if _https.obtained(proxy):
         lines += _backend(acme_of(proxy), acme_of(proxy), "http")
     if any(line == "default_backend no-host" for line in lines):
@@ -103,13 +99,11 @@ def _configuration(proxy: Description, group: str) -> list[str]:
     return lines
 
 
-def _frontend(
-    proxy: Description, address: str, port: int, entries: t.Sequence[Description], group: str
-) -> t.Iterator[str]:
+def _frontend(proxy: Proxy, address: str, port: int, entries: t.Sequence[Listen], group: str) -> t.Iterator[str]:
     """One port, its hosts, and the service of all that name none of them."""
-    tls = f" ssl crt {FILES}/{_https.group_of(group)}/ {TLS}" if any(entry.get("tls") for entry in entries) else ""
+    tls = f" ssl crt {FILES}/{_https.group_of(group)}/ {TLS}" if any(entry.tls for entry in entries) else ""
     yield f"frontend {_title('port', address, port)}"
-    yield f"mode {_mode(entries[0]) if entries else 'http'}"
+    yield f"mode {entries[0].mode if entries else 'http'}"
     yield f"bind {_bind(address)}:{port}{tls}"
     if not address:
         yield f"@ipv6 bind :::{port} v6only{tls}"
@@ -117,26 +111,26 @@ def _frontend(
         yield "http-request set-header X-Forwarded-Proto https"
         yield "http-request del-header X-Forwarded-For"
     if port == _https.HTTP:
-        yield from _plain_http(proxy, address, {_https.host_of(entry) for entry in entries})
+        yield from _plain_http(proxy, address, {entry.host for entry in entries})
     others = "no-host"
     for entry in entries:
-        title = _title(entry["service"], address, port)
-        if _https.host_of(entry):
+        title = _title(entry.service, address, port)
+        if entry.host:
             yield f"use_backend {title} if {_asks_for(entry)}"
         else:
             others = title
     yield f"default_backend {others}"
 
 
-def _asks_for(entry: Description) -> str:
-    return f"{{ req.hdr(host),host_only -i {_https.host_of(entry)} }}"
+def _asks_for(entry: Listen) -> str:
+    return f"{{ req.hdr(host),host_only -i {entry.host} }}"
 
 
-def _plain_http(proxy: Description, address: str, kept: t.Collection[str]) -> t.Iterator[str]:
+def _plain_http(proxy: Proxy, address: str, kept: t.Collection[str]) -> t.Iterator[str]:
     """Who asks for a host that has HTTPS is sent there, but for the authority, and hosts that are served here, too."""
-    for entry in proxy["listen"]:
-        host, port = _https.host_of(entry), _https.port_of(entry)
-        if entry.get("tls") and host not in kept and address == str(entry.get("address") or ""):
+    for entry in proxy.listen:
+        host, port = entry.host, entry.port
+        if entry.tls and host not in kept and address == entry.address:
             place = host if port == _https.HTTPS else f"{host}:{port}"
             yield f"http-request redirect prefix https://{place} code 308 if {_asks_for(entry)} !{CHALLENGES}"
     if _https.obtained(proxy):
@@ -157,52 +151,51 @@ def _backend(title: str, service: str, mode: str) -> t.Iterator[str]:
     yield f"@each {service} server $name $endpoint"
 
 
-def template(proxy: Description, group: str) -> list[str]:
+def template(proxy: Proxy, group: str) -> list[str]:
     """The lines of the configuration, those of replicas as C(fleetctl follow) takes them."""
-    if proxy.get("template"):
-        return [line.rstrip() for line in str(proxy["template"]).splitlines()]
+    if proxy.template:
+        return [line.rstrip() for line in proxy.template.splitlines()]
     return _configuration(proxy, group)
 
 
-def problems_of(proxy: Description) -> list[str]:
+def problems_of(proxy: Proxy, now: float) -> list[str]:
     """What is wrong with one description, as sentences without the name of the proxy."""
     problems = []
-    if bool(proxy.get("template")) == bool(proxy.get("listen")):
+    if bool(proxy.template) == bool(proxy.listen):
         problems.append("give either listen, for a configuration made of it, or a template of one")
-    if (proxy.get("program") or "haproxy") != "haproxy":
+    if (proxy.program or "haproxy") != "haproxy":
         problems.append(
-            f'program is "{proxy["program"]}", but only HAProxy is supported: leave program out, and write a template,'
+            f'program is "{proxy.program}", but only HAProxy is supported: leave program out, and write a template,'
             " if you have one, as a configuration of HAProxy"
         )
-    return [*problems, *_listen_problems(proxy), *_template_problems(proxy)]
+    return [*problems, *_listen_problems(proxy), *_https.problems(proxy, now), *_template_problems(proxy)]
 
 
-def _listen_problems(proxy: Description) -> list[str]:
+def _listen_problems(proxy: Proxy) -> list[str]:
     problems = []
-    for entry in proxy.get("listen") or []:
-        if not _IN_BACKENDS.fullmatch(str(entry["service"])):
-            problems.append(f'listen holds service "{entry["service"]}", which is no name of a service')
-        address, port = str(entry.get("address") or ""), _https.port_of(entry)
+    for entry in proxy.listen:
+        if not _IN_BACKENDS.fullmatch(entry.service):
+            problems.append(f'listen holds service "{entry.service}", which is no name of a service')
+        address, port = entry.address, entry.port
         try:
             address and ipaddress.ip_address(address)
         except ValueError:
             problems.append(f'listen holds address "{address}", which is no IP address')
         if not 0 < port < 65536:
             problems.append(f"listen holds port {port}: allowed are 1 to 65535")
-    ports, is_secure = _https.ports(proxy), any(entry.get("tls") for entry in proxy.get("listen") or [])
+    ports, is_secure = _https.ports(proxy), any(entry.tls for entry in proxy.listen)
     for (address, port), entries in ports.items():
-        others = [entry for entry in entries if not _https.host_of(entry)]
+        others = [entry for entry in entries if not entry.host]
         if len(others) > 1 or (address and ("", port) in ports):
             problems.append(f"listen holds port {port} more than once: keep one, or give each a host")
-        elif len({_mode(entry) for entry in entries} | ({"http"} if port == _https.HTTP and is_secure else set())) > 1:
+        elif len({entry.mode for entry in entries} | ({"http"} if port == _https.HTTP and is_secure else set())) > 1:
             problems.append(f"listen holds port {port} with mode http and tcp: give them ports of their own")
-    return [*problems, *_https.problems(proxy)]
+    return problems
 
 
-def _template_problems(proxy: Description) -> list[str]:
+def _template_problems(proxy: Proxy) -> list[str]:
     problems = []
-    text = str(proxy.get("template") or "")
-    for number, line in enumerate(text.splitlines(), 1):
+    for number, line in enumerate(proxy.template.splitlines(), 1):
         if len(line.encode()) > LINE_MAX:
             problems.append(f"line {number} of template has {len(line.encode())} bytes, more than {LINE_MAX}")
         elif line.rstrip().endswith("\\") or not line.replace("\t", "").isprintable():
@@ -213,25 +206,25 @@ def _template_problems(proxy: Description) -> list[str]:
     return problems
 
 
-def answers(proxies: t.Iterable[Description], machine: str) -> list[str]:
+def answers(proxies: t.Iterable[Proxy], machine: str) -> list[str]:
     """Where services answer, one sentence for each port and host name; none for proxies that only some machines have.
 
     :arg machine: address of one of the machines
     """
     return [
         # without the port of the container, which is part of the name where a service announces several
-        f"{re.sub(r'[.][0-9]+$', '', str(entry['service']))} answers at {_place(entry, machine)}"
+        f"{re.sub(r'[.][0-9]+$', '', entry.service)} answers at {_place(entry, machine)}"
         for proxy in proxies
-        for entry in proxy.get("listen") or []
-        if not proxy.get("metadata") or _https.host_of(entry)
+        for entry in proxy.listen
+        if not proxy.metadata or entry.host
     ]
 
 
-def _place(entry: Description, machine: str) -> str:
-    scheme = "" if _mode(entry) == "tcp" else "https://" if entry.get("tls") else "http://"
-    host, address, port = _https.host_of(entry), str(entry.get("address") or ""), _https.port_of(entry)
+def _place(entry: Listen, machine: str) -> str:
+    scheme = "" if entry.mode == "tcp" else "https://" if entry.tls else "http://"
+    host, address, port = entry.host, entry.address, entry.port
     if host:
-        is_usual = port == (_https.HTTPS if entry.get("tls") else _https.HTTP)
+        is_usual = port == (_https.HTTPS if entry.tls else _https.HTTP)
         return f"{scheme}{host}{'' if is_usual else f':{port}'}"
     if not address:
         return f"{scheme}{_bind(machine)}:{port}, as on all machines"
@@ -239,13 +232,13 @@ def _place(entry: Description, machine: str) -> str:
     return f"{scheme}{_bind(address)}:{port}{alone}"
 
 
-def _placement(proxy: Description) -> list[tuple[str, str]]:
-    return [("Global", "true"), *(("MachineMetadata", str(text)) for text in proxy.get("metadata") or [])]
+def _placement(proxy: Proxy) -> list[tuple[str, str]]:
+    return [("Global", "true"), *(("MachineMetadata", text) for text in proxy.metadata)]
 
 
-def sections(proxy: Description, group: str) -> dict[str, Sections]:
+def sections(proxy: Proxy, group: str) -> dict[str, Sections]:
     """The units of a proxy by name, as their sections."""
-    name = str(proxy["name"])
+    name = proxy.name
     unit, follower = f"{name}.service", f"{name}-follow.service"
     file = f"{directory(name)}/haproxy.cfg"
     follow = f"{FLEETCTL} follow --unit"
@@ -300,18 +293,18 @@ def sections(proxy: Description, group: str) -> dict[str, Sections]:
     return {unit: main, follower: side, **acme}
 
 
-def _acme(proxy: Description, group: str) -> Sections:
+def _acme(proxy: Proxy, group: str) -> Sections:
     """The one unit of the cluster that obtains certificates and renews them."""
-    unit, settings = acme_of(proxy), proxy["acme"]
-    flags = {"email": "email", "directory": "directory_url", "authority": "ca_file"}
-    words = [f"--{flag}={settings[key]}" for flag, key in flags.items() if settings.get(key)]
+    unit = acme_of(proxy)
+    flags = {"email": proxy.acme.email, "directory": proxy.acme.directory_url, "authority": proxy.acme.ca_file}
+    words = [f"--{flag}={value}" for flag, value in flags.items() if value]
     # With a slash behind it the unit would name these files, and be reloaded whenever it has stored one.
     folder = f"{FILES}/{_https.group_of(group)}"
     return {
         "Unit": [
-            ("Description", f"Certificates of proxy {proxy['name']}"),
+            ("Description", f"Certificates of proxy {proxy.name}"),
             ("Wants", "network-online.target"),
-            ("After", f"network-online.target fleet.service {proxy['name']}.service"),
+            ("After", f"network-online.target fleet.service {proxy.name}.service"),
             FOR_EVER,
         ],
         "Service": [

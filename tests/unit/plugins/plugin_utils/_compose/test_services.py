@@ -13,7 +13,7 @@ import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose import jobs, services
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.report import Project
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.source import Source
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import problems as _service_problems
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
 
 Service = dict[str, t.Any]
 DEFAULT = {"default": None}
@@ -187,7 +187,7 @@ def test_services_that_share_a_volume_share_a_machine() -> None:
 @pytest.mark.parametrize("ours", [{"backup": "yes"}, {"backup": {"restore": True}, "constraints": None}])
 def test_what_is_no_description_is_left_for_the_role_to_refuse(ours: Service) -> None:
     described = read({"a": {}}, **{services.OURS: {"a": ours}}).services
-    assert _service_problems.problems(described, "shop")
+    assert service_plan(described, [], "shop")["problems"]
 
 
 def test_what_restores_its_data_may_move() -> None:

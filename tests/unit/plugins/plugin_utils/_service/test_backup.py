@@ -8,8 +8,8 @@ import json
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
 
 BACKUP = {"target": "rest:http://192.0.2.1/shop/", "password": "correct horse", "environment": {"TOKEN": "battery"}}
 DB = {

@@ -10,7 +10,7 @@ import datetime
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
 
 pytest.importorskip("cryptography")
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki

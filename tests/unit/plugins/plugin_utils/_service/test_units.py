@@ -6,18 +6,20 @@
 
 from __future__ import annotations
 
+import dataclasses
 import shlex
 import time
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.filter.service_plan import service_plan
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _variables
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import command_line as _command_line
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import description, https
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import ports as _service_ports
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import problems as _service_problems
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import units as _service_units
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
 
@@ -32,6 +34,35 @@ def options(text: str) -> dict[tuple[str, str], list[str]]:
 def stored(units: list[dict[str, t.Any]]) -> list[dict[str, t.Any]]:
     """Units as fleet_unit_info returns them."""
     return [{"name": unit["name"], "content": unit["content"], "desired_state": unit["state"]} for unit in units]
+
+
+def described(keys: dict[str, t.Any]) -> description.Service:
+    (service,), _proxies, _wrong = _service_problems.read([keys], [])
+    return service
+
+
+def units_of(keys: dict[str, t.Any], group: str) -> list[dict[str, t.Any]]:
+    return _service_units.units_of(described(keys), group)
+
+
+@pytest.mark.parametrize(
+    ("variable", "key", "kind"),
+    [
+        ("service_list", "", description.Service),
+        ("service_list", "files", description.File),
+        ("service_list", "backup", description.Backup),
+        ("service_list", "health", description.Health),
+        ("service_list", "constraints", description.Constraints),
+        ("service_list", "resources", description.Resources),
+        ("service_proxies", "", https.Proxy),
+        ("service_proxies", "listen", https.Listen),
+        ("service_proxies", "acme", https.Acme),
+    ],
+)
+def test_each_key_of_the_specification_is_a_field(variable: str, key: str, kind: t.Any) -> None:
+    keys = _variables.keys_of("service", variable)
+    fields = {field.name.removeprefix("is_") for field in dataclasses.fields(kind)}
+    assert fields - {"hosts", "backup_file", "data_on", "begins_anew"} == set(keys[key]["options"] if key else keys)
 
 
 def test_misspelt_keys_are_told_and_no_value_that_may_be_a_password():
@@ -118,7 +149,7 @@ def test_data_of_what_runs_beside_a_service_count(beside: dict[str, t.Any], volu
 
 
 def test_the_least_that_can_be_said() -> None:
-    template, copy = _service_units.units_of(WEB, "g")
+    template, copy = units_of(WEB, "g")
     assert (template["name"], template["state"]) == ("web@.service", "inactive")
     assert (copy["name"], copy["state"]) == ("web@1.service", "launched")
     assert template["content"] == copy["content"]
@@ -156,7 +187,7 @@ def test_all_that_can_be_said() -> None:
         "stop_timeout": 30,
         "arguments": ["--read-only"],
     }
-    units = _service_units.units_of(service, "g")
+    units = units_of(service, "g")
     assert [unit["name"] for unit in units] == ["web@.service", *(f"web@{i}.service" for i in (1, 2, 3))]
     found = options(units[1]["content"])
     assert found["Service", "ExecStart"] == [
@@ -185,7 +216,7 @@ def test_all_that_can_be_said() -> None:
 
 def test_a_global_service_is_one_unit() -> None:
     service = {**WEB, "global": True, "ports": ["80:80"], "constraints": {"metadata": ["disk=ssd"], "conflicts": ["x"]}}
-    (unit,) = _service_units.units_of(service, "g")
+    (unit,) = units_of(service, "g")
     found = options(unit["content"])
     assert unit["name"] == "web.service"
     assert found["X-Fleet", "Global"] == ["true"]
@@ -197,7 +228,7 @@ def test_a_global_service_is_one_unit() -> None:
 
 def test_nothing_gives_up_on_what_shall_always_run() -> None:
     front = {"name": "front", "listen": [{"service": "web", "port": 80}]}
-    for unit in _service_units.wanted_units([{**WEB, "ports": ["80"], "announce": 80}], "g", [front]):
+    for unit in service_plan([{**WEB, "ports": ["80"], "announce": 80}], [], "g", [front])["units"]:
         found = options(unit["content"])
         assert found["Service", "Restart"] == ["always"]
         assert found["Unit", "StartLimitIntervalSec"] == ["0"], unit["name"]
@@ -205,7 +236,7 @@ def test_nothing_gives_up_on_what_shall_always_run() -> None:
 
 def test_one_that_had_to_be_killed_has_ended_well_and_one_without_memory_is_started_again() -> None:
     def life(**change: t.Any) -> list[list[str] | None]:
-        found = options(_service_units.units_of({**WEB, **change}, "g")[0]["content"])
+        found = options(units_of({**WEB, **change}, "g")[0]["content"])
         return [found.get(("Service", key)) for key in ("SuccessExitStatus", "RestartForceExitStatus")]
 
     assert life() == life(restart="on-failure") == [["143 137"], ["137"]]
@@ -226,7 +257,7 @@ def test_one_that_had_to_be_killed_has_ended_well_and_one_without_memory_is_star
 def test_a_new_version_runs_beside_the_old_one_unless_it_needs_what_that_has(
     change: dict[str, t.Any], way: str
 ) -> None:
-    found = options(_service_units.units_of({**WEB, **change}, "g")[0]["content"])
+    found = options(units_of({**WEB, **change}, "g")[0]["content"])
     assert found["Service", "ExecReload"] == [f"/usr/lib/flotilla/container --update {way} 10"]
 
 
@@ -269,7 +300,7 @@ def test_what_is_wrong_with_files(files: list[dict[str, str]], sentence: str) ->
 
 def test_a_long_command_goes_on_in_further_lines() -> None:
     environment = {f"VARIABLE_{number:02}": "a value of some length, as they are " + "x" * 40 for number in range(60)}
-    content = _service_units.units_of({**WEB, "environment": environment}, "g")[0]["content"]
+    content = units_of({**WEB, "environment": environment}, "g")[0]["content"]
     (command,) = options(content)["Service", "ExecStart"]
     # what systemd makes of it
     words = shlex.split(command.replace("\\\n", " "))
@@ -295,7 +326,7 @@ def test_images(image: str) -> None:
 def conflicts(*services: dict[str, t.Any]) -> dict[str, list[str]]:
     """Of the units that run: with which others they share no machine."""
     assert service_plan(services, [], "g")["problems"] == []
-    found = {unit["name"]: options(unit["content"]) for unit in _service_units.wanted_units(services, "g")}
+    found = {unit["name"]: options(unit["content"]) for unit in service_plan(services, [], "g")["units"]}
     return {name: each.get(("X-Fleet", "Conflicts"), []) for name, each in found.items() if "@." not in name}
 
 
@@ -310,7 +341,7 @@ def test_services_with_one_port_share_no_machine() -> None:
     # fleet takes no conflicts of a unit that is tied to a machine
     tied = {**web, "constraints": {"machine_id": "abc"}}
     assert conflicts(tied, shop) == {"shop@1.service": ["web@*.service", "shop@*.service"], "web@1.service": []}
-    for unit in _service_units.wanted_units([tied, shop], "g"):
+    for unit in service_plan([tied, shop], [], "g")["units"]:
         _unit_file.check_requirements(_unit_file.parse_unit(unit["content"]))
 
 
@@ -449,7 +480,7 @@ def test_no_value_of_any_key_raises(value: t.Any) -> None:
 
 
 def test_a_health_check_keeps_its_words() -> None:
-    arguments = _service_units.run_arguments({**WEB, "health": {"command": ["/check", "a b", 80]}})
+    arguments = description.run_arguments(described({**WEB, "health": {"command": ["/check", "a b", 80]}}))
     assert '--health-cmd=["/check", "a b", "80"]' in arguments
 
 
@@ -473,21 +504,21 @@ def test_a_new_service_is_taken_back_by_removing_it() -> None:
 
 
 def test_what_is_there_already_is_not_taken_back() -> None:
-    there = stored(_service_units.units_of(WEB, "g"))
+    there = stored(units_of(WEB, "g"))
     plan = service_plan([WEB], there, "g")
     assert plan["back"] == []
     assert plan["problems"] == []
 
 
 def test_what_another_wrote_in_another_form_is_the_same() -> None:
-    there = stored(_service_units.units_of(WEB, "g"))
+    there = stored(units_of(WEB, "g"))
     for unit in there:
         unit["content"] = "# a comment\n" + unit["content"].replace("=", " = ", 1)
     assert service_plan([WEB], there, "g")["back"] == []
 
 
 def test_an_update_is_taken_back_to_what_there_was() -> None:
-    there = stored(_service_units.units_of(WEB, "g"))
+    there = stored(units_of(WEB, "g"))
     there[1]["desired_state"] = "loaded"
     plan = service_plan([{**WEB, "image": "example/web:2"}], there, "g")
     assert plan["back"] == [
@@ -499,9 +530,9 @@ def test_an_update_is_taken_back_to_what_there_was() -> None:
 def test_what_is_described_no_more_goes_and_others_stay() -> None:
     there = stored(
         [
-            *_service_units.units_of({**WEB, "replicas": 3}, "g"),
-            *_service_units.units_of({**WEB, "name": "old", "global": True}, "g"),
-            *_service_units.units_of({**WEB, "name": "theirs"}, "other"),
+            *units_of({**WEB, "replicas": 3}, "g"),
+            *units_of({**WEB, "name": "old", "global": True}, "g"),
+            *units_of({**WEB, "name": "theirs"}, "other"),
             {"name": "hand.service", "content": "[Service]\nExecStart=/bin/true\n", "state": "launched"},
         ]
     )
@@ -548,7 +579,7 @@ SHOP: dict[str, t.Any] = {**WEB, "name": "shop"}
 def test_a_new_name_is_up_before_the_old_one_goes_unless_both_cannot_be(
     old: dict[str, t.Any], new: dict[str, t.Any], apart: bool
 ) -> None:
-    there = stored(_service_units.units_of({**WEB, **old}, "g"))
+    there = stored(units_of({**WEB, **old}, "g"))
     plan = service_plan([{**SHOP, **new}], there, "g")
     comes, goes = ["shop@.service", "shop@1.service"], ["-web@.service", "-web@1.service"]
     assert turns(plan["units"]) == ([*goes, *comes] if apart else [*comes, *goes])
@@ -558,14 +589,14 @@ def test_a_new_name_is_up_before_the_old_one_goes_unless_both_cannot_be(
 
 
 def test_a_proxy_gets_the_port_of_a_service_that_goes() -> None:
-    there = stored(_service_units.units_of({**WEB, "global": True, "ports": ["80:8080"]}, "g"))
+    there = stored(units_of({**WEB, "global": True, "ports": ["80:8080"]}, "g"))
     plan = service_plan([], there, "g", [FRONT])
     assert turns(plan["units"]) == ["-web.service", "front.service", "front-follow.service"]
 
 
 def test_a_text_in_place_of_a_list_is_refused() -> None:
     service = {**WEB, "command": "httpd -f", "uses": "db", "volumes": "notes:/data"}
-    assert _service_problems.problems([service], "g") == [
+    assert service_plan([service], [], "g")["problems"] == [
         'service web: command is the string "httpd -f": give a list, such as ["httpd", "-f"]',
         'service web: uses is the string "db": give a list, such as ["db"]',
         'service web: volumes is the string "notes:/data": give a list, such as ["notes:/data"]',
@@ -618,7 +649,7 @@ def test_ports_of_other_proxies_belong_to_the_services_behind_them() -> None:
 
 def test_units_of_others_are_refused() -> None:
     hand = {"name": "web@1.service", "content": "[Service]\nExecStart=/bin/true\n", "state": "launched"}
-    there = stored([hand, *_service_units.units_of({**WEB, "name": "b", "global": True}, "other")])
+    there = stored([hand, *units_of({**WEB, "name": "b", "global": True}, "other")])
     plan = service_plan([WEB, {**WEB, "name": "b", "global": True}], there, "g")
     assert plan["problems"] == [
         "unit b.service is there already and belongs to the deployment other: give the service another name, or destroy"
@@ -632,7 +663,7 @@ ANNOUNCED: dict[str, t.Any] = {**WEB, "replicas": 2, "ports": ["8080"], "announc
 
 
 def test_a_service_that_is_announced_has_a_sidekick_for_each_copy() -> None:
-    units = {unit["name"]: unit for unit in _service_units.units_of(ANNOUNCED, "g")}
+    units = {unit["name"]: unit for unit in units_of(ANNOUNCED, "g")}
     assert {name: unit["state"] for name, unit in units.items()} == {
         "web@.service": "inactive",
         "web@1.service": "launched",
@@ -675,13 +706,13 @@ def test_names_and_volumes_that_new_containers_need_for_themselves() -> None:
 )
 def test_a_replica_that_moves_starts_before_it_stops_unless_it_writes(more: dict[str, t.Any], first: bool) -> None:
     """With what announces it: proxies know the new one before the old one goes."""
-    units = _service_units.units_of({**ANNOUNCED, **more}, "g")
+    units = units_of({**ANNOUNCED, **more}, "g")
     assert {("X-Fleet", "StartFirst") in options(unit["content"]) for unit in units} == {first}
 
 
 def test_the_sidekick_of_a_global_service_is_on_the_same_machines() -> None:
     service = {**WEB, "global": True, "ports": ["80:80"], "announce": 80, "constraints": {"metadata": ["disk=ssd"]}}
-    unit, sidekick = _service_units.units_of(service, "g")
+    unit, sidekick = units_of(service, "g")
     assert sidekick["name"] == "web-announce.service"
     found = options(sidekick["content"])
     assert found["X-Fleet", "Global"] == ["true"]
@@ -692,7 +723,7 @@ def test_the_sidekick_of_a_global_service_is_on_the_same_machines() -> None:
 
 
 def test_a_job_has_a_timer_where_it_is() -> None:
-    service, timer = _service_units.units_of({**WEB, "schedule": "*-*-* 03:30:00"}, "g")
+    service, timer = units_of({**WEB, "schedule": "*-*-* 03:30:00"}, "g")
     assert (service["name"], service["state"]) == ("web.service", "loaded")
     assert (timer["name"], timer["state"]) == ("web.timer", "launched")
     found = options(service["content"])
@@ -703,7 +734,7 @@ def test_a_job_has_a_timer_where_it_is() -> None:
     found = options(timer["content"])
     assert found["Timer", "OnCalendar"] == ["*-*-* 03:30:00"]
     assert found["X-Fleet", "MachineOf"] == ["web.service"]
-    everywhere = _service_units.units_of({**WEB, "schedule": "daily", "global": True}, "g")
+    everywhere = units_of({**WEB, "schedule": "daily", "global": True}, "g")
     assert [options(unit["content"])["X-Fleet", "Global"] for unit in everywhere] == [["true"], ["true"]]
 
 
@@ -820,7 +851,7 @@ def test_services_come_after_those_that_they_wait_for() -> None:
         {**WEB, "name": "migrate", "once": True, "after": ["db"]},
         {**WEB, "name": "db", "ports": ["5432"], "announce": 5432},
     ]
-    units = _service_units.wanted_units(services, "g")
+    units = service_plan(services, [], "g")["units"]
     after = {unit["name"]: unit.get("after") for unit in units}
     db = ["db@1.service", "db-announce@1.service"]
     assert list(after) == [
@@ -838,7 +869,7 @@ def test_services_come_after_those_that_they_wait_for() -> None:
 
 def test_what_runs_once_is_over_when_it_has_ended_and_does_not_run_to_take_an_update_back() -> None:
     once = {**WEB, "once": True}
-    (unit,) = _service_units.units_of(once, "g")
+    (unit,) = units_of(once, "g")
     found = options(unit["content"])
     assert (found["Service", "Type"], found["Service", "Restart"]) == (["oneshot"], ["no"])
     assert ("Service", "ExecReload") not in found
@@ -848,7 +879,7 @@ def test_what_runs_once_is_over_when_it_has_ended_and_does_not_run_to_take_an_up
 
 def test_what_is_not_started_again_counts_as_up_when_it_has_ended() -> None:
     for restart, stays in (("always", False), ("on-failure", True), ("no", True)):
-        found = options(_service_units.units_of({**WEB, "restart": restart}, "g")[0]["content"])
+        found = options(units_of({**WEB, "restart": restart}, "g")[0]["content"])
         assert (("Service", "RemainAfterExit") in found) == stays
 
 
@@ -874,12 +905,12 @@ def test_what_is_not_started_again_counts_as_up_when_it_has_ended() -> None:
     ],
 )
 def test_orders_that_cannot_be(services: list[dict[str, t.Any]], problem: str) -> None:
-    assert _service_problems.problems(services, "g") == [problem]
+    assert service_plan(services, [], "g")["problems"] == [problem]
 
 
 def test_words_that_are_longer_than_a_line_are_continued_where_systemd_makes_a_blank_of_it() -> None:
     script = "\n".join(f"echo {number} # {'x' * 40}" for number in range(200))
-    assert _service_problems.problems([{**WEB, "command": ["sh", "-c", script]}], "g") == []
+    assert service_plan([{**WEB, "command": ["sh", "-c", script]}], [], "g")["problems"] == []
     lines = _command_line.command(["sh", "-c", script]).split("\\\n")
     assert len(lines) > 4
     assert max(map(len, lines)) < _unit_file.LINE_MAX
@@ -896,7 +927,7 @@ def test_words_that_are_longer_than_a_line_are_continued_where_systemd_makes_a_b
     ],
 )
 def test_a_folder_with_a_blank_has_one_writer(more, way):
-    assert f"--update {way}" in _service_units.render({**WEB, **more}, "g")
+    assert f"--update {way}" in description.render(described({**WEB, **more}), "g")
 
 
 def test_files_that_would_have_one_name_are_refused():
