@@ -7,12 +7,6 @@
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
   tasks:
-    - name: Refuse another state
-      ansible.builtin.fail:
-        msg: "git_state is '{{ git_state }}': give present or absent"
-      run_once: true
-      when: git_state not in ['present', 'absent']
-
     - name: Look at the machines
       flotilla.cluster.host_info:
         settings: true
@@ -39,6 +33,7 @@
           known_hosts: "{{ [here, git_known_hosts | expanduser] | path_join }}"
           name: "{{ service_group }}"
           docker_compose: "{{ __git_compose.stdout }}"
+          state: "{{ git_state }}"
       register: __git_plan
 
     - name: End it

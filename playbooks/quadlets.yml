@@ -8,25 +8,16 @@
   gather_facts: false
   become: true
   tasks:
-    - name: Refuse what is no folder
-      ansible.builtin.fail:
-        msg: >-
-          quadlets is '{{ quadlets | default('') }}', which is no folder in {{ '.' | realpath }}: give one with -e quadlets=FOLDER, or
-          -e "quadlets='WITH BLANKS'"
+    - name: Decide what fleet is told, or refuse
+      flotilla.cluster.decision:
+        about: quadlets
+        given:
+          folder: "{{ quadlets | default('') | string }}"
+          here: "{{ '.' | realpath }}"
+          state: "{{ quadlets_state }}"
+          group: "{{ service_group | default('') }}"
+      register: __quadlets_plan
       run_once: true
-      when: quadlets | default('') == '' or source is not ansible.builtin.directory
-
-    - name: Refuse another state
-      ansible.builtin.fail:
-        msg: "quadlets_state is '{{ quadlets_state }}': give present or absent"
-      run_once: true
-      when: quadlets_state not in ['present', 'absent']
-
-    - name: Refuse check mode, which would say that nothing changes
-      ansible.builtin.fail:
-        msg: --check cannot tell what a folder would change. 'fleetctl cat UNIT' shows what the cluster has.
-      run_once: true
-      when: ansible_check_mode
 
     - name: Find machines that answer
       ansible.builtin.ping:
@@ -53,7 +44,7 @@
 
         - name: Have fleet run them, or forget them
           ansible.builtin.command:
-            argv: "{{ ['fleetctl'] + (['destroy'] if quadlets_state == 'absent' else ['start', '--replace'] + prune) + [folder] }}"
+            argv: "{{ __quadlets_plan.command + [folder] }}"
           register: result
           changed_when: result.stdout | length > 0
       always:
@@ -69,5 +60,4 @@
     pack: COPYFILE_DISABLE=1 tar -czhf - --exclude=.git -C "$0" . | base64
     # of this run alone: what a killed one has left is not deployed again
     folder: "/run/fleet/deploy/{{ lookup('flotilla.cluster.this_run') }}/"
-    prune: "{{ ['--prune=' ~ service_group] if service_group | default('') else [] }}"
     quadlets_state: present

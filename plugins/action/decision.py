@@ -18,9 +18,9 @@ from ..plugin_utils._plan.hosts import Cluster, Host
 
 #: Files of functions, in plugin_utils/_plan
 ABOUT = [
-    *("cloud_config", "compose", "discovery", "drain", "etcd_check", "etcd_recover", "etcd_replace"),
+    *("build", "cloud_config", "compose", "discovery", "drain", "etcd_check", "etcd_recover", "etcd_replace"),
     *("etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages", "python"),
-    *("reboot", "reset", "rotation", "service", "status", "volume_restore"),
+    *("quadlets", "reboot", "reset", "rotation", "service", "service_packages", "status", "volume_restore"),
 ]
 
 

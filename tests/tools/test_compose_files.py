@@ -175,7 +175,7 @@ def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
     """Is asked for once, and told with the machine and the program."""
     text = "services: {web: {image: x, ports: ['80:80']}}"
     first = files.read(text)
-    assert first.ports == [80]
+    assert first.look
     there = {"c-01": ["1f", "shop_data", "22 sshd"], "c-02": [], "c-03": ["3f", "80 nginx"]}
     begin = "shop/0.yaml: services.web.ports: port 80 is taken on"
     assert files.read(text, machines=there).problems == [f"{begin} c-03 by nginx: free it, or publish another one"]
@@ -187,7 +187,7 @@ def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
         return [{**unit, "desired_state": unit["state"]} for unit in units]
 
     again = files.read(text, machines={"c-01": ["1f", "80 haproxy"]}, stored=stored("shop"))
-    assert (again.problems, again.ports) == ([], [])
+    assert (again.problems, again.look) == ([], False)
     (problem,) = files.read(text, stored=stored("till")).problems
     assert (
         problem == f"{begin} all machines by service shop-web of the deployment till: free it, or publish another one"
@@ -356,7 +356,8 @@ def test_a_service_that_a_proxy_listens_for_is_announced(files: Files) -> None:
 
 def test_a_proxy_without_https_leaves_port_443(files: Files) -> None:
     front = [{"name": "front", "listen": [{"service": "other", "host": "a.example"}]}]
-    assert files.read("services: {web: {image: x, ports: ['443:443', '80:80']}}", proxies=front).ports == [443]
+    (proxy,) = files.read("services: {web: {image: x, ports: ['443:443', '80:80']}}", proxies=front).proxies
+    assert [entry["port"] for entry in proxy["listen"]] == [443]
 
 
 def test_absolute_paths_beside_the_compose_file(files: Files) -> None:

@@ -287,7 +287,7 @@ EXTERNAL = "services: {a: {image: x, volumes: ['dd:/d']}}\nvolumes: {dd: {extern
 
 def test_an_external_volume_has_to_be_on_a_machine(files: Files) -> None:
     first = files.read(EXTERNAL)
-    assert (first.volumes, told(first)) == (["old"], [])
+    assert (first.look, told(first)) == (True, [])
     (problem,) = files.read(EXTERNAL, machines={"c-01": ["1f", "dd"], "c-02": ["2f"]}).problems
     assert problem.startswith("shop/0.yaml: volumes.dd.external: no machine has the volume old: ")
     assert files.read(EXTERNAL, machines={"c-01": ["1f"], "c-02": ["2f", "old"]}).problems == []
@@ -295,12 +295,12 @@ def test_an_external_volume_has_to_be_on_a_machine(files: Files) -> None:
     assert files.read(EXTERNAL, machines={"c-01": ["1f"], "c-02": []}).problems == []
     assert files.read(EXTERNAL, machines={"c-01": ["1f"]}, group=["c-01", "left-out"]).problems == []
     again = files.read(EXTERNAL, stored=stored(first), machines={"c-01": ["1f"]})
-    assert (again.volumes, again.problems) == ([], [])
+    assert (again.look, again.problems) == (False, [])
 
 
 def test_a_deployment_from_git_cannot_look_for_an_external_volume(files: Files) -> None:
     plan = files.read(EXTERNAL, may_build=False, machines={"c-01": ["1f"]})
-    assert (plan.volumes, told(plan)) == ([], ["shop/0.yaml: volumes.dd.external"])
+    assert (plan.look, told(plan)) == (False, ["shop/0.yaml: volumes.dd.external"])
 
 
 @pytest.mark.parametrize(

@@ -40,8 +40,8 @@ class Plan:
     :ivar builds: images to build, as M(flotilla.cluster.image_build) takes them, each with the C(key) in the
         metadata of machines that have it
     :ivar unknown: images whose ports and volumes have to be known for a full answer
-    :ivar ports: those of which has to be known whether they are free on all machines
-    :ivar volumes: those of which has to be known whether a machine has them
+    :ivar look: whether machines have to be asked for their ports and volumes
+    :ivar sites: host names to ask them for as well, so that the deployment need not ask again
     :ivar outdated: metadata that take away the keys of other images of the deployment, by the ids of machines
     """
 
@@ -52,8 +52,8 @@ class Plan:
     proxies: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     builds: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     unknown: list[str] = dataclasses.field(default_factory=list)
-    ports: list[int] = dataclasses.field(default_factory=list)
-    volumes: list[str] = dataclasses.field(default_factory=list)
+    look: bool = False
+    sites: list[str] = dataclasses.field(default_factory=list)
     outdated: dict[str, dict[str, str]] = dataclasses.field(default_factory=dict)
 
 
@@ -130,13 +130,6 @@ def _source(paths: t.Iterable[str], folder: str, controller: Controller) -> Sour
     return Source({path: text_of(path) for path in paths}, text_of, lambda path: _shown(path, folder))
 
 
-def _volumes(machines: t.Mapping[str, t.Sequence[str]], names: t.Iterable[str]) -> set[str] | None:
-    """Among other lines the volumes of all machines; None while one has not answered, or was left out by --limit."""
-    if not machines or not all(machines.get(name) for name in (*machines, *names)):
-        return None
-    return {line for lines in machines.values() for line in lines}
-
-
 def _mounted(stored: t.Iterable[t.Mapping[str, t.Any]], name: str) -> set[str]:
     """Volumes that the deployment has already."""
     own = [unit["content"] for unit in stored if _service_units.owner_of(unit) == name]
@@ -195,7 +188,10 @@ def plan(
         return Plan([str(error), *(services.unknown_keys(source, str(error)) if is_key else [])])
     commands = {text for service in model["services"] for text in source.commands(service).values()}
     taken = {port for proxy in fronts for _address, port in _https.ports(proxy)}
-    own, machines = _own_ports(stored, model["name"]), _data.said(gathered)
+    own, machines = (
+        _own_ports(stored, model["name"]),
+        _data.said(gathered or {}, cluster.group(host.values["fleet_group"])),
+    )
     project = Project(model, compose.folder, known, compose.filled(commands, model["name"], source.env_files), given)
     imported = services.read(
         project,
@@ -207,7 +203,7 @@ def plan(
             {**_listening(machines, own), **_published(stored, model["name"])},
             {entry.service for proxy in fronts for entry in proxy.listen},
             _mounted(stored, model["name"]),
-            _volumes(machines, cluster.group(host.values["fleet_group"])),
+            set().union(*machines.values()) if machines and all(machines.values()) else None,
             may_build,
         ),
     )
@@ -231,6 +227,8 @@ def plan(
     described, own_fronts, wrong = _service_problems.read(imported.services, imported.proxies)
     problems = problems or wrong
     problems = problems or _service_problems.problems(described, model["name"], fronts + own_fronts, controller.now)
+    to_build = [] if removes else imported.builds
+    new_ports = {entry.port for proxy in own_fronts for entry in proxy.listen} - own
     return Plan(
         problems,
         [
@@ -250,10 +248,10 @@ def plan(
                 "inline": build.context.inline,
                 "options": build.options,
             }
-            for build in imported.builds
+            for build in to_build
         ],
-        imported.unknown,
-        sorted({entry["port"] for proxy in imported.proxies for entry in proxy["listen"]} - own),
-        imported.volumes,
-        builds.outdated([] if removes else [build.image for build in imported.builds], model["name"], present),
+        [] if removes else imported.unknown,
+        not removes and bool(new_ports or imported.volumes),
+        _https.new_sites(fronts, stored, model["name"]),
+        builds.outdated([build.image for build in to_build], model["name"], present),
     )

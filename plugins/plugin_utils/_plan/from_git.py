@@ -146,6 +146,7 @@ def plan(
     known_hosts: str,
     name: str = "",
     docker_compose: str = "",
+    state: str = "present",
 ) -> Plan:
     """Decide about one machine.
 
@@ -163,6 +164,8 @@ def plan(
     problems = list(_problems(repository, name, wanted, secrets, host_keys))
     package, problem = _compose_package(host, docker_compose) if wanted == ["compose"] else ([], "")
     problems += [problem] if problem else []
+    if state not in ("present", "absent"):
+        problems.append(f"git_state is '{state}': give present or absent")
     if problems:
         return Plan(problems)
     kind, job = wanted[0], f"deploy-{name}"

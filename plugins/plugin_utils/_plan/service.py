@@ -9,7 +9,8 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from .._service import changes, data, problems
+from ...module_utils._unit.records import FILES
+from .._service import changes, data, problems, units
 from .hosts import Cluster, Controller, Host
 
 Record = t.Mapping[str, t.Any]
@@ -24,6 +25,7 @@ class Plan(changes.Changes):
     :ivar look: whether machines have to be asked what they have
     :ivar prepare: whether anything has to be done before units go to fleet
     :ivar finish: whether anything has to be done when they are up
+    :ivar paths: what M(flotilla.cluster.fleet_file) has to return of C(files) for the units to be right
     :ivar last_files: certificates that replace others
     :ivar environment_files: whether services read such files of machines
     :ivar outdated: metadata that take away the keys of images that were built before, by the ids of machines
@@ -35,6 +37,7 @@ class Plan(changes.Changes):
     look: bool = False
     prepare: bool = False
     finish: bool = False
+    paths: list[dict[str, str]] = dataclasses.field(default_factory=list)
     last_files: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     environment_files: bool = False
     outdated: dict[str, dict[str, str]] = dataclasses.field(default_factory=dict)
@@ -85,6 +88,7 @@ def plan(
     present: t.Sequence[Record] = (),
     files: t.Sequence[Record] = (),
     gathered: t.Mapping[str, Record] | None = None,
+    asked: bool = False,
 ) -> Plan:
     """Decide with what is known so far.
 
@@ -92,10 +96,12 @@ def plan(
     :arg composed: the decision about C(service_compose), which counts only when that names files
     :arg present: machines that fleet has, as far as they are known
     :arg files: those that were stored for the units, with C(name) and C(path)
-    :arg gathered: what hosts have registered of C(machine.sh), None before they are asked
+    :arg gathered: what hosts have registered of C(machine.sh), maybe for an earlier deployment of the play
+    :arg asked: whether they were asked after an earlier decision about this one
     """
-    values, machines = host.values, data.said(gathered)
+    values = host.values
     composed = composed if values["service_compose"] else {}
+    asked = asked or composed.get("look", False)
     group, stays = values["service_group"] or composed.get("name", ""), values["service_state"] == "present"
     services, proxies, wrong = problems.read(
         [*values["service_list"], *composed.get("services", ())] if stays else [],
@@ -104,29 +110,33 @@ def plan(
     if wrong:
         return Plan(wrong)
     # Data from before may be on any machine: on one that --limit leaves out, too. A deployment from git asks none.
-    left_out = dict.fromkeys(cluster.group(values["fleet_group"]) if composed else (), ())
-    with_data = {**left_out, **machines} if any(machines.values()) else None
-    paths = {file["name"]: file["path"] for file in files}
+    machines = data.said(
+        gathered if gathered and asked else {}, cluster.group(values["fleet_group"]) if composed else ()
+    )
+    # Most files stay what they are. Then no second decision is needed when they are stored.
+    paths = {**units.paths_in(stored, group), **{file["name"]: file["path"] for file in files}}
     wanted = changes.decide(
         *(services, stored, group, proxies, controller.now, paths, _address(host, present)),
-        machines=with_data if values["service_builds"] else {},
+        machines=(machines or None) if values["service_builds"] else {},
         new_volumes=values["service_new_volumes"],
     )
     if not wanted.certificates:  # the descriptions are wrong
         return Plan(wanted.problems)
     last = [file for file in wanted.files if file["name"] in wanted.certificates["replaced"]]
-    look = bool(wanted.volumes or wanted.containers or wanted.sites)
+    first = [file for file in wanted.files if file not in last]
+    look = not asked and bool(wanted.volumes or wanted.containers or wanted.sites)
     environment_files = any(service.environment_files for service in services)
     return dataclasses.replace(
         Plan(**vars(wanted)),
         problems=wanted.problems + _in_the_way(wanted.containers, machines) + _without_address(wanted.sites, machines),
-        files=[file for file in wanted.files if file not in last],
+        files=first,
         file_groups=sorted({*wanted.file_groups, *([f"{group}/"] if wanted.files else [])}),
         group=group,
         timeout=max([values["service_timeout"], *(one.start_timeout for one in services)]),
         look=look,
         prepare=bool(look or wanted.packages or wanted.names or wanted.files),
         finish=bool(last or wanted.certificates["old"] or environment_files or composed.get("outdated")),
+        paths=[{"name": file["name"], "path": paths.get(file["name"], f"{FILES}/{file['name']}")} for file in first],
         last_files=last,
         environment_files=environment_files,
         outdated=dict(composed.get("outdated", {})),

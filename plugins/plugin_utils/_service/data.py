@@ -20,11 +20,13 @@ from .description import DATA, Service
 _LOCAL = re.compile(r"--mount=type=volume,source=([^,]+),.*volume-driver=local(?!.*volume-opt=type=(?:nfs|cifs))")
 
 
-def said(gathered: t.Mapping[str, t.Mapping[str, t.Any]] | None) -> dict[str, list[str]]:
-    """The lines of C(machine.sh) by hosts, none of those that do not answer, from what these have registered."""
-    return {
-        host: list(own.get("__service_machine", {}).get("stdout_lines", ())) for host, own in (gathered or {}).items()
-    }
+def said(gathered: t.Mapping[str, t.Mapping[str, t.Any]], machines: t.Iterable[str]) -> dict[str, list[str]]:
+    """The lines of C(machine.sh) by hosts, from what these have registered; {} until one has answered.
+
+    :arg machines: hosts that count also when --limit leaves them out: they have no lines, like those that do not answer
+    """
+    lines = {host: list(own.get("__service_machine", {}).get("stdout_lines", ())) for host, own in gathered.items()}
+    return {**{host: [] for host in machines}, **lines} if any(lines.values()) else {}
 
 
 def _named(services: t.Iterable[Service]) -> set[str]:

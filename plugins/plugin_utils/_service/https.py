@@ -13,8 +13,6 @@ import dataclasses
 import re
 import typing as t
 
-from .turns import Unit
-
 HTTP, HTTPS = 80, 443
 HOST = re.compile(r"(?=.{1,120}$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*")
 # one word of a command line in a unit file that means nothing else there
@@ -95,7 +93,7 @@ def files(proxies: t.Iterable[Proxy], deployment: str) -> list[dict[str, t.Any]]
     ]
 
 
-def _served(stored: t.Iterable[Unit], group: str) -> set[str]:
+def _served(stored: t.Iterable[t.Mapping[str, t.Any]], group: str) -> set[str]:
     """Hosts that have HTTPS with a certificate of this group of files."""
     return {
         host
@@ -106,12 +104,14 @@ def _served(stored: t.Iterable[Unit], group: str) -> set[str]:
     }
 
 
-def new_sites(proxies: t.Iterable[Proxy], stored: t.Iterable[Unit], deployment: str) -> list[str]:
+def new_sites(proxies: t.Iterable[Proxy], stored: t.Iterable[t.Mapping[str, t.Any]], deployment: str) -> list[str]:
     """Hosts that get their certificates from an authority, and have had no HTTPS until now."""
     return sorted({host for proxy in proxies for host in obtained(proxy)} - _served(stored, group_of(deployment)))
 
 
-def changes(proxies: t.Sequence[Proxy], stored: t.Iterable[Unit], deployment: str) -> dict[str, list[str]]:
+def changes(
+    proxies: t.Sequence[Proxy], stored: t.Iterable[t.Mapping[str, t.Any]], deployment: str
+) -> dict[str, list[str]]:
     """Names of the user's certificates for hosts that come (``new``) and stay (``replaced``), and of all that go.
 
     What an authority has given for a host that comes is kept for the next try, as it gives few.

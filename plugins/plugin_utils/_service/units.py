@@ -15,6 +15,7 @@ import re
 import typing as t
 
 from ...module_utils._unit.option import UnitOption
+from ...module_utils._unit.records import FILES
 from . import backup as _backup
 from . import names as _names
 from . import order as _order
@@ -131,6 +132,12 @@ def file_name(service: Service, file: File, group: str) -> str:
     return f"{group}/{service.name}{re.sub('[^A-Za-z0-9_.-]', '.', file.path)}"
 
 
+def paths_in(stored: t.Iterable[Unit], group: str) -> dict[str, str]:
+    """The versions of the deployment's files that stored units name, as paths by the names of the files."""
+    pattern = re.compile(rf"{FILES}/({re.escape(group)}/[^\s:@]+)@[0-9a-f]+")
+    return {match[1]: match[0] for unit in stored for match in pattern.finditer(unit["content"])}
+
+
 def _completed(service: Service, group: str, known: t.Mapping[str, str], paths: t.Mapping[str, str]) -> Service:
     """The service with what it gets from others: addresses of those that it uses, and where its files are."""
     names = [(file_name(service, file, group), file.path) for file in _files(service)]
@@ -177,7 +184,7 @@ def wanted_units(
     ]
 
 
-def owner_of(unit: Unit) -> str:
+def owner_of(unit: t.Mapping[str, t.Any]) -> str:
     """The deployment that a stored unit belongs to, "" for all other units."""
     if f"[{SECTION}]" not in unit["content"]:
         return ""
@@ -185,7 +192,9 @@ def owner_of(unit: Unit) -> str:
     return values[-1] if values else ""
 
 
-def proxies_of_others(stored: t.Iterable[Unit], group: str) -> list[tuple[str, str, t.Sequence[UnitOption]]]:
+def proxies_of_others(
+    stored: t.Iterable[t.Mapping[str, t.Any]], group: str
+) -> list[tuple[str, str, t.Sequence[UnitOption]]]:
     """Proxies of other deployments, as name, deployment and options."""
     return [
         (unit["name"], owner, _turns.options_of(unit["content"]))

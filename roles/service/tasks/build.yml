@@ -1,51 +1,43 @@
 ---
-# An image is built once. Its name tells what it was built from, so who has that name has the image.
-- name: build | Look who has the image
+# First, so that none is removed as unused between the look for it and its unit.
+- name: build | Have machines remove built images when no unit needs them any more
   ansible.builtin.command:
-    argv: [docker, image, inspect, --format, "{{ '{{.Id}}' }}", "{{ __service_build.name }}"]
-  register: __service_image
+    argv: "{{ ['/usr/lib/flotilla/docker-images'] + __service_compose.builds | map(attribute='name') }}"
+  changed_when: false
+  failed_when: false
+  ignore_unreachable: true
+
+- name: build | Look who has the images
+  ansible.builtin.command:
+    argv: "{{ ['sh', '-c', __service_script, 'sh'] + __service_compose.builds | map(attribute='name') }}"
+  register: __service_has
   changed_when: false
   failed_when: false
   check_mode: false
   ignore_unreachable: true
-
-- name: build | Build it on one machine, and bring it to all
   vars:
-    __service_asked: "{{ ansible_play_hosts | map('extract', hostvars) | selectattr('__service_image.rc', 'defined') }}"
-    __service_lacking: "{{ __service_asked | rejectattr('__service_image.rc', 'eq', 0) | map(attribute='inventory_hostname') }}"
-    __service_having: "{{ __service_asked | selectattr('__service_image.rc', 'eq', 0) | map(attribute='inventory_hostname') }}"
-  when: __service_lacking | length > 0
-  block:
-    - name: build | Build it, unless a machine has it
-      flotilla.cluster.image_build:
-        name: "{{ __service_build.name }}"
-        src: "{{ __service_build.src }}"
-        dockerfile: "{{ __service_build.dockerfile }}"
-        inline: "{{ __service_build.inline }}"
-        options: "{{ __service_build.options }}"
-      delegate_to: "{{ (__service_having + __service_lacking) | first }}"
-      register: __service_built
-      run_once: true
+    __service_script: for image; do docker image inspect "$image" >/dev/null && echo "$image"; done
 
-    - name: build | Bring it to those that lack it
-      flotilla.cluster.image_load:
-        src: "{{ __service_built.archive }}"
-      when: not ansible_check_mode
-  always:
-    - name: build | Remove the archive
-      ansible.builtin.file:
-        path: "{{ __service_built.archive }}"
-        state: absent
-      delegate_to: localhost
-      become: false
-      run_once: true
-      changed_when: false
-      when: __service_built.archive is defined
+- name: build | Decide who builds which
+  flotilla.cluster.decision:
+    about: build
+    given:
+      builds: "{{ __service_compose.builds }}"
+    gather: [__service_has]
+  register: __service_builds
+  run_once: true
 
-# Its replicas go nowhere else. A host that could not load it has left the play.
-- name: build | Tell fleet which machines have it
+- name: build | Bring those to all that a machine lacks
+  ansible.builtin.include_tasks: image.yml
+  loop: "{{ __service_builds.due }}"
+  loop_control:
+    loop_var: __service_build
+    label: "{{ __service_build.name }}"
+
+# Replicas go nowhere else. A host that could not load an image has left the play.
+- name: build | Tell fleet which machines have them
   flotilla.cluster.fleet_machine:
-    metadata: "{{ {__service_build.key: 'yes'} }}"
+    metadata: "{{ __service_builds.metadata }}"
   ignore_unreachable: true
   ignore_errors: true # noqa: ignore-errors one whose fleetd is down holds up no deployment
-  when: __service_image.rc is defined
+  when: __service_has.rc is defined

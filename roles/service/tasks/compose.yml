@@ -8,24 +8,9 @@
 - name: compose | Read the files
   ansible.builtin.import_tasks: read.yml
 
-# First, so that none is removed as unused between the look for it and its unit.
-- name: compose | Have machines remove built images when no unit needs them any more
-  ansible.builtin.command:
-    argv: "{{ ['/usr/lib/flotilla/docker-images'] + __service_compose.builds | map(attribute='name') }}"
-  changed_when: false
-  failed_when: false
-  ignore_unreachable: true
-  when:
-    - service_state == 'present'
-    - __service_compose.builds | length > 0
-
 - name: compose | Have images built
   ansible.builtin.include_tasks: build.yml
-  loop: "{{ __service_compose.builds }}"
-  loop_control:
-    loop_var: __service_build
-    label: "{{ __service_build.name }}"
-  when: service_state == 'present'
+  when: __service_compose.builds | length > 0
 
 # At which ports others answer is in the files only where it has to be said.
 - name: compose | Ask images for their ports
@@ -37,9 +22,7 @@
   check_mode: false
   run_once: true
   delegate_to: "{{ __service_speaker | default(inventory_hostname) }}"
-  when:
-    - service_state == 'present'
-    - __service_compose.unknown | length > 0
+  when: __service_compose.unknown | length > 0
 
 - name: compose | Refuse an image that cannot be had
   ansible.builtin.fail:
@@ -55,15 +38,13 @@
 # No proxy can listen at a port that is taken, and docker would make an external volume anew.
 - name: compose | Ask machines for their ports and volumes
   ansible.builtin.include_tasks: machines.yml
-  when:
-    - service_state == 'present'
-    - (__service_compose.ports + __service_compose.volumes) | length > 0
+  vars:
+    __service_sites: "{{ __service_compose.sites }}"
+  when: __service_compose.look
 
 - name: compose | Decide with what they say
   ansible.builtin.include_tasks: read.yml
   vars:
     __service_images_said: "{{ dict(__service_compose.unknown | zip(__service_images.stdout_lines | default([]) | map('from_json'))) }}"
-    __service_gather: "{{ ['__service_machine'] if __service_compose.ports or __service_compose.volumes else [] }}"
-  when:
-    - service_state == 'present'
-    - (__service_compose.unknown + __service_compose.ports + __service_compose.volumes) | length > 0
+    __service_gather: "{{ ['__service_machine'] if __service_compose.look else [] }}"
+  when: __service_compose.look or __service_compose.unknown | length > 0

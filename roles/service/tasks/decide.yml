@@ -7,6 +7,7 @@
       composed: "{{ __service_compose | default({}) }}"
       present: "{{ __service_present.machines | default([]) }}"
       files: "{{ __service_files.files | default([]) }}"
-    gather: "{{ __service_gather | default([]) }}"
+      asked: "{{ __service_asked | default(false) }}"
+    gather: [__service_machine]
   register: __service_plan
   run_once: true

@@ -1,7 +1,7 @@
 ---
 - name: machines | Ask for volumes, ports, containers and host names
   ansible.builtin.command:
-    argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'machine.sh'), 'sh'] + __service_sites | default([]) }}"
+    argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'machine.sh'), 'sh'] + __service_sites }}"
   register: __service_machine
   changed_when: false
   check_mode: false

@@ -13,11 +13,7 @@
 - name: names | Refuse to deploy where a firewall drops that
   ansible.builtin.fail:
     msg: >-
-      No service was changed. A firewall on {{ __service_closed | join(', ') }} drops what containers send to their machine, where they
-      find other services by name: let them in at 198.18.0.0/15, TCP port {{ __service_plan.names[1] }}.
-  run_once: true
-  when: __service_closed | length > 0
-  vars:
-    __service_closed: >-
-      {{ ansible_play_hosts | map('extract', hostvars) | selectattr('__service_way.stdout', 'defined')
-      | rejectattr('__service_way.stdout', 'eq', '') | map(attribute='inventory_hostname') }}
+      No service was changed. A firewall on {{ inventory_hostname }} drops what containers send to their machine, where they find
+      other services by name: let them in at 198.18.0.0/15, TCP port {{ __service_plan.names[1] }}.
+  any_errors_fatal: true
+  when: __service_way.stdout | default('') != ''

@@ -32,25 +32,23 @@
   vars:
     __service_without: "{{ __service_hosts | difference(ansible_play_hosts) }}"
 
+- name: packages | Decide what is left to do
+  flotilla.cluster.decision:
+    about: service_packages
+    given:
+      packages: "{{ service_packages }}"
+  register: __service_installed
+
 - name: packages | Have site.yml install them on machines that join
   ansible.builtin.copy:
-    content: "{{ (service_packages + __service_known) | unique | sort | join(' ') }}\n"
+    content: "{{ __service_installed.listed }}"
     dest: /etc/fleet/service.packages
     mode: "0644"
-  when:
-    - service_packages | difference(__service_known) | length > 0
-    # one that joins has no fleet yet, and gets it from a deployment
-    - __flotilla_look.host.paths.fleet_role.kind != 'absent'
-  vars:
-    __service_known: "{{ __flotilla_look.host.paths.service_packages.text.split() }}"
+  when: __service_installed.listed != ''
 
-# One that an administrator uses listens already, and stays.
-- name: packages | Let fleet alone start it
+- name: packages | Let fleet alone start HAProxy
   ansible.builtin.systemd_service:
     name: haproxy.service
     state: stopped
     enabled: false
-  when:
-    - "'haproxy' in service_packages"
-    - "'haproxy' in __flotilla_look.host.packages"
-    - "'haproxy.service' not in __flotilla_look.host.listening | map(attribute='unit')"
+  when: __service_installed.stop_haproxy

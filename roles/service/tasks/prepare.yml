@@ -8,7 +8,7 @@
 - name: prepare | Decide with what machines have
   ansible.builtin.include_tasks: decide.yml
   vars:
-    __service_gather: [__service_machine]
+    __service_asked: true
   when: __service_plan.look
 
 - name: prepare | Install the programs that services need
@@ -29,8 +29,8 @@
   delegate_to: "{{ __service_speaker | default(omit) }}"
   when: __service_plan.files | length > 0
 
-- name: prepare | Give the units the versions of their files
+- name: prepare | Give the units the new versions of their files
   ansible.builtin.include_tasks: decide.yml
   vars:
-    __service_gather: [__service_machine]
-  when: __service_plan.files | length > 0
+    __service_asked: true
+  when: __service_files.files | default([]) != __service_plan.paths

@@ -106,3 +106,7 @@ def test_machines_get_the_whole_collection():
         "roles/service/files/images.sh",
     ):
         assert name in files
+
+
+def test_another_state_is_refused():
+    assert planned(state="gone").problems == ["git_state is 'gone': give present or absent"]

@@ -7,8 +7,10 @@
 from __future__ import annotations
 
 import typing as t
+from pathlib import Path
 
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import service
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import build, quadlets, service, service_packages
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
 
 WEB = {"name": "web", "image": "example/web:1", "announce": 80}
@@ -23,7 +25,12 @@ def planned(services: list[t.Any], variables: t.Mapping[str, t.Any] | None = Non
     given["gathered"] = {
         name: {"__service_machine": {"stdout_lines": lines}} for name, lines in given.pop("machines", {}).items()
     }
-    return service.plan(one, cluster(one, host(2)), Memory(), **{"stored": [], "composed": {}, **given})
+    return service.plan(
+        one,
+        cluster(one, host(2)),
+        Memory(),
+        **{"stored": [], "composed": {}, "asked": bool(given["gathered"]), **given},
+    )
 
 
 def stored(plan: service.Plan) -> list[dict[str, t.Any]]:
@@ -98,3 +105,58 @@ def test_dockers_socket_is_no_data_that_would_keep_two_versions_apart() -> None:
 def test_the_check_of_an_image_is_waited_for_when_asked() -> None:
     assert "container web-%i healthy " in planned([{**WEB, "health": {"from_image": True}}]).units[1]["content"]
     assert "health needs either command" in planned([{**WEB, "health": {"interval": 3}}]).problems[0]
+
+
+def test_what_machines_told_for_compose_files_is_not_asked_again_and_what_they_told_before_does_not_count() -> None:
+    given = {"machines": {"core-01": [ID], "core-02": ["b" * 32, "data"]}, "asked": False}
+    for looked in (True, False):
+        plan = planned([], {"service_compose": ["."]}, composed={"services": [DB], "look": looked}, **given)
+        assert (plan.look, f"DataOn={'b' * 32}" in plan.units[1]["content"]) == (not looked, looked)
+
+
+def test_one_decision_is_enough_while_files_stay_what_they_are() -> None:
+    web = {**WEB, "files": [{"path": "/a@b", "content": "x"}], "secret_environment": {"A": "b"}}
+    web |= {"volumes": ["data:/data"], "backup": {"target": "/t", "password": "p"}}
+    first = planned([web])
+    files = [{"name": file["name"], "path": f"/run/fleet/files/{file['name']}@0f3a"} for file in first.files]
+    assert len(files) == 3
+    assert first.paths != files
+    deployed = planned([web], files=files)
+    again = planned([web], stored=stored(deployed))
+    assert (again.paths, again.units, again.back) == (files, deployed.units, [])
+
+
+def test_an_image_is_built_only_where_no_host_has_it() -> None:
+    builds = [{"name": name, "key": f"built.{name}"} for name in ("everywhere", "once", "new")]
+    answers = [{"unreachable": True}, {"stdout_lines": ["everywhere"]}, {"stdout_lines": ["everywhere", "once"]}]
+    gathered = {f"core-0{number}": {"__service_has": answer} for number, answer in enumerate(answers, 1)}
+    gathered["failed-before"] = {"__service_has": {"stdout_lines": ["new"]}}
+    plan = build.plan(host(), cluster(host(1), host(2), host(3)), Memory(), gathered, builds)
+    assert [(one["name"], one["host"]) for one in plan.due] == [("once", "core-03"), ("new", "core-02")]
+    assert plan.metadata == {"built.everywhere": "yes", "built.once": "yes", "built.new": "yes"}
+
+
+def test_machines_remember_packages_and_an_haproxy_in_use_stays() -> None:
+    def decided(package: str, known: str, fleet: str = "file", **more: t.Any) -> tuple[str, bool]:
+        paths = {"service_packages": {"text": known}, "fleet_role": {"kind": fleet}}
+        one = host(1, {"paths": paths, "packages": {"haproxy": "2"}, **more})
+        plan = service_packages.plan(one, cluster(one), Memory(), [package])
+        return plan.listed, plan.stop_haproxy
+
+    assert decided("haproxy", "restic\n") == ("haproxy restic\n", True)
+    assert decided("haproxy", "haproxy\n", listening=[{"unit": "haproxy.service"}]) == ("", False)
+    assert decided("restic", "", fleet="absent") == ("", False)
+
+
+def test_quadlets_are_started_or_destroyed_and_all_that_is_wrong_is_told(tmp_path: Path) -> None:
+    def decided(folder: str, state: str, group: str = "", check_mode: bool = False) -> quadlets.Plan:
+        hosts = cluster(host(), check_mode=check_mode)
+        return quadlets.plan(host(), hosts, Disk("/", keep=False), folder, str(tmp_path), state, group)
+
+    (tmp_path / "file").touch()
+    assert decided(".", "present") == quadlets.Plan([], ["fleetctl", "start", "--replace"])
+    assert decided(".", "present", "shop").command[-1] == "--prune=shop"
+    assert decided(".", "absent", "shop").command == ["fleetctl", "destroy"]
+    for folder in ("", "file"):
+        problems = decided(folder, "gone", check_mode=True).problems
+        assert [problem.split()[0] for problem in problems] == ["quadlets", "quadlets_state", "--check"]

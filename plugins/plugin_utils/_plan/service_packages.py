@@ -1,0 +1,36 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What is left to do on a host that has got the packages which services need."""
+
+from __future__ import annotations
+
+import dataclasses
+import typing as t
+
+from .hosts import Cluster, Controller, Host
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """Decisions about one host.
+
+    :ivar listed: the new text of the file from which C(site.yml) learns the packages, "" when it stays
+    :ivar stop_haproxy: whether the HAProxy of the package has to leave the ports to that of fleet
+    """
+
+    problems: list[str]
+    listed: str
+    stop_haproxy: bool
+
+
+def plan(host: Host, _cluster: Cluster, _controller: Controller, packages: t.Sequence[str]) -> Plan:
+    """Decide about one host."""
+    known = set(host.path("service_packages")["text"].split())
+    # one that joins has no fleet yet, and gets the list from a deployment
+    stays = known.issuperset(packages) or host.path("fleet_role")["kind"] == "absent"
+    # one that an administrator uses listens already, and stays
+    in_use = any(one["unit"] == "haproxy.service" for one in host.facts["listening"])
+    listed = "" if stays else " ".join(sorted(known.union(packages))) + "\n"
+    return Plan([], listed, "haproxy" in packages and "haproxy" in host.packages and not in_use)

@@ -1,0 +1,28 @@
+---
+- name: image | Build it on one machine, and bring it to all
+  block:
+    - name: image | Build it, unless a machine has it
+      flotilla.cluster.image_build:
+        name: "{{ __service_build.name }}"
+        src: "{{ __service_build.src }}"
+        dockerfile: "{{ __service_build.dockerfile }}"
+        inline: "{{ __service_build.inline }}"
+        options: "{{ __service_build.options }}"
+      delegate_to: "{{ __service_build.host }}"
+      register: __service_built
+      run_once: true
+
+    - name: image | Bring it to those that lack it
+      flotilla.cluster.image_load:
+        src: "{{ __service_built.archive }}"
+      when: not ansible_check_mode
+  always:
+    - name: image | Remove the archive
+      ansible.builtin.file:
+        path: "{{ __service_built.archive }}"
+        state: absent
+      delegate_to: localhost
+      become: false
+      run_once: true
+      changed_when: false
+      when: __service_built.archive is defined
