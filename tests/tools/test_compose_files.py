@@ -39,9 +39,9 @@ def test_a_command_that_is_cut_is_told(files: Files) -> None:
 def test_what_is_built_asks_for_machines_that_have_it_and_older_images_are_forgotten(files: Files) -> None:
     (files.folder / "Dockerfile").write_text("FROM x")
     text = "services: {web: {build: .}, other: {image: x}}\nx-flotilla: {web: {constraints: {metadata: [az=a]}}}"
-    old = files.read(text).builds[0]["key"]
+    old = files.read(text).builds[0].key
     (files.folder / "Dockerfile").write_text("FROM y")
-    new = files.read(text).builds[0]["key"]
+    new = files.read(text).builds[0].key
     others = dict.fromkeys([new, "az", new.replace("shop", "shop-2")], "yes")
     present = [{"id": "a", "metadata": {old: "yes", **others}}, {"id": "b", "metadata": others}]
     constraints = {name: service.get("constraints") for name, service in files.described(text).items()}

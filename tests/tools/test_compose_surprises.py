@@ -65,7 +65,7 @@ services:
     environment: {FIRST: 1.10, MENDED: 1.10}
 """
     plan = files.read(text, "services: {a: {environment: {MENDED: '1.2'}}}")
-    assert "--build-arg=PY=3.1" in plan.builds[0]["options"]
+    assert "--build-arg=PY=3.1" in plan.builds[0].options
     keys = ["build.args.PY", "deploy.labels.v", "environment.FIRST", "logging.options.tag"]
     assert sorted(told(plan)) == [f"shop/0.yaml: services.a.{key}" for key in keys]
 

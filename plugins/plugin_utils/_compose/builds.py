@@ -29,27 +29,30 @@ _OPTIONS = {
 
 @dataclasses.dataclass(frozen=True)
 class Build:
-    """An image that is made of a folder of the controller.
+    """An image that is made of a folder of the controller, as M(flotilla.cluster.image_build) takes it.
 
-    :ivar image: its name, with a tag that tells what it is made of
-    :ivar options: of C(docker build)
+    :ivar name: with a tag that tells what it is made of
+    :ivar key: in the metadata of machines that have it
     """
 
-    image: str
-    context: Context
+    name: str
+    key: str
+    src: str
+    dockerfile: str
+    inline: str
     options: list[str]
 
 
-def key_of(image: str, deployment: str) -> str:
+def _key_of(image: str, deployment: str) -> str:
     """The key in the metadata of machines that have an image. It says which deployment may take it away."""
     return f"{BUILT}{deployment}.{hashlib.sha256(image.encode()).hexdigest()[:8]}"
 
 
 def outdated(
-    images: t.Iterable[str], deployment: str, machines: t.Iterable[t.Mapping[str, t.Any]]
+    kept: t.Iterable[Build], deployment: str, machines: t.Iterable[t.Mapping[str, t.Any]]
 ) -> dict[str, dict[str, str]]:
     """Metadata that take away the keys of the deployment's other images, by the ids of machines that have any."""
-    keys, own = {key_of(image, deployment) for image in images}, f"{BUILT}{deployment}."
+    keys, own = {build.key for build in kept}, f"{BUILT}{deployment}."
     return {
         machine["id"]: old
         for machine in machines
@@ -76,4 +79,5 @@ def read(name: str, project: Project, report: Report) -> Build | None:
         report.refuse(path, f"{error.filename}: {error.strerror}")
         return None
     base = re.sub(r"[:@][^/]*$", "", service.get("image") or project.named(name))
-    return Build(f"{base}:{digest}", context, words)
+    image = f"{base}:{digest}"
+    return Build(image, _key_of(image, project.model["name"]), context.folder, context.dockerfile, inline, words)

@@ -14,9 +14,8 @@ from .._service import units as _service_units
 from .._service.description import PORT, Service
 from . import jobs, keys, options
 from .mounts import Mounts
-from .report import Project, Report
+from .report import Model, Project, Report
 
-Model = t.Mapping[str, t.Any]
 Description = dict[str, t.Any]
 
 _LABEL = re.compile(r"\s*node\.labels\.([\w.-]+)\s*==\s*([^\s,]+)\s*")

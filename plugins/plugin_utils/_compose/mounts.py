@@ -15,10 +15,8 @@ import typing as t
 from ...module_utils._unit.records import FILE_MAX, SYSTEM_FOLDERS
 from .._service import problems as _service_problems
 from . import options
-from .report import Project, Report
+from .report import Model, Project, Report
 from .source import inner
-
-Model = t.Mapping[str, t.Any]
 
 # files that a folder may have to be brought to machines one by one
 _FILES_MAX = 100

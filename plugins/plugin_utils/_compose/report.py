@@ -12,6 +12,9 @@ import typing as t
 
 from .source import Source
 
+#: What docker compose has made of the files, or a part of it.
+Model = t.Mapping[str, t.Any]
+
 
 @dataclasses.dataclass(frozen=True)
 class Project:
@@ -24,7 +27,7 @@ class Project:
     :ivar given: variables of the play, which may come from Ansible Vault
     """
 
-    model: t.Mapping[str, t.Any]
+    model: Model
     folder: str
     variables: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
     filled: t.Mapping[str, str] = dataclasses.field(default_factory=dict)

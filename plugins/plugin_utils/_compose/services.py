@@ -13,11 +13,9 @@ import typing as t
 
 from .._service import order as _service_order
 from . import builds, container, jobs, keys, mounts, names, plain, published
-from .report import Project, Report
+from .container import Description
+from .report import Model, Project, Report
 from .source import Source
-
-Model = t.Mapping[str, t.Any]
-Description = dict[str, t.Any]
 
 #: Key of a compose file for what it cannot say: keys of C(service_list), by the names of services.
 OURS = "x-flotilla"
@@ -97,8 +95,8 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     for name in services:
         if build := builds.read(name, project, report):
             # what is made of the same, and has no name of its own, is one image
-            known_as = build.image if services[name].get("image") else build.image.rpartition(":")[2]
-            drafts[name]["image"] = built.setdefault(known_as, build).image
+            known_as = build.name if services[name].get("image") else build.name.rpartition(":")[2]
+            drafts[name]["image"] = built.setdefault(known_as, build).name
     ours = _ours(project.model, report)
     # who says what is announced has the last word
     served = {name: _served(drafts[name], known.served) for name in services if "announce" not in ours.get(name, {})}
@@ -109,7 +107,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     for name, draft in drafts.items():
         _tell_split_data(name, draft, mounted[name].data, report)
     _let_move(drafts)
-    _keep_to_images(drafts, [build.image for build in built.values()], project.model["name"])
+    _keep_to_images(drafts, {build.name: build.key for build in built.values()})
     described = [
         {key: value for key, value in draft.items() if value not in (None, "", [], {}) and value is not False}
         for draft in drafts.values()
@@ -295,12 +293,12 @@ def _let_move(drafts: Model) -> None:
             constraints.pop("sticky", None)
 
 
-def _keep_to_images(drafts: Model, built: t.Collection[str], deployment: str) -> None:
+def _keep_to_images(drafts: Model, key_of: t.Mapping[str, str]) -> None:
     """What is built runs only on machines to which it was brought: no other could pull it."""
     for draft in drafts.values():
         constraints = draft["constraints"] = draft["constraints"] or {}
         # what has another type is refused later
-        if draft["image"] in built and isinstance(constraints, dict):
+        if str(draft["image"]) in key_of and isinstance(constraints, dict):
             asked = constraints.get("metadata") or []
             asked = asked if isinstance(asked, list) else [asked]
-            constraints["metadata"] = [*asked, f"{builds.key_of(draft['image'], deployment)}=yes"]
+            constraints["metadata"] = [*asked, f"{key_of[draft['image']]}=yes"]

@@ -12,7 +12,8 @@ import os
 import re
 import typing as t
 
-from .._compose import builds, program, services
+from .._compose import program, services
+from .._compose.builds import Build, outdated
 from .._compose.report import Project
 from .._compose.source import Source
 from .._service import data as _data
@@ -37,8 +38,7 @@ class Plan:
     :ivar name: of the deployment
     :ivar services: as C(service_list) takes them
     :ivar proxies: as C(service_proxies) takes them
-    :ivar builds: images to build, as M(flotilla.cluster.image_build) takes them, each with the C(key) in the
-        metadata of machines that have it
+    :ivar builds: images to build
     :ivar unknown: images whose ports and volumes have to be known for a full answer
     :ivar look: whether machines have to be asked for their ports and volumes
     :ivar sites: host names to ask them for as well, so that the deployment need not ask again
@@ -50,7 +50,7 @@ class Plan:
     name: str = ""
     services: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     proxies: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
-    builds: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
+    builds: list[Build] = dataclasses.field(default_factory=list)
     unknown: list[str] = dataclasses.field(default_factory=list)
     look: bool = False
     sites: list[str] = dataclasses.field(default_factory=list)
@@ -218,7 +218,7 @@ def plan(
     ]
     problems += imported.problems
     if imported.builds and not may_build:
-        built = ", ".join(sorted({re.sub(r":[^:/]*$", "", build.image) for build in imported.builds}))
+        built = ", ".join(sorted({re.sub(r":[^:/]*$", "", build.name) for build in imported.builds}))
         problems.append(
             f"{built} would be built, and reach one machine only: push the image to a registry, and give image with"
             " its name there in place of build"
@@ -239,19 +239,9 @@ def plan(
         model["name"],
         imported.services,
         imported.proxies,
-        [
-            {
-                "name": build.image,
-                "key": builds.key_of(build.image, model["name"]),
-                "src": build.context.folder,
-                "dockerfile": build.context.dockerfile,
-                "inline": build.context.inline,
-                "options": build.options,
-            }
-            for build in to_build
-        ],
+        to_build,
         [] if removes else imported.unknown,
         not removes and bool(new_ports or imported.volumes),
         _https.new_sites(fronts, stored, model["name"]),
-        builds.outdated([build.image for build in to_build], model["name"], present),
+        outdated(to_build, model["name"], present),
     )

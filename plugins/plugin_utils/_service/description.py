@@ -282,13 +282,12 @@ def _life(service: Service) -> list[tuple[str, str]]:
     "docker stop" ends most programs with 143, and with 137 those that it has to kill. So ends one, too, that took more
     memory than it may have: that is no good end of what is not started again.
     """
-    ends = service.ends
-    restart = "no" if service.schedule else service.restart or ("no" if ends else "always")
+    restart = "no" if service.schedule else service.restart or ("no" if service.ends else "always")
     if restart == "no":
         good = [("SuccessExitStatus", "143")]
     else:
         good = [("SuccessExitStatus", "143 137"), ("RestartForceExitStatus", "137")]
-    if ends:
+    if service.ends:
         return [*good, ("Restart", restart), ("TimeoutStartSec", "infinity")]
     # what ends by itself and is not started again has done what it is for
     stays = [("RemainAfterExit", "yes")] if restart != "always" else []
@@ -307,7 +306,7 @@ def render(service: Service, group: str) -> str:
     copy = "" if service.alone else ", copy %i"
     ready = "healthy" if service.health else "started"
     command = _command_line.command([PROGRAM, container, ready, *run_arguments(service)])
-    sidekicks = [("Wants", sidekick_of(service, "%i", port)) for port in service.announce]
+    sidekicks = [("Wants", sidekick_of(service, port)) for port in service.announce]
     # the names of other services lead there, from before the container starts until it has stopped
     proxy = f"{group}-names.service"
     names = [("Wants", proxy), ("After", proxy)] if service.hosts else []
@@ -360,7 +359,7 @@ def beside(service: Service) -> _proxy.Sections:
     return {"X-Fleet": [("Global", "true"), *_metadata(service)]}
 
 
-def sidekick_of(service: Service, copy: str, port: int) -> str:
+def sidekick_of(service: Service, port: int) -> str:
     """The unit that announces a port of a replica."""
     name = f"{service.name}-announce" + ("" if port == service.announce[0] else f"-{port}")
-    return f"{name}.service" if service.is_global else f"{name}@{copy}.service"
+    return f"{name}.service" if service.is_global else f"{name}@%i.service"

@@ -62,15 +62,9 @@ def problems(services: t.Sequence[Service]) -> list[str]:
 
 def levels(services: t.Sequence[Service]) -> dict[str, int]:
     """How many others in a row each service waits for. Raises CycleError where :func:`problems` has one."""
-    sorter = graphlib.TopologicalSorter(_waits(services))
-    sorter.prepare()
-    level_of: dict[str, int] = {}
-    level = 0
-    while sorter.is_active():
-        ready = sorter.get_ready()
-        level_of.update(dict.fromkeys(ready, level))
-        sorter.done(*ready)
-        level += 1
+    waits, level_of = _waits(services), dict[str, int]()
+    for name in graphlib.TopologicalSorter(waits).static_order():
+        level_of[name] = max((level_of[other] + 1 for other in waits[name]), default=0)
     return level_of
 
 

@@ -88,11 +88,7 @@ def _number_problems(service: Service) -> list[str]:
 
 def _constraint_problems(constraints: Constraints) -> list[str]:
     """They stand in the unit file as they are."""
-    words = [
-        ("machine_id", constraints.machine_id),
-        ("machine_of", constraints.machine_of),
-        ("spread_by", constraints.spread_by),
-    ]
+    words = [(key, getattr(constraints, key)) for key in ("machine_id", "machine_of", "spread_by")]
     words += [("conflicts", pattern) for pattern in constraints.conflicts]
     problems = [
         f"constraints.{key} has {json.dumps(word)}: give a name in one line"
@@ -100,6 +96,11 @@ def _constraint_problems(constraints: Constraints) -> list[str]:
         if not word.isprintable() or word.endswith("\\")
     ]
     return problems + _metadata_problems("constraints.metadata", constraints.metadata)
+
+
+def _name_problems(title: str, name: str) -> list[str]:
+    cure = 'use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
+    return [] if NAME.fullmatch(name) else [f'{title} "{name}": {cure}']
 
 
 def _metadata_problems(option: str, texts: t.Iterable[str]) -> list[str]:
@@ -141,11 +142,11 @@ def _port_problems(service: Service) -> list[str]:
 def _announce_problems(service: Service) -> list[str]:
     ports = service.announce
     problems = [f"announce holds {port}: give ports, each from 1 to 65535" for port in ports if not 0 < port < 65536]
-    matches = service.published
+    inner = {int(match["container"]) for match in service.published}
     problems += [
         f"announce holds {match['host']}, a port of the host: give that of the container, {match['container']}"
-        for match in matches
-        if int(match["host"] or 0) in ports and int(match["host"]) not in {int(one["container"]) for one in matches}
+        for match in service.published
+        if int(match["host"] or 0) in ports and int(match["host"]) not in inner
     ]
     if ports and service.schedule:
         problems.append("announce is for long-running services, not for a job with a schedule")
@@ -154,14 +155,13 @@ def _announce_problems(service: Service) -> list[str]:
 
 def _file_problems(service: Service) -> list[str]:
     problems = []
-    files = service.files
-    paths = [file.path for file in files]
+    paths = [file.path for file in service.files]
     for path in paths:
         if not FILE.fullmatch(path) or paths.count(path) > 1:
             problems.append(
                 f'files holds the path "{path}": give an absolute one, without blanks and ":", and each once'
             )
-    for file in files:
+    for file in service.files:
         if not MODE.fullmatch(file.mode):
             problems.append(f'file {file.path} has the mode {file.mode}: give one in quotes, such as "0440"')
         size = len(file.content.encode("utf-8", "surrogatepass"))
@@ -261,16 +261,10 @@ def problems(services: t.Sequence[Service], group: str, proxies: t.Sequence[Prox
         for name in sorted({n for n in names if names.count(n) > 1})
     ]
     for service in services:
-        if not NAME.fullmatch(service.name):
-            sentences.append(
-                f'service "{service.name}": use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
-            )
+        sentences += _name_problems("service", service.name)
         sentences += [f"service {service.name}: {problem}" for problem in problems_of(service)]
     for proxy in proxies:
-        if not NAME.fullmatch(proxy.name):
-            sentences.append(
-                f'proxy "{proxy.name}": use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
-            )
+        sentences += _name_problems("proxy", proxy.name)
         own = _proxy.problems_of(proxy, now) + _metadata_problems("metadata", proxy.metadata)
         sentences += [f"proxy {proxy.name}: {problem}" for problem in own]
     sentences += _names.problems(services) + _order.problems(services)

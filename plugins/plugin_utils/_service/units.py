@@ -73,8 +73,7 @@ def _sidekicks(service: Service, group: str) -> list[tuple[str, str, str]]:
     """What runs beside each replica: names with C(%i) for its number, contents and states."""
     name, copy = service.name, "" if service.is_global else "@%i"
     sidekicks = [
-        (sidekick_of(service, "%i", port), render_sidekick(service, group, port), "launched")
-        for port in service.announce
+        (sidekick_of(service, port), render_sidekick(service, group, port), "launched") for port in service.announce
     ]
     for kind, sections in _backup.sidekicks(service).items():
         content = serialize({**sections, **beside(service), **mark(name, group)})

@@ -59,23 +59,23 @@ def build(folder: pathlib.Path, image: str = "", **keys: t.Any) -> builds.Build:
 def test_the_name_of_an_image_tells_what_it_is_made_of(tmp_path: pathlib.Path) -> None:
     fill(tmp_path, "Dockerfile", "a")
     first = build(tmp_path)
-    assert first.image.startswith("shop-web:")
+    assert first.name.startswith("shop-web:")
     os.utime(tmp_path / "a", (1, 1))
-    assert build(tmp_path).image == first.image
+    assert build(tmp_path).name == first.name
     other = build(tmp_path, args={"A": "1"}, target="run")
     assert other.options == ["--build-arg=A=1", "--target=run"]
     (tmp_path / "a").write_text("b")
     changed = build(tmp_path)
     (tmp_path / "a").chmod(0o755)
-    assert len({first.image, other.image, changed.image, build(tmp_path).image}) == 4
-    assert build(tmp_path, "registry.example:5000/a/web:1").image.startswith("registry.example:5000/a/web:")
+    assert len({first.name, other.name, changed.name, build(tmp_path).name}) == 4
+    assert build(tmp_path, "registry.example:5000/a/web:1").name.startswith("registry.example:5000/a/web:")
 
 
 def test_a_dockerfile_in_the_compose_file(tmp_path: pathlib.Path) -> None:
     fill(tmp_path, "a")
     made = build(tmp_path, dockerfile_inline="FROM x")
-    assert packed(tmp_path, inline=made.context.inline) == [".flotilla.Dockerfile", "a"]
-    assert made.context.dockerfile == ".flotilla.Dockerfile"
+    assert packed(tmp_path, inline=made.inline) == [".flotilla.Dockerfile", "a"]
+    assert made.dockerfile == ".flotilla.Dockerfile"
 
 
 def test_an_archive_begins_as_old_engines_expect_it(tmp_path: pathlib.Path) -> None:
