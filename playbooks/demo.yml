@@ -21,9 +21,9 @@
         state: inactive
       - name: web@1.service
       - name: web@2.service
-    # fleet knows machines by id and address, Ansible by name
-    __demo_members: "{{ hostvars | flotilla.cluster.cluster_members(ansible_play_hosts_all, 'fleet_public_ip') }}"
-    __demo_names: "{{ dict(__demo_members | map(attribute='address') | zip(__demo_members | map(attribute='host'))) }}"
+    # fleet knows machines by id, Ansible by name
+    __demo_names: >-
+      {{ dict(ansible_play_hosts_all | map('extract', hostvars) | map(attribute='__demo_own.stdout', default='') | zip(ansible_play_hosts_all)) }}
     __demo_ids: "{{ dict(__demo_machines.machines | map(attribute='id') | zip(__demo_machines.machines)) }}"
   tasks:
     - name: Remove the units
@@ -31,6 +31,13 @@
         units: "{{ __demo_fleet | map('combine', {'state': 'absent'}) | map('dict2items') | map('rejectattr', 'key', 'eq', 'content') | map('items2dict') }}"
       run_once: true
       when: demo_clean | default(false) | bool
+
+    - name: Ask the machines for their ids
+      ansible.builtin.command: cat /etc/machine-id
+      register: __demo_own
+      changed_when: false
+      check_mode: false
+      ignore_unreachable: true
 
     - name: Show a failover
       when: not demo_clean | default(false) | bool
@@ -53,16 +60,15 @@
           ansible.builtin.debug:
             msg: |-
               {% for unit in __demo_before.units %}
-              {{ '%-20s' | format(unit.name) }} {{ unit.states | map(attribute='machine_id') | map('extract', __demo_ids, 'primary_ip')
-                 | map('extract', __demo_names) | sort | join(', ') | default(unit.desired_state, true) }}
+              {{ '%-20s' | format(unit.name) }} {{ unit.states | map(attribute='machine_id') | map('extract', __demo_names)
+                 | sort | join(', ') | default(unit.desired_state, true) }}
               {% endfor %}
 
         - name: Choose the machine that runs hello.service, and one that is left
           ansible.builtin.set_fact:
             __demo_id: "{{ __demo_hello.machine_id }}"
-            __demo_victim: "{{ __demo_names[__demo_ids[__demo_hello.machine_id].primary_ip] }}"
-            __demo_witness: >-
-              {{ ansible_play_hosts_all | difference([__demo_names[__demo_ids[__demo_hello.machine_id].primary_ip]]) | first }}
+            __demo_victim: "{{ __demo_names[__demo_hello.machine_id] }}"
+            __demo_witness: "{{ ansible_play_hosts_all | difference([__demo_names[__demo_hello.machine_id]]) | first }}"
           vars:
             __demo_hello: "{{ __demo_before.units | selectattr('name', 'eq', 'hello.service') | first }}"
 

@@ -52,7 +52,7 @@
     msg:
       - "{{ __demo_page.content | trim }}"
       - >-
-        hello.service answers from {{ __demo_names[__demo_ids[__demo_after.units[0].machine_id].primary_ip] }},
+        hello.service answers from {{ __demo_names[__demo_after.units[0].machine_id] }},
         {{ (now().timestamp() - __demo_lost_at | float) | round(1) }} s after {{ __demo_victim }} was lost.
 
 - name: demo_failover | Switch on {{ __demo_victim }}

@@ -102,7 +102,7 @@ def test_machines_get_the_whole_collection():
     for name in (
         "meta/runtime.yml",
         "playbooks/compose.yml",
-        "plugins/filter/cluster_members.py",
+        "plugins/action/decision.py",
         "roles/service/files/images.sh",
     ):
         assert name in files
