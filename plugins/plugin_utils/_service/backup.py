@@ -44,12 +44,13 @@ def file_of(service: Service, group: str) -> dict[str, t.Any] | None:
 
 
 def sidekicks(service: Service) -> dict[str, _proxy.Sections]:
-    """What saves the volumes of each replica, and its timer, by their types."""
+    """What saves the volumes of each replica, and its timer, by names with C(%i) for its number."""
     if not service.backup:
         return {}
-    name = service.unit("%i").removesuffix(".service")
+    copy = "" if service.is_global else "@%i"
+    name, saver = f"{service.name}{copy}", f"{service.name}-backup{copy}"
     return {
-        "service": {
+        f"{saver}.service": {
             "Unit": [("Description", f"Backup of {name}"), ("After", "docker.service fleet.service")],
             "Service": [
                 ("Type", "oneshot"),
@@ -65,7 +66,7 @@ def sidekicks(service: Service) -> dict[str, _proxy.Sections]:
                 ("IOSchedulingClass", "idle"),
             ],
         },
-        "timer": {
+        f"{saver}.timer": {
             "Unit": [("Description", f"Times of the backup of {name}")],
             # the first one soon, as what was restored here exists nowhere else
             "Timer": [("OnActiveSec", FIRST), ("OnCalendar", service.backup.times or "daily")],

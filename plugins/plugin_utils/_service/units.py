@@ -32,76 +32,49 @@ ENVIRONMENT = "-environment"
 LINE_MAX = 65_000
 
 
-def render_sidekick(service: Service, group: str, port: int) -> str:
-    """The unit file of what announces a port of a replica.
+def _announcer(service: Service, port: int) -> _proxy.Sections:
+    """What announces a port of a replica.
 
     It stops before its replica does, so that others hear of the end before it comes, and is started with it again.
     While there is no container it waits for one.
     """
-    name, unit = service.name, service.unit("%i")
-    announced = _names.title(name, service.announce, port)
+    unit, announced = service.unit("%i"), _names.title(service.name, service.announce, port)
     command = f"{_proxy.FLEETCTL} announce --container={service.container} --port={port} {announced} {unit}"
-    return serialize(
-        {
-            "Unit": [
-                ("Description", f"Announce {unit}"),
-                ("PartOf", unit),
-                ("After", f"{unit} docker.service fleet.service"),
-                _proxy.FOR_EVER,
-            ],
-            "Service": [("ExecStart", command), ("Restart", "always"), ("RestartSec", "1")],
-            **beside(service),
-            **mark(name, group),
+    return {
+        "Unit": [
+            ("Description", f"Announce {unit}"),
+            ("PartOf", unit),
+            ("After", f"{unit} docker.service fleet.service"),
+            _proxy.FOR_EVER,
+        ],
+        "Service": [("ExecStart", command), ("Restart", "always"), ("RestartSec", "1")],
+    }
+
+
+def _sidekicks(service: Service) -> dict[str, _proxy.Sections]:
+    """What runs beside each replica, by names with C(%i) for its number."""
+    sidekicks = {sidekick_of(service, port): _announcer(service, port) for port in service.announce}
+    if service.schedule:
+        sidekicks[f"{service.name}.timer"] = {
+            "Unit": [("Description", f"Times of {service.name}")],
+            "Timer": [("OnCalendar", service.schedule), ("AccuracySec", "1s")],
         }
-    )
-
-
-def render_timer(service: Service, group: str) -> str:
-    """The unit file of what starts a job, on the machine where the job is."""
-    name = service.name
-    return serialize(
-        {
-            "Unit": [("Description", f"Times of {name}")],
-            "Timer": [("OnCalendar", str(service.schedule)), ("AccuracySec", "1s")],
-            **beside(service),
-            **mark(name, group),
-        }
-    )
-
-
-def _sidekicks(service: Service, group: str) -> list[tuple[str, str, str]]:
-    """What runs beside each replica: names with C(%i) for its number, contents and states."""
-    name, copy = service.name, "" if service.is_global else "@%i"
-    sidekicks = [
-        (sidekick_of(service, port), render_sidekick(service, group, port), "launched") for port in service.announce
-    ]
-    for kind, sections in _backup.sidekicks(service).items():
-        content = serialize({**sections, **beside(service), **mark(name, group)})
-        sidekicks.append((f"{name}-backup{copy}.{kind}", content, "launched" if kind == "timer" else "loaded"))
-    return sidekicks
+    return {**sidekicks, **_backup.sidekicks(service)}
 
 
 def units_of(service: Service, group: str) -> list[Unit]:
     """The units of a service, as M(flotilla.cluster.fleet_unit) takes them."""
-    name, content = service.name, render(service, group)
-    if service.schedule:
-        return [
-            {"name": f"{name}.service", "content": content, "state": "loaded"},
-            {"name": f"{name}.timer", "content": render_timer(service, group), "state": "launched"},
-        ]
-    sidekicks = _sidekicks(service, group)
-    if service.is_global or service.once:
-        units = [{"name": f"{name}.service", "content": content, "state": "launched"}]
-        return units + [{"name": one, "content": text, "state": state} for one, text, state in sidekicks]
+    contents = {service.unit("%i"): render(service, group)}
+    for name, sections in _sidekicks(service).items():
+        contents[name] = serialize({**sections, **beside(service), **mark(service.name, group)})
     copies = range(1, (1 if service.replicas is None else service.replicas) + 1)
-    # The templates are there for people: "fleetctl start web@4" adds a replica.
-    units = [
-        {"name": f"{name}@.service", "content": content, "state": "inactive"},
-        *({"name": f"{name}@{i}.service", "content": content, "state": "launched"} for i in copies),
-    ]
-    for one, text, state in sidekicks:
-        units.append({"name": one.replace("%i", ""), "content": text, "state": "inactive"})
-        units += [{"name": one.replace("%i", str(i)), "content": text, "state": state} for i in copies]
+    units: list[Unit] = []
+    for name, content in contents.items():
+        has_timer = name.endswith(".service") and f"{name.removesuffix('.service')}.timer" in contents
+        state = "loaded" if has_timer else "launched"
+        # The templates are there for people: "fleetctl start web@4" adds a replica.
+        states = {"": state} if service.alone else {"": "inactive", **{str(number): state for number in copies}}
+        units += [{"name": name.replace("%i", copy), "content": content, "state": states[copy]} for copy in states]
     return units
 
 
