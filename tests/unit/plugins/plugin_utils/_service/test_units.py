@@ -900,7 +900,7 @@ def test_what_is_not_started_again_counts_as_up_when_it_has_ended() -> None:
         ),
         (
             [{**WEB, "once": True, "replicas": 2}],
-            "service web: once and replicas are mutually exclusive: what runs once is well when it ends with 0",
+            "service web: once and replicas are mutually exclusive: what runs once succeeds when it exits with 0",
         ),
     ],
 )
