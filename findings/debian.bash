@@ -40,3 +40,16 @@ timeout 60 bash -c 'until grep -q "ready to serve client requests" log; do sleep
 "$@"
 EOF
 }
+
+# haproxy13 VERSION: unpack that HAProxy of Debian 13, and make "./haproxy" run it with its own C library, as this machine's may be older
+haproxy13() {
+    local libraries
+    debian13 "haproxy=$1" libc6 libcrypt1 libjemalloc2 liblua5.4-0 libopentracing-c-wrapper0t64 libopentracing1 libpcre2-8-0 libssl3t64 \
+        libstdc++6 libgcc-s1 zlib1g libzstd1
+    libraries=$(find "$PWD/programs" -name 'lib*.so.*' -printf '%h\n' | sort -u | paste -s -d :)
+    cat > haproxy << EOF
+#!/bin/sh
+exec $(find programs -name 'ld-linux*' | head -n 1) --library-path $libraries programs/usr/sbin/haproxy "\$@"
+EOF
+    chmod +x haproxy
+}

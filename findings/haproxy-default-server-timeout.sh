@@ -14,14 +14,7 @@ set -euo pipefail
 folder=$(mktemp -d)
 trap 'kill $(jobs -p) 2> /dev/null || :; rm -rf "$folder"' EXIT
 cd "$folder"
-debian13 haproxy=3.0.11 libc6 libcrypt1 libjemalloc2 liblua5.4-0 libopentracing-c-wrapper0t64 libopentracing1 libpcre2-8-0 libssl3t64 \
-    libstdc++6 libgcc-s1 zlib1g libzstd1
-# with its own C library, as this machine's may be older
-haproxy() {
-    local libraries
-    libraries=$(find "$PWD/programs" -name 'lib*.so.*' -printf '%h\n' | sort -u | paste -s -d :)
-    exec "$(find programs -name 'ld-linux*' | head -n 1)" --library-path "$libraries" programs/usr/sbin/haproxy "$@"
-}
+haproxy13 3.0.11
 cat > haproxy.cfg << 'EOF'
 defaults
     mode tcp
@@ -36,7 +29,7 @@ listen own
     bind 127.0.0.1:18082
     server late 127.0.0.1:18080 tcp-ut 1s
 EOF
-haproxy -db -f haproxy.cfg &
+./haproxy -db -f haproxy.cfg &
 sleep 2
 python3 - << 'EOF' | tee seen
 import socket, threading, time

@@ -12,14 +12,7 @@ set -euo pipefail
 folder=$(mktemp -d)
 trap 'kill $(jobs -p) 2> /dev/null || :; rm -rf "$folder"' EXIT
 cd "$folder"
-debian13 haproxy=3.0.11 libc6 libcrypt1 libjemalloc2 liblua5.4-0 libopentracing-c-wrapper0t64 libopentracing1 libpcre2-8-0 libssl3t64 \
-    libstdc++6 libgcc-s1 zlib1g libzstd1
-# with its own C library, as this machine's may be older
-haproxy() {
-    local libraries
-    libraries=$(find "$PWD/programs" -name 'lib*.so.*' -printf '%h\n' | sort -u | paste -s -d :)
-    "$(find programs -name 'ld-linux*' | head -n 1)" --library-path "$libraries" programs/usr/sbin/haproxy "$@"
-}
+haproxy13 3.0.11
 # start NAME GLOBAL: an HAProxy that answers its name, until this script ends
 start() {
     cat > "$1.cfg" << EOF
@@ -34,8 +27,8 @@ frontend site
     bind 127.0.0.1:18080
     http-request return status 200 content-type text/plain string "$1"
 EOF
-    haproxy -q -c -f "$1.cfg"
-    haproxy -f "$1.cfg" 2> "$1.log" &
+    ./haproxy -q -c -f "$1.cfg"
+    ./haproxy -f "$1.cfg" 2> "$1.log" &
     sleep 1
 }
 start shop "# nothing"
