@@ -21,14 +21,10 @@
         state: inactive
       - name: web@1.service
       - name: web@2.service
-    # fleet knows machines by id, Ansible by name
-    __demo_names: >-
-      {{ dict(ansible_play_hosts_all | map('extract', hostvars) | map(attribute='__demo_own.stdout', default='') | zip(ansible_play_hosts_all)) }}
-    __demo_ids: "{{ dict(__demo_machines.machines | map(attribute='id') | zip(__demo_machines.machines)) }}"
   tasks:
     - name: Remove the units
       flotilla.cluster.fleet_unit:
-        units: "{{ __demo_fleet | map('combine', {'state': 'absent'}) | map('dict2items') | map('rejectattr', 'key', 'eq', 'content') | map('items2dict') }}"
+        units: "{{ __demo_fleet | map('combine', {'state': 'absent'}) }}"
       run_once: true
       when: demo_clean | default(false) | bool
 
@@ -56,25 +52,21 @@
           flotilla.cluster.fleet_unit_info:
           register: __demo_before
 
+        - name: Choose the machine that runs hello.service, and one that is left
+          flotilla.cluster.decision:
+            about: demo
+            given:
+              machines: "{{ __demo_machines.machines }}"
+              units: "{{ __demo_before.units }}"
+          register: __demo
+
         - name: Show where each unit runs
           ansible.builtin.debug:
-            msg: |-
-              {% for unit in __demo_before.units %}
-              {{ '%-20s' | format(unit.name) }} {{ unit.states | map(attribute='machine_id') | map('extract', __demo_names)
-                 | sort | join(', ') | default(unit.desired_state, true) }}
-              {% endfor %}
-
-        - name: Choose the machine that runs hello.service, and one that is left
-          ansible.builtin.set_fact:
-            __demo_id: "{{ __demo_hello.machine_id }}"
-            __demo_victim: "{{ __demo_names[__demo_hello.machine_id] }}"
-            __demo_witness: "{{ ansible_play_hosts_all | difference([__demo_names[__demo_hello.machine_id]]) | first }}"
-          vars:
-            __demo_hello: "{{ __demo_before.units | selectattr('name', 'eq', 'hello.service') | first }}"
+            msg: "{{ __demo.table }}"
 
         - name: Read its page over the network, from the machine that is left
           ansible.builtin.uri:
-            url: "http://{{ __demo_ids[__demo_id].primary_ip }}:8080/"
+            url: "{{ __demo.url }}"
             return_content: true
             use_proxy: false
           register: __demo_page
@@ -82,7 +74,7 @@
           retries: 10
           delay: 1
           # evaluated before "when", also in a run that only cleans
-          delegate_to: "{{ __demo_witness | default(inventory_hostname) }}"
+          delegate_to: "{{ __demo.witness | default(inventory_hostname) }}"
 
         - name: Show the page
           ansible.builtin.debug:
@@ -95,7 +87,7 @@
         - name: Say how to lose a machine
           ansible.builtin.debug:
             msg: >-
-              {{ __demo_victim }} is not a local host, so it is left alone. To switch it off and see hello.service move, run
+              {{ __demo.host }} is not a local host, so it is left alone. To switch it off and see hello.service move, run
               this again with -e demo_kill=true.
           when:
             - __demo_local == ''

@@ -22,6 +22,9 @@
         given:
           before: "{{ rotate_certs_before | default('') }}"
           now: "{{ now(utc=true, fmt='%Y-%m-%dT%H:%M:%SZ') }}"
+          variables:
+            rotate_certs_authorities: "{{ rotate_certs_authorities | default(false) }}"
+            rotate_certs_keep_old: "{{ rotate_certs_keep_old | default(false) }}"
       register: __rotation
       run_once: true
 
@@ -45,7 +48,7 @@
       ansible.builtin.import_tasks: tasks/rotate_authorities.yml
       vars:
         rotate_certs_step: trust
-      when: rotate_certs_authorities | default(false) | bool
+      when: __rotation.authorities
 
     - name: Have the new ones sign
       flotilla.cluster.pki_authority:
@@ -53,7 +56,7 @@
         authorities: "{{ __flotilla_plan.hosts[inventory_hostname].pki.authorities }}"
         rotation: switch
       run_once: true
-      when: rotate_certs_authorities | default(false) | bool
+      when: __rotation.authorities
 
 - name: Replace certificates
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
@@ -86,15 +89,15 @@
       vars:
         rotate_certs_step: drop
       when:
-        - rotate_certs_authorities | default(false) | bool
-        - not rotate_certs_keep_old | default(false) | bool
+        - __rotation.authorities
+        - __rotation.ends
 
     - name: Restart members that do not know an authority that was renewed on the way, one at a time
       ansible.builtin.include_role:
         name: flotilla.cluster.etcd
         rolespec_validate: false
       when:
-        - not rotate_certs_authorities | default(false) | bool
+        - not __rotation.authorities
         - inventory_hostname in groups[etcd_group | default('etcd')]
 
     - name: Forget when it began
@@ -104,4 +107,4 @@
       delegate_to: localhost
       become: false
       run_once: true
-      when: not rotate_certs_keep_old | default(false) | bool
+      when: __rotation.ends

@@ -6,8 +6,9 @@
   gather_facts: false
   vars:
     __status_host: "{{ __flotilla_plan.hosts[inventory_hostname] }}"
+    __status_fleet: "{{ groups[fleet_group | default('machines')] | default([]) }}"
     # one that has fleet and can be reached; not each member of etcd has
-    __status_machine: "{{ ansible_play_hosts | intersect(groups[fleet_group | default('machines')] | default([])) | first | default(inventory_hostname) }}"
+    __status_machine: "{{ ansible_play_hosts | intersect(__status_fleet) | first | default(inventory_hostname) }}"
   tasks:
     - name: Look at the hosts
       ansible.builtin.import_tasks: tasks/look.yml
@@ -20,7 +21,7 @@
       # what is wrong is part of the report
       failed_when: false
       check_mode: false
-      when: inventory_hostname in groups[fleet_group | default('machines')] | default([])
+      when: inventory_hostname in __status_fleet
 
     # Machines tell this themselves.
     - name: Look at members of etcd that are no machines of the fleet
@@ -31,7 +32,7 @@
         limits: {}
       register: __status_member
       failed_when: false
-      when: inventory_hostname not in groups[fleet_group | default('machines')] | default([])
+      when: inventory_hostname not in __status_fleet
 
     - name: Look whether docker still has its rules
       ansible.builtin.command:
@@ -41,7 +42,7 @@
       failed_when: false
       check_mode: false
       when:
-        - inventory_hostname in groups[fleet_group | default('machines')] | default([])
+        - inventory_hostname in __status_fleet
         - __status_host.docker.rules_check is not none
 
     - name: Ask systemd how often it has restarted what has ended

@@ -18,21 +18,17 @@ description:
 extends_documentation_fragment:
   - flotilla.cluster._attributes
 attributes:
-  check_mode:
-    support: full
   diff_mode:
     support: N/A
     details: It changes nothing on hosts.
-  idempotent:
-    support: full
 options:
   about:
     description: What to decide about.
     type: str
     choices:
-      [build, cloud_config, compose, discovery, drain, etcd_check, etcd_recover, etcd_replace, etcd_restore, etcd_scale,
-       etcd_token, etcd_upgrade, from_git, netboot, packages, python, quadlets, reboot, reset, rotation, service,
-       service_packages, status, volume_restore]
+      [cloud_config, compose, demo, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace, etcd_restore,
+       etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages, python, reboot, reset, rotation, service,
+       status, volume_restore]
     required: true
   given:
     description: What the function has to know beside variables, by the names of its arguments.

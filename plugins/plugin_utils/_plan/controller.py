@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import glob
+import hashlib
 import json
 import os
 import secrets
@@ -122,6 +123,13 @@ class Disk:
             except FileNotFoundError:
                 self._texts[path] = ""
         return self._texts[path]
+
+    def sha256(self, path: str) -> str:
+        """Of a file, in hexadecimal digits; "" when it is not there. Raises OSError when it cannot be read."""
+        if not self.exists(path):
+            return ""
+        with Path(self._folder, path).open("rb") as file:
+            return hashlib.file_digest(file, "sha256").hexdigest()
 
     def write(self, path: str, text: str) -> None:
         """Makes a file what it is to be; check mode leaves it. Raises OSError."""

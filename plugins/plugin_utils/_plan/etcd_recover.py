@@ -40,16 +40,16 @@ def _problems(survivor: str, has_data: bool, quorum: bool) -> t.Iterator[str]:
         yield f"{survivor} has no data of a member: name another survivor"
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, seen: t.Mapping[str, Seen]) -> Plan:
+def plan(host: Host, cluster: Cluster, controller: Controller, gathered: t.Mapping[str, t.Mapping[str, Seen]]) -> Plan:
     """Only a cluster without a leader is recovered, and only from a host with data.
 
-    :arg seen: by host what M(flotilla.cluster.etcd_cluster_info) returned
+    :arg gathered: by host what M(flotilla.cluster.etcd_cluster_info) returned
     """
     if problems := choice_problems(host, cluster, "etcd_recover_survivor", "the host whose data is to be kept"):
         return Plan(problems)
     survivor, token = host.values["etcd_recover_survivor"], host.values["etcd_token"]
-    local = seen[survivor]["local"]
-    quorum = any(member["leader"] for member in seen[host.name]["members"])
+    local = gathered[survivor]["__etcd_seen"]["local"]
+    quorum = any(member["leader"] for member in gathered[host.name]["__etcd_seen"]["members"])
     marker = f"etcd_recover.yml -e etcd_recover_survivor={survivor}"
     resumes = quorum and local["unfinished"] == marker
     problems = [] if resumes else list(_problems(survivor, local["data"], quorum))

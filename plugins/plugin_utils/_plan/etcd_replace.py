@@ -32,23 +32,27 @@ class Plan:
 
 
 def plan(
-    host: Host, cluster: Cluster, controller: Controller, members: t.Mapping[str, Member], seen: t.Mapping[str, Seen]
+    host: Host,
+    cluster: Cluster,
+    controller: Controller,
+    members: t.Mapping[str, Member],
+    gathered: t.Mapping[str, t.Mapping[str, Seen]],
 ) -> Plan:
     """The old member is found by its name, too, as a new machine may have another address than the one that is gone.
 
     :arg members: those that the inventory names, by host, from M(cluster_plan)
-    :arg seen: by host what M(flotilla.cluster.etcd_cluster_info) returned
+    :arg gathered: by host what M(flotilla.cluster.etcd_cluster_info) returned
     """
     if problems := choice_problems(host, cluster, "etcd_replace_host", "the host that needs a new member"):
         return Plan(problems)
-    name, running = host.values["etcd_replace_host"], seen[host.name]["members"]
+    name, running = host.values["etcd_replace_host"], gathered[host.name]["__etcd_seen"]["members"]
     if not running:
         problem = (
             "no member of etcd answers, so none can be replaced: start etcd on the hosts that have data, or, when"
             " quorum is lost for good, use etcd_recover.yml"
         )
         return Plan([problem])
-    has_data = seen[name]["local"]["data"]
+    has_data = gathered[name]["__etcd_seen"]["local"]["data"]
     old = member_of(members[name], running, host.values["etcd_peer_port"])
     if old is None:
         return Plan([], sets_aside=has_data)

@@ -113,6 +113,9 @@ class Controller(t.Protocol):
     def text(self, path: str) -> str:
         """Text of a file, "" when it is not there."""
 
+    def sha256(self, path: str) -> str:
+        """Of a file, in hexadecimal digits; "" when it is not there."""
+
     def password(self, directory: str, name: str) -> str:
         """A password that is kept there, and made when it is first asked for."""
 

@@ -81,6 +81,15 @@ def _server(
     )
 
 
+def _asset_problems(assets: t.Iterable[t.Mapping[str, str]], controller: Controller) -> t.Iterator[str]:
+    """Files of the controller that are not those asked for. A download is verified when it is made."""
+    for path, wanted in ((one["url"], one["sha256"]) for one in assets if one["url"].startswith("/")):
+        if not (actual := controller.sha256(path)):
+            yield f"{path} is not there: correct the variable that names it"
+        elif actual != wanted:
+            yield f"{path} has another SHA-256 ({actual}) than the one given ({wanted}): correct the one that is wrong"
+
+
 def _told(settings: Netboot, state: t.Mapping[str, t.Sequence[str]]) -> str:
     sentence = f"{len(state['installed'])} of {len(settings.machines)} machines are installed"
     if state["waiting"]:
@@ -141,7 +150,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, present: t.Sequen
     machines, problems = machines_of(settings, cluster, controller)
     made = netboot.plan(machines, server, problems)
     interface = next((name for name, own in host.facts.get("interfaces", {}).items() if server.address in own), "")
-    problems = list(made.problems)
+    problems = [*made.problems, *_asset_problems(made.assets, controller)]
     if not interface:
         problems.append(f"netboot_address is {server.address}, which no interface of {host.name} has: correct it")
     packages = host.lacking(settings.packages)

@@ -8,7 +8,10 @@ from __future__ import annotations
 
 import dataclasses
 
-from .hosts import Cluster, Controller, Host
+from .._variables import validated
+from .hosts import Cluster, Controller, Host, Values
+
+TYPES = {"rotate_certs_authorities": {"type": "bool"}, "rotate_certs_keep_old": {"type": "bool"}}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -17,18 +20,24 @@ class Plan:
 
     :ivar since: what was issued before this time is replaced
     :ivar note: the file that keeps that time, so that the next run finishes one that was killed
+    :ivar authorities: whether they are replaced, too
+    :ivar ends: whether this run ends the rotation, after which only new authorities are trusted
     """
 
     problems: list[str]
     since: str
     note: str
+    authorities: bool
+    ends: bool
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now: str) -> Plan:
+def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now: str, variables: Values) -> Plan:
     """Decide for all hosts.
 
     :arg before: C(rotate_certs_before), "" to begin now or to go on with what was begun
+    :arg variables: those of M(TYPES)
     """
+    asked, problems = validated(TYPES, variables)
     groups = [host.values["etcd_group"], host.values["fleet_group"]]
     left_out = dict.fromkeys(name for group in groups for name in cluster.group(group) if name not in cluster.playing)
     partial = (
@@ -36,4 +45,10 @@ def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now:
         " as all hosts must trust one another throughout"
     )
     note = f"{host.values['pki_directory']}/.rotation"
-    return Plan([partial] if left_out else [], before or controller.text(note).strip() or now, note)
+    return Plan(
+        problems=[*problems, partial] if left_out else problems,
+        since=before or controller.text(note).strip() or now,
+        note=note,
+        authorities=bool(asked.get("rotate_certs_authorities")),
+        ends=not asked.get("rotate_certs_keep_old"),
+    )

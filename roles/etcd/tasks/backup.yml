@@ -1,6 +1,5 @@
 ---
-# Entry point: a verified snapshot on one host of the play, older ones removed, and a copy on the controller if wanted. Any
-# host that can be reached will do: a backup counts most while another one is down.
+# Entry point: a verified snapshot on one host of the play, older ones removed, and a copy on the controller if wanted.
 - name: backup | Know the members
   ansible.builtin.include_tasks: know.yml
   when: __etcd_upgrading is not defined
@@ -11,16 +10,21 @@
   ignore_unreachable: true
   any_errors_fatal: false
 
+- name: backup | Choose the host, and name the snapshot
+  flotilla.cluster.decision:
+    about: etcd_backup
+    gather: [__etcd_reached]
+    given:
+      time: "{{ now(true, __etcd_time_format) }}"
+      before: "{{ __etcd_backup_before | default('') }}"
+  register: __etcd_backup
+  run_once: true
+
 - name: backup | Save a snapshot
   run_once: true
-  delegate_to: "{{ __etcd_reachable | first | default(inventory_hostname) }}"
+  delegate_to: "{{ __etcd_backup.host }}"
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __etcd_access.patient }}"
-  vars:
-    __etcd_reachable: >-
-      {{ ansible_play_hosts | map('extract', hostvars) | rejectattr('__etcd_reached', 'unreachable') | map(attribute='inventory_hostname') }}
-    __etcd_snapshot: >-
-      {{ etcd_backup_directory }}/{{ __etcd_snapshot_name | default(etcd_token ~ '-' ~ now(true, __etcd_time_format) ~ '.snapshot') }}
   block:
     - name: backup | Make the folder
       ansible.builtin.file:
@@ -32,7 +36,7 @@
 
     - name: backup | Save, and remove the oldest snapshots
       flotilla.cluster.etcd_snapshot:
-        path: "{{ __etcd_snapshot }}"
+        path: "{{ etcd_backup_directory }}/{{ __etcd_backup.name }}"
         keep: "{{ etcd_backup_keep }}"
         # the largest database takes its time
         timeout: "{{ etcd_backup_timeout }}"
@@ -51,14 +55,14 @@
 
         - name: backup | Make the copy unreadable for others
           ansible.builtin.file:
-            path: "{{ etcd_backup_fetch_to }}/{{ __etcd_saved.path | basename }}"
+            path: "{{ etcd_backup_fetch_to }}/{{ __etcd_backup.name }}"
             mode: "0600"
           delegate_to: localhost
           become: false
 
         - name: backup | Verify it, and remove the oldest copies
           flotilla.cluster.etcd_snapshot:
-            path: "{{ etcd_backup_fetch_to }}/{{ __etcd_saved.path | basename }}"
+            path: "{{ etcd_backup_fetch_to }}/{{ __etcd_backup.name }}"
             state: verified
             keep: "{{ etcd_backup_fetch_keep | int or omit }}"
             # the folder may hold more than this cluster's

@@ -14,7 +14,7 @@
       authority_days: "{{ etcd_check_authority_days }}"
       quota: "{{ etcd_check_quota }}"
       disk: "{{ etcd_check_disk }}"
-  register: __etcd_check_host
+  register: __etcd_seen
 
 # By the first host that could be looked at
 - name: check | Ask the cluster
@@ -30,10 +30,9 @@
 - name: check | Put together what was found
   flotilla.cluster.decision:
     about: etcd_check
+    gather: [__etcd_seen]
     given:
-      of_cluster: "{{ __etcd_check_cluster.findings }}"
-      of_hosts: "{{ dict(ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars, ['__etcd_check_host', 'findings']))) }}"
-      wanted: "{{ ansible_play_hosts_all }}"
+      etcd: "{{ __etcd_check_cluster }}"
     refuse: false
   register: __etcd_checked
   run_once: true

@@ -16,8 +16,7 @@
     - name: recover | Refuse where a majority is left, the survivor has nothing, or nobody has confirmed
       flotilla.cluster.decision:
         about: etcd_recover
-        given:
-          seen: "{{ dict(ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars, '__etcd_seen'))) }}"
+        gather: [__etcd_seen]
       register: __etcd_recovery
       run_once: true
 

@@ -17,9 +17,9 @@
     - name: replace | Decide what becomes of the old member, or refuse where nothing is to be replaced
       flotilla.cluster.decision:
         about: etcd_replace
+        gather: [__etcd_seen]
         given:
           members: "{{ __etcd_plan.by_host }}"
-          seen: "{{ dict(ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars, '__etcd_seen'))) }}"
       register: __etcd_replacement
       run_once: true
 

@@ -32,7 +32,7 @@
     - name: upgrade | Save a snapshot first
       ansible.builtin.include_tasks: backup.yml
       vars:
-        __etcd_snapshot_name: "before-{{ __etcd_plan.wanted.version }}-{{ now(true, __etcd_time_format) }}.snapshot"
+        __etcd_backup_before: "{{ __etcd_plan.wanted.version }}"
       when: __etcd_step.due | length > 0
 
     - name: upgrade | Bring the release to all hosts

@@ -6,8 +6,7 @@
 
 from __future__ import annotations
 
-import dataclasses
-import time
+import hashlib
 import typing as t
 
 from ansible.parsing.dataloader import DataLoader
@@ -87,6 +86,9 @@ class Memory(Disk):
 
     def exists(self, path: str) -> bool:
         return bool(self._texts.get(path))
+
+    def sha256(self, path: str) -> str:
+        return hashlib.sha256(self._texts[path].encode()).hexdigest() if self.exists(path) else ""
 
     def password(self, directory: str, name: str) -> str:
         return f"password of {name}"

@@ -79,3 +79,10 @@ def test_fleet_is_whole_where_ansible_galaxy_has_dropped_a_link(tmp_path, monkey
     monkeypatch.setattr(controller, "FOLDER", str(copied / "roles"))
     assert not (copied / "fleet/flotilla_fleet/unit").exists()
     assert Disk("/", False).program("fleet") == whole
+
+
+def test_the_sum_of_a_file(tmp_path):
+    (tmp_path / "image").write_bytes(b"abc")
+    disk = Disk(str(tmp_path), keep=False)
+    assert disk.sha256("image") == "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+    assert disk.sha256("other") == ""

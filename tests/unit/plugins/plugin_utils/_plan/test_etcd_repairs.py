@@ -11,10 +11,10 @@ import dataclasses
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import (
     etcd,
-    etcd_check,
     etcd_recover,
     etcd_replace,
     etcd_restore,
+    status,
 )
 from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
 
@@ -23,9 +23,9 @@ MEMBERS = etcd.members_of(planned.three(), NAMES, 2380)
 MARKER = "etcd_recover.yml -e etcd_recover_survivor=core-02"
 
 
-def decided(about, playing=tuple(NAMES), variables=None, **given):
+def decided(decide, playing=tuple(NAMES), variables=None, **given):
     cluster = dataclasses.replace(planned.three(**(variables or {})), playing=playing)
-    return about.plan(cluster.hosts["core-01"], cluster, planned.Memory(), **given)
+    return decide(cluster.hosts["core-01"], cluster, planned.Memory(), **given)
 
 
 def member(number, **changes):
@@ -45,23 +45,25 @@ def member(number, **changes):
 def seen(running, data=True, unfinished=""):
     """The second host has this, and the first one, which decides, the opposite."""
     return {
-        "core-01": {"members": running, "local": {"data": not data, "unfinished": ""}},
-        "core-02": {"members": [], "local": {"data": data, "unfinished": unfinished}},
+        "core-01": {"__etcd_seen": {"members": running, "local": {"data": not data, "unfinished": ""}}},
+        "core-02": {"__etcd_seen": {"members": [], "local": {"data": data, "unfinished": unfinished}}},
     }
 
 
 def recovery(there, survivor="core-02", confirm="flotilla", **more):
     variables = {"etcd_recover_survivor": survivor, "etcd_confirm": confirm}
-    return decided(etcd_recover, variables=variables, seen=there, **more)
+    return decided(etcd_recover.plan, variables=variables, gathered=there, **more)
 
 
 def replacement(running, name="core-02", data=True):
     by_host = dict(zip(NAMES, MEMBERS))
-    return decided(etcd_replace, variables={"etcd_replace_host": name}, members=by_host, seen=seen(running, data))
+    return decided(
+        etcd_replace.plan, variables={"etcd_replace_host": name}, members=by_host, gathered=seen(running, data)
+    )
 
 
 def restoration(**variables):
-    return decided(etcd_restore, variables=variables, members=MEMBERS, time="noon")
+    return decided(etcd_restore.plan, variables=variables, members=MEMBERS, time="noon")
 
 
 @pytest.mark.parametrize("running", [[], [member(2)]])
@@ -154,5 +156,18 @@ def test_a_restore_is_refused():
 
 
 def test_findings_name_their_host_and_one_that_did_not_answer():
-    plan = decided(etcd_check, of_cluster=["no leader"], of_hosts={"core-01": [], "core-03": ["full"]}, wanted=NAMES)
-    assert plan.problems == ["no leader", "core-02: it cannot be inspected, see above", "core-03: full"]
+    results = [{"findings": []}, {"unreachable": True}, {"findings": ["full"]}]
+    gathered = {name: {"__etcd_seen": result} for name, result in zip(NAMES, results)}
+    plan = decided(status.etcd_check, ["core-01", "core-03"], gathered=gathered, etcd={"findings": ["no leader"]})
+    assert plan.problems == ["no leader", "core-02: it cannot be looked at, see above", "core-03: full"]
+
+
+def backup(*down, **given):
+    gathered = {name: {"__etcd_reached": {"unreachable": True} if name in down else {"ping": "pong"}} for name in NAMES}
+    return decided(etcd_restore.etcd_backup, variables={"etcd_token": "blue"}, gathered=gathered, time="noon", **given)
+
+
+def test_the_first_host_that_can_be_reached_saves_a_snapshot():
+    assert backup() == etcd_restore.Backup([], "core-01", "blue-noon.snapshot")
+    assert backup("core-01", before="3.7.1") == etcd_restore.Backup([], "core-02", "before-3.7.1-noon.snapshot")
+    assert backup(*NAMES).problems == ["none of core-01, core-02, core-03 can be reached: see above for why"]

@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import typing as t
 
 import pytest
@@ -13,8 +14,9 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import netb
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, host
 
-FILES = {f"netboot_{name}_{what}": value for name in ("kernel", "initrd", "image")
-         for what, value in (("url", f"/images/{name}"), ("sha256", "a" * 64))}  # fmt: skip
+IMAGES = {name: hashlib.sha256(name.encode()).hexdigest() for name in ("kernel", "initrd", "image")}
+FILES = {f"netboot_{name}_{what}": value for name in IMAGES
+         for what, value in (("url", f"/images/{name}"), ("sha256", IMAGES[name]))}  # fmt: skip
 MACHINE = {"ansible_host": "192.0.2.15", "netboot_mac": "52:54:00:00:00:05", "netboot_disk": "/dev/sda"}
 
 
@@ -22,10 +24,11 @@ def planned(seen: t.Mapping[str, t.Any] | None = None, other: str = "192.0.2.16"
     """What core-01 gets for the machine core-05, beside a member of the cluster that runs."""
     given = {"subnet": "192.0.2.0/24", "documents": "/docs", "machines": ["core-05"], **variables}
     facts = {"interfaces": {"lo": ["127.0.0.1"], "eth0": ["192.0.2.11"]}, **(seen or {})}
-    one = host(1, facts, "netboot", **FILES, **{f"netboot_{name}": value for name, value in given.items()})
+    one = host(1, facts, "netboot", **FILES | {f"netboot_{name}": value for name, value in given.items()})
     hosts = {"core-01": one, "core-05": Host("core-05", MACHINE), "core-06": Host("core-06", {"ansible_host": other})}
     cluster = Cluster(hosts, {"machines": ["core-05", "core-06"]}, ["core-01"])
-    return netboot.plan(one, cluster, Memory(**{"/docs/core-05/user-data": "#cloud-config\n"}))
+    images = {f"/images/{name}": name for name in IMAGES}
+    return netboot.plan(one, cluster, Memory(**{"/docs/core-05/user-data": "#cloud-config\n"}, **images))
 
 
 def texts(plan: netboot.Plan) -> dict[str, str]:
@@ -66,3 +69,9 @@ def test_what_cannot_work_comes_at_once():
         "netboot_address is 192.0.2.11, which no interface of core-01 has: correct it",
     ]
     assert plan.services == []
+
+
+def test_files_of_the_controller_are_verified_before_any_is_copied():
+    missing, other = planned(kernel_url="/nowhere", initrd_sha256="a" * 64, image_url="https://example.org/i").problems
+    assert missing == "/nowhere is not there: correct the variable that names it"
+    assert other.startswith(f"/images/initrd has another SHA-256 ({IMAGES['initrd']}) than the one given")

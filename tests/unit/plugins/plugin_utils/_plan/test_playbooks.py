@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What reboot.yml, drain.yml, volume_restore.yml and rotate_certs.yml do, and what they refuse."""
+"""What demo.yml, reboot.yml, drain.yml, volume_restore.yml and rotate_certs.yml do, and what they refuse."""
 
 from __future__ import annotations
 
@@ -10,7 +10,13 @@ import dataclasses
 import json
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import drain, reboot, rotation, volume_restore
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import (
+    demo,
+    drain,
+    reboot,
+    rotation,
+    volume_restore,
+)
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, facts, host, three
 
 THREE = three()
@@ -105,10 +111,45 @@ def test_a_unit_that_is_nowhere():
 def test_a_rotation_goes_on_with_what_was_begun():
     begun = Memory(**{"/srv/.pki/flotilla/.rotation": "then\n"})
     asked = ((Memory(), ""), (begun, ""), (begun, "own"))
-    assert [rotation.plan(FIRST, THREE, disk, before, "now").since for disk, before in asked] == ["now", "then", "own"]
+    assert [rotation.plan(FIRST, THREE, disk, before, "now", {}).since for disk, before in asked] == [
+        "now",
+        "then",
+        "own",
+    ]
 
 
 def test_a_rotation_needs_all_hosts():
-    assert rotation.plan(FIRST, THREE, Memory(), "", "now").problems == []
-    (problem,) = rotation.plan(FIRST, dataclasses.replace(THREE, playing=["core-01"]), Memory(), "", "now").problems
-    assert problem.startswith("core-02, core-03 of the groups etcd and machines are not in this play")
+    assert rotation.plan(FIRST, THREE, Memory(), "", "now", {}).problems == []
+    (problem,) = rotation.plan(FIRST, dataclasses.replace(THREE, playing=["core-01"]), Memory(), "", "now", {}).problems
+    assert problem.startswith("core-02, core-03 of the groups etcd and machines take no part in this play")
+
+
+def test_switches_of_a_rotation_are_words_on_the_command_line():
+    def rotated(**variables):
+        return rotation.plan(FIRST, THREE, Memory(), "", "now", variables)
+
+    plan = rotated(rotate_certs_authorities="yes", rotate_certs_keep_old="false")
+    assert (plan.problems, plan.authorities, plan.ends) == ([], True, True)
+    plan = rotated(rotate_certs_authorities="no", rotate_certs_keep_old="true")
+    assert (plan.authorities, plan.ends) == (False, False)
+    (problem,) = rotated(rotate_certs_keep_old="ture").problems
+    assert "rotate_certs_keep_old" in problem
+
+
+MACHINES = [{"id": f"m{number}", "primary_ip": f"192.0.2.1{number}", "name": "localhost"} for number in (1, 2, 3)]
+UNITS = [
+    {"name": "hello.service", "machine_id": "m1", "states": [{"machine_id": "m1"}]},
+    {"name": "watch.service", "states": [{"machine_id": "m3"}, {"machine_id": "m2"}]},
+    {"name": "web@.service", "states": [], "desired_state": "inactive"},
+]
+
+
+def test_the_demo_calls_machines_as_the_inventory_does():
+    plan = demo.plan(FIRST, THREE, Memory(), MACHINES, UNITS)
+    assert (plan.machine, plan.host, plan.url, plan.witness) == ("m1", "core-01", "http://192.0.2.11:8080/", "core-02")
+    assert plan.table.splitlines()[1:] == ["watch.service        core-02, core-03", "web@.service         inactive"]
+
+
+def test_a_failover_takes_two_machines():
+    (problem,) = demo.plan(FIRST, cluster(FIRST), Memory(), MACHINES[:1], UNITS[:1]).problems
+    assert problem.startswith("core-01 is the only machine")
