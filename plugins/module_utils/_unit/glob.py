@@ -6,93 +6,41 @@
 
 from __future__ import annotations
 
+import re
 from functools import lru_cache
-from typing import NamedTuple, Union
+
+_CHAR = r"\\.|[^\\\]-]"
+_RANGE = re.compile(rf"({_CHAR})(?:-({_CHAR}))?", re.DOTALL)
+_TOKEN = re.compile(rf"\[(?:\^|(?!\^))(?:{_RANGE.pattern})+\]|\\.|.", re.DOTALL)
 
 
-class _Class(NamedTuple):
-    """``[a-z]`` or ``[^a-z]`` of a glob."""
-
-    negated: bool
-    ranges: tuple[tuple[str, str], ...]
-
-    def matches(self, char: str) -> bool:
-        return self.negated != any(low <= char <= high for low, high in self.ranges)
-
-
-class _Any(NamedTuple):
-    """``?`` of a glob: any character but a slash."""
-
-    def matches(self, char: str) -> bool:
-        return char != "/"
-
-
-class _Literal(NamedTuple):
-    char: str
-
-    def matches(self, char: str) -> bool:
-        return char == self.char
-
-
-_Token = Union[_Class, _Any, _Literal, None]  # None is a star
-
-
-class _BadGlob(ValueError):
-    pass
-
-
-def _class_char(glob: str, at: int) -> tuple[str, int]:
-    if at >= len(glob) or glob[at] in "-]":
-        raise _BadGlob
-    if glob[at] == "\\":
-        at += 1
-    if at + 1 >= len(glob):  # a class never ends the glob without its bracket
-        raise _BadGlob
-    return glob[at], at + 1
-
-
-def _class(glob: str, at: int) -> tuple[_Class, int]:
-    """The class whose ``[`` stands before ``at``, and where the glob goes on."""
-    negated = glob.startswith("^", at)
-    if negated:
-        at += 1
-    ranges: list[tuple[str, str]] = []
-    while not (ranges and glob.startswith("]", at)):
-        low, at = _class_char(glob, at)
-        high = low
-        if glob.startswith("-", at):
-            high, at = _class_char(glob, at + 1)
-        ranges.append((low, high))
-    return _Class(negated, tuple(ranges)), at + 1
+def _one_character(token: str) -> str:
+    """The regular expression for a part of a glob that is no star."""
+    if token == "?":
+        return "[^/]"
+    if not token.startswith("["):
+        return re.escape(token[-1])
+    negated = token.startswith("[^")
+    ends = [(low[-1], (high or low)[-1]) for low, high in _RANGE.findall(token[1 + negated : -1])]
+    ranges = "|".join(f"[{re.escape(low)}-{re.escape(high)}]" for low, high in ends if low <= high) or "(?!)"
+    return f"(?!{ranges})." if negated else f"(?:{ranges})"
 
 
 @lru_cache(maxsize=1024)
-def _tokens(glob: str) -> tuple[_Token, ...] | None:
-    """The glob in parts; None when it is malformed."""
-    tokens: list[_Token] = []
-    at = 0
-    try:
-        while at < len(glob):
-            char = glob[at]
-            at += 1
-            if char == "*":
-                if not tokens or tokens[-1] is not None:
-                    tokens.append(None)
-            elif char == "?":
-                tokens.append(_Any())
-            elif char == "[":
-                token, at = _class(glob, at)
-                tokens.append(token)
-            elif char == "\\":
-                if at >= len(glob):
-                    raise _BadGlob
-                tokens.append(_Literal(glob[at]))
-                at += 1
-            else:
-                tokens.append(_Literal(char))
-    except _BadGlob:
-        return None
-    return tuple(tokens)
+def _compiled(glob: str) -> re.Pattern[str] | None:
+    """None when the glob is malformed."""
+    chunks = [""]
+    for token in (match[0] for match in _TOKEN.finditer(glob)):
+        if token in ("[", "\\"):
+            return None
+        if token == "*":
+            chunks.append("")
+        else:
+            chunks[-1] += _one_character(token)
+    first, *starred = chunks
+    # As in Go, a star ends where its chunk first fits. A lookahead is never tried again, so many stars stay fast.
+    middle = "".join(f"(?=(?P<c{at}>[^/]*?{chunk}))(?P=c{at})" for at, chunk in enumerate(starred[:-1]))
+    return re.compile(first + middle + (f"[^/]*{starred[-1]}" if starred else ""), re.DOTALL)
 
 
 def glob_match(pattern: str, name: str) -> bool:
@@ -101,22 +49,5 @@ def glob_match(pattern: str, name: str) -> bool:
     ``*`` and ``?`` do not match a slash, ``[^a-z]`` negates, a backslash quotes. A malformed glob
     matches nothing.
     """
-    tokens = _tokens(pattern)
-    if tokens is None:
-        return False
-    token = at = 0
-    star = star_at = -1  # the last star seen, and how far it reaches
-    while at < len(name):
-        here = tokens[token] if token < len(tokens) else ...
-        if here is None:
-            star, star_at = token, at
-            token += 1
-        elif here is not ... and here.matches(name[at]):
-            token += 1
-            at += 1
-        elif star >= 0 and name[star_at] != "/":
-            star_at += 1
-            token, at = star + 1, star_at
-        else:
-            return False
-    return all(rest is None for rest in tokens[token:])
+    compiled = _compiled(pattern)
+    return compiled is not None and compiled.fullmatch(name) is not None
