@@ -61,6 +61,12 @@ requirements:
     # What all lookups have, and where they, which run on the controller, find the options above beside their arguments.
     # The environment is etcdctl's.
     LOOKUP = r"""
+author:
+  - flotilla.cluster contributors (@flotilla-cluster)
+notes:
+  - It runs on the controller, which has to reach the members and have a client certificate.
+  - C(site.yml) gives certificates to machines of the cluster alone, where M(flotilla.cluster.etcd_kv_info) can read.
+    Role P(flotilla.cluster.pki#role) makes one for another host, such as the controller.
 options:
   base64:
     description: Whether to return the values in base64. Those that are not UTF-8 text cannot be read otherwise.

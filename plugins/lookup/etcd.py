@@ -9,13 +9,8 @@ DOCUMENTATION = r"""
 name: etcd
 short_description: Values of keys of etcd
 version_added: 1.0.0
-author:
-  - flotilla.cluster contributors (@flotilla-cluster)
 description:
   - Returns the values of keys, in their order. All of them are read in one request, up to 128.
-  - It runs on the controller, which has to reach the members and have a client certificate.
-  - C(site.yml) gives certificates to machines of the cluster alone, where M(flotilla.cluster.etcd_kv_info) can read.
-    Role P(flotilla.cluster.pki#role) makes one for another host, such as the controller.
 extends_documentation_fragment:
   - flotilla.cluster._etcd.lookup
   - flotilla.cluster._etcd

@@ -9,13 +9,8 @@ DOCUMENTATION = r"""
 name: etcd_prefix
 short_description: All keys of etcd that begin with a prefix
 version_added: 1.0.0
-author:
-  - flotilla.cluster contributors (@flotilla-cluster)
 description:
   - Returns a mapping of keys to values for each prefix. All keys below one are read as they were at one moment.
-  - It runs on the controller, which has to reach the members and have a client certificate.
-  - C(site.yml) gives certificates to machines of the cluster alone, where M(flotilla.cluster.etcd_kv_info) can read.
-    Role P(flotilla.cluster.pki#role) makes one for another host, such as the controller.
 extends_documentation_fragment:
   - flotilla.cluster._etcd.lookup
   - flotilla.cluster._etcd

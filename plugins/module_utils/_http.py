@@ -45,6 +45,7 @@ MISSING = "python3-requests is not installed on this host: run site.yml or role 
 _MEGABYTE = 1_000_000
 # 45 bytes of answer are enough to tell a proxy's page from a truncated reply
 _SNIPPET = 45
+_JSON_TYPES = {bool: "boolean", str: "string", list: "array", type(None): "null"}
 # what the URLs of a session to a Unix socket begin with
 _SOCKET_ROOT = "http+unix://localhost"
 
@@ -191,7 +192,7 @@ class Reply(t.NamedTuple):
         except (ValueError, RecursionError):
             raise self.unusable("answer that is not JSON") from None
         if not isinstance(data, dict):
-            raise self.unusable(f"JSON {_json_type(data)} where an object belongs")
+            raise self.unusable(f"JSON {_JSON_TYPES.get(type(data), 'number')} where an object belongs")
         return data
 
     def unusable(self, what: str, fix: str = "") -> HttpError:
@@ -214,13 +215,6 @@ def _article(what: str) -> str:
     return what if what.startswith("JSON") else ("an " if what[0] in "aeiou" else "a ") + what
 
 
-def _json_type(data: t.Any) -> str:
-    if data is None:
-        return "null"
-    names = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
-    return names.get(type(data), "value")
-
-
 # --- sessions -------------------------------------------------------------------------------------------------------
 
 
@@ -230,14 +224,10 @@ class _UnixConnection(HTTPConnection):
         self._path = path
 
     def connect(self) -> None:
-        sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        try:
-            sock.settimeout(self.timeout if isinstance(self.timeout, (int, float)) else None)
-            sock.connect(self._path)
-        except BaseException:
-            sock.close()
-            raise
-        self.sock = sock
+        # urllib3 closes it also when connecting fails
+        self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        self.sock.settimeout(self.timeout if isinstance(self.timeout, (int, float)) else None)
+        self.sock.connect(self._path)
 
 
 class _UnixPool(HTTPConnectionPool):
@@ -273,24 +263,6 @@ class UnixAdapter(HTTPAdapter):
         super().close()
 
 
-def new_session(
-    ca_cert: str = "", client_cert: str = "", client_key: str = "", socket_path: str = ""
-) -> requests.Session:
-    """A session that keeps its connections; C(socket_path) leads all its URLs to that Unix socket."""
-    if REQUESTS_ERROR is not None:
-        raise OptionError(MISSING)
-    session = requests.Session()
-    # neither proxies nor .netrc nor a bundle from the environment: they are not meant for a cluster's inside
-    session.trust_env = False
-    session.headers.update({"Accept": "application/json", "Accept-Encoding": "identity"})
-    session.verify = ca_cert or True
-    if client_cert:
-        session.cert = (client_cert, client_key)
-    if socket_path:
-        session.mount("http+unix://", UnixAdapter(socket_path))
-    return session
-
-
 def _lines_of(response: requests.Response) -> t.Iterator[bytes]:
     """Lines of an endless answer. Whatever ends it, its end is all that the reader needs."""
     with response, contextlib.suppress(Exception):
@@ -324,7 +296,7 @@ class HttpClient:
         self.base = base
         self._tls = tls or Tls()
         self._timeout = timeout
-        self._deadline = deadline
+        self._deadline = deadline or Deadline(math.inf)
         self._max_body = max_body
         self._use_proxies = proxies
         self._session: requests.Session | None = None
@@ -348,36 +320,35 @@ class HttpClient:
         """
         asked = f"{method} {self.base}{path if shown is None else shown}"
         seconds = self._left(asked)
-        session = self._open()
+        session = self._session = self._session or self._new_session()
 
         def ask() -> Reply:
-            response = self._send(session, method, path, payload, headers, seconds)
-            with response:
-                return Reply(asked, response.status_code, self._body(asked, response))
+            with self._explained(asked, seconds):
+                return self._reply(asked, self._send(session, method, path, payload, headers, seconds))
 
         try:
             return bounded(seconds, ask)
-        except HttpError:
-            raise
         except Overdue:
             # the thread that waits still owns the session
             self._session = None
             raise slow(asked, seconds, sent=True) from None
+
+    @contextlib.contextmanager
+    def _explained(self, asked: str, seconds: float) -> t.Iterator[None]:
+        try:
+            yield
+        except HttpError:
+            raise
         except Exception as error:  # requests lets some of urllib3's and ssl's errors through
             raise explain(asked, error, seconds, self.base) from error
 
     def _left(self, asked: str) -> float:
         """Seconds that a request may take now."""
-        seconds = self._timeout if self._deadline is None else min(self._timeout, self._deadline.left())
-        if seconds <= 0:
-            raise HttpError(
-                asked,
-                f"not sent, as the {_seconds(self._deadline)} for all requests have passed",
-                "raise timeout, or find out what was slow",
-                kind="timeout",
-                sent=False,
-            )
-        return seconds
+        left = self._deadline.left()
+        if not left:
+            cause = f"not sent, as the {self._deadline.seconds:g} s for all requests have passed"
+            raise HttpError(asked, cause, "raise timeout, or find out what was slow", kind="timeout", sent=False)
+        return min(self._timeout, left)
 
     def close(self) -> None:
         """Closes the kept connection."""
@@ -412,38 +383,37 @@ class HttpClient:
             proxies=get_environ_proxies(url, no_proxy=None) if self._use_proxies else None,
         )
 
-    def _body(self, asked: str, response: requests.Response) -> bytes:
-        parts = []
-        size = 0
-        for part in response.iter_content(65536):
-            parts.append(part)
-            size += len(part)
-            if size > self._max_body:
-                raise self._too_large(asked)
-        body = b"".join(parts)
+    def _reply(self, asked: str, response: requests.Response) -> Reply:
+        body = bytearray()
+        with response:
+            for part in response.iter_content(65536):
+                body += part
+                if len(body) > self._max_body:
+                    cause = f"the answer is larger than {self._max_body / _MEGABYTE:g} MB"
+                    fix = "ask for less, or check that this address belongs to the service"
+                    raise HttpError(asked, cause, fix, kind="answer", sent=True)
         expected = response.headers.get("Content-Length", "")
         # requests with urllib3 before 2.0 is silent about an answer that ends early
-        if expected.isdigit() and size < int(expected) and not response.headers.get("Content-Encoding"):
-            raise closed(asked, "the connection was closed before a complete response arrived")
-        return body
-
-    def _too_large(self, asked: str) -> HttpError:
-        cause = f"the answer is larger than {self._max_body / _MEGABYTE:g} MB"
-        fix = "ask for less, or check that this address belongs to the service"
-        return HttpError(asked, cause, fix, kind="answer", sent=True)
-
-    def _open(self) -> requests.Session:
-        if self._session is None:
-            self._session = self._new_session()
-        return self._session
+        if expected.isdigit() and len(body) < int(expected) and not response.headers.get("Content-Encoding"):
+            raise closed(asked, "the connection was closed before a whole answer had come")
+        return Reply(asked, response.status_code, bytes(body))
 
     def _new_session(self) -> requests.Session:
+        """One that keeps its connections."""
+        if REQUESTS_ERROR is not None:
+            raise OptionError(MISSING)
+        session = requests.Session()
+        # neither proxies nor .netrc nor a bundle from the environment: they are not meant for a cluster's inside
+        session.trust_env = False
+        session.headers.update({"Accept": "application/json", "Accept-Encoding": "identity"})
         if self.base.startswith("unix://"):
-            return new_session(socket_path=self.base[len("unix://") :])
-        if not self.base.startswith("https://"):
-            return new_session()
-        self._tls.check()
-        return new_session(self._tls.ca_cert, self._tls.client_cert, self._tls.client_key)
+            session.mount("http+unix://", UnixAdapter(self.base.removeprefix("unix://")))
+        elif self.base.startswith("https://"):
+            self._tls.check()
+            session.verify = self._tls.ca_cert or True
+            if self._tls.client_cert:
+                session.cert = (self._tls.client_cert, self._tls.client_key)
+        return session
 
     def rows(
         self,
@@ -451,45 +421,32 @@ class HttpClient:
         payload: dict[str, t.Any],
         *,
         headers: t.Mapping[str, str] | None = None,
-        silence: float | None = None,
+        silence: float,
     ) -> Reply | t.Iterator[bytes]:
         """Posts, and hands out the lines of the answer as they come; whole answers may be larger than memory.
 
-        :param silence: seconds that may pass without a byte, the time-out of a request if not given
+        :param silence: seconds that may pass without a byte
         :returns: the whole reply when its status is not 200
         :raises HttpError: here or from the iterator, when no answer or not all of it came
         """
         asked = f"POST {self.base}{path}"
         session = self._new_session()
-        left = self._deadline.left() if self._deadline is not None else self._timeout
-        seconds = min(self._timeout, left)
-        if seconds <= 0:
-            raise slow(asked, 0, sent=False)
-        quiet = min(seconds if silence is None else silence, left)
-        try:
+        seconds = self._left(asked)
+        quiet = min(silence, self._deadline.left()) or seconds
+        with self._explained(asked, quiet):
             response = self._send(session, "POST", path, payload, headers, seconds, read_timeout=quiet)
             if response.status_code != 200:
-                with response:
-                    return Reply(asked, response.status_code, self._body(asked, response))
-        except HttpError:
-            raise
-        except Exception as error:  # as in request()
-            raise explain(asked, error, quiet, self.base) from error
+                return self._reply(asked, response)
         return self._split(asked, response, quiet)
 
     def _split(self, asked: str, response: requests.Response, quiet: float) -> t.Iterator[bytes]:
         rest = b""
-        with response:
-            try:
-                for part in response.iter_content(None):
-                    *lines, rest = (rest + part).split(b"\n")
-                    yield from (line for line in lines if line.strip())
-                    if self._deadline is not None and self._deadline.passed:
-                        raise slow(asked, self._deadline.seconds, sent=True, option="timeout")
-            except (HttpError, GeneratorExit):
-                raise
-            except Exception as error:  # as in request()
-                raise explain(asked, error, quiet, self.base) from error
+        with response, self._explained(asked, quiet):
+            for part in response.iter_content(None):
+                *lines, rest = (rest + part).split(b"\n")
+                yield from (line for line in lines if line.strip())
+                if self._deadline.passed:
+                    raise slow(asked, self._deadline.seconds, sent=True, option="timeout")
         if rest.strip():
             yield rest
 
@@ -506,7 +463,7 @@ class HttpClient:
 
         try:
             response = bounded(self._timeout, ask)
-        except (Overdue, Exception):
+        except Exception:
             return None
         return None if response is None else _lines_of(response)
 
@@ -542,7 +499,3 @@ def bounded(seconds: float, work: t.Callable[[], _T]) -> _T:
     if not results:
         raise Overdue
     return results[0]
-
-
-def _seconds(deadline: Deadline | None) -> str:
-    return "seconds" if deadline is None else f"{deadline.seconds:g} s"

@@ -276,7 +276,7 @@ local:
 import datetime
 import os
 import typing as t
-from contextlib import closing
+from contextlib import closing, suppress
 
 from ansible.module_utils.basic import AnsibleModule
 
@@ -285,6 +285,9 @@ from ..module_utils._etcd import check as _etcd_check
 from ..module_utils._etcd.client import ETCD_ARGUMENTS, ETCD_REQUIRED_TOGETHER
 from ..module_utils._etcd.cluster import EtcdClusterClient, Status, View, judge, member_opener
 from ..module_utils._etcd.local import newest_snapshot, parse_bootstrap, read_unfinished
+
+#: In place of what a member does not say
+SILENT = Status("", 0, "", 0, 0, 0, 0, 0, ())
 
 
 def stamp(moment: datetime.datetime | None) -> str:
@@ -295,11 +298,8 @@ def read_data(data_dir: str, bootstrap_file: str | None) -> dict[str, t.Any]:
     """Return what the host has of a member."""
     bootstrap = ""
     if bootstrap_file:
-        try:
-            with open(bootstrap_file, encoding="utf-8") as handle:
-                bootstrap = parse_bootstrap(handle.read())
-        except FileNotFoundError:
-            bootstrap = ""
+        with suppress(FileNotFoundError), open(bootstrap_file, encoding="utf-8") as handle:
+            bootstrap = parse_bootstrap(handle.read())
     disk = _limits.read_disk(data_dir)
     return {
         "data": os.path.isdir(os.path.join(data_dir, "member")),
@@ -340,7 +340,7 @@ def describe(view: View | None, details: t.Mapping[int, _etcd_check.Detail]) -> 
     described = []
     for member in view.members:
         status = view.statuses.get(member.id)
-        answered = status if isinstance(status, Status) else None
+        answered = status if isinstance(status, Status) else SILENT
         detail = details.get(member.id, _etcd_check.Detail())
         described.append(
             {
@@ -350,14 +350,14 @@ def describe(view: View | None, details: t.Mapping[int, _etcd_check.Detail]) -> 
                 "client_urls": list(member.client_urls),
                 "joined": bool(member.client_urls),
                 "learner": member.is_learner,
-                "leader": bool(answered and answered.leader == member.id),
-                "version": answered.version if answered else "",
-                "term": answered.raft_term if answered else 0,
-                "revision": answered.revision if answered else 0,
-                "raft_index": answered.raft_applied_index if answered else 0,
-                "db_size": answered.db_size if answered else 0,
-                "db_size_in_use": answered.db_size_in_use if answered else 0,
-                "errors": list(answered.errors) if answered else [],
+                "leader": answered.leader == member.id,
+                "version": answered.version,
+                "term": answered.raft_term,
+                "revision": answered.revision,
+                "raft_index": answered.raft_applied_index,
+                "db_size": answered.db_size,
+                "db_size_in_use": answered.db_size_in_use,
+                "errors": list(answered.errors),
                 "quota": detail.quota,
                 "certificate_until": stamp(detail.certificate.until) if detail.certificate else "",
                 "hash": f"{detail.hash[0]:08x}" if detail.hash else "",
@@ -366,17 +366,10 @@ def describe(view: View | None, details: t.Mapping[int, _etcd_check.Detail]) -> 
     return described
 
 
-def run(params: dict[str, t.Any], limits: _limits.Limits | None) -> dict[str, t.Any]:
+def ask_cluster(params: dict[str, t.Any], limits: _limits.Limits | None) -> dict[str, t.Any]:
     """Look at the cluster until it is healthy or the time is up; raises ClusterError for bad options."""
     view, problems = judge(params, params["members"], others=params["others"], wait=params["wait"])
-    return {"healthy": not problems, "problems": problems, **more(view, problems, params, limits)}
-
-
-def more(
-    view: View | None, problems: list[str], params: dict[str, t.Any], limits: _limits.Limits | None
-) -> dict[str, t.Any]:
-    """Return the members, and what was asked for beside their health."""
-    result: dict[str, t.Any] = {}
+    result: dict[str, t.Any] = {"healthy": not problems, "problems": problems}
     details: dict[int, _etcd_check.Detail] = {}
     closer = bool(params["details"] or limits)
     if view is not None and (closer or params["hash"]):
@@ -398,14 +391,12 @@ def alarms(view: View | None, params: dict[str, t.Any]) -> list[dict[str, str]]:
     """Return the alarms; none when nobody tells."""
     if view is None:
         return []
-    names = {member.id: member.name for member in view.members}
     try:
         with closing(EtcdClusterClient.of(params)) as client:
-            raised = client.alarms()
+            return [view.describe(alarm) for alarm in client.alarms()]
     except _http_errors.ClusterError:
         # what keeps members from answering is among the problems
         return []
-    return [{"name": names.get(one.member_id, f"{one.member_id:x}"), "alarm": one.kind} for one in raised]
 
 
 LIMITS: dict[str, dict[str, t.Any]] = {
@@ -451,7 +442,7 @@ def main() -> None:
         module.exit_json(healthy=False, problems=[reason], members=[], **result)
     _http.require_requests(module)
     try:
-        view_of_cluster = run(params, limits)
+        view_of_cluster = ask_cluster(params, limits)
         if limits:
             view_of_cluster["findings"] += result["findings"]
         result.update(view_of_cluster)

@@ -179,14 +179,16 @@ from contextlib import closing
 from ansible.module_utils.basic import AnsibleModule
 
 from ..module_utils._etcd.client import ETCD_ARGUMENTS, ETCD_REQUIRED_TOGETHER, EtcdClient
-from ..module_utils._etcd.kv import apply, results, wanted_of
+from ..module_utils._etcd.kv import apply, results
+from ..module_utils._etcd.kv_entries import parse_prune, parse_wanted
 from ..module_utils._http import answer
 from ..module_utils._secret_module import SecretModule
 
 
 def run(module: AnsibleModule) -> dict[str, t.Any]:
     sensitive, diff = module.params["sensitive"], module._diff
-    wanted, prune = wanted_of(module.params["keys"], module.params["state"], module.params["prune"])
+    wanted = parse_wanted(module.params["keys"], module.params["state"])
+    prune = parse_prune(module.params["prune"], wanted)
     with closing(EtcdClient.of(module.params)) as client:
         outcome = apply(
             client,

@@ -94,6 +94,7 @@ disarmed:
 
 import typing as t
 from contextlib import closing
+from dataclasses import asdict
 
 from ansible.module_utils.basic import AnsibleModule
 
@@ -113,12 +114,7 @@ def run(params: dict[str, t.Any], *, check: bool) -> dict[str, t.Any]:
 
     with closing(EtcdClusterClient.of(params)) as client:
         done = Maintenance(client, member_opener(params), open_patient, check=check).apply(wanted)
-    return {
-        "changed": done.changed,
-        "compacted": done.compacted,
-        "defragmented": done.defragmented,
-        "disarmed": done.disarmed,
-    }
+    return {"changed": done.changed, **asdict(done)}
 
 
 def main() -> None:

@@ -107,7 +107,7 @@ def test_a_prefix_is_not_deleted_when_a_key_came_in_between(cluster: SecureClust
     assert client.txn([step.compare], [step.operation]).succeeded is False
     (step,) = _etcd_kv.plan(wanted, _etcd_kv.read(client, wanted, values=True))
     assert client.txn([step.compare], [step.operation]).succeeded is True
-    assert client.range(b"/race/", _etcd.prefix_end(b"/race/"), count_only=True).total == 0
+    assert client.range(b"/race/", _etcd.prefix_end(b"/race/"), keys_only=True).total == 0
 
 
 def test_members_and_status(cluster: SecureCluster) -> None:

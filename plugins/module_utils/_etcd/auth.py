@@ -7,12 +7,11 @@
 
 from __future__ import annotations
 
-import base64
 import typing as t
 from dataclasses import dataclass, field
 
 from .._http_errors import OptionError, printable
-from .client import EtcdClient, prefix_end
+from .client import EtcdClient, b64, prefix_end
 from .refusal import FAILED_PRECONDITION, EtcdError
 
 ROOT = "root"
@@ -249,10 +248,6 @@ def _user_steps(name: str, user: User | None, wanted: Wanted, seen: Seen) -> lis
     return steps
 
 
-def _b64(value: bytes) -> str:
-    return base64.b64encode(value).decode()
-
-
 def _told(item: Permission) -> str:
     key = item.key.decode("utf-8", "replace")
     if not item.range_end:
@@ -265,12 +260,12 @@ def _told(item: Permission) -> str:
 
 
 def _grant(role: str, item: Permission) -> Step:
-    permission = {"permType": item.access, "key": _b64(item.key), "range_end": _b64(item.range_end)}
+    permission = {"permType": item.access, "key": b64(item.key), "range_end": b64(item.range_end)}
     return Step("/auth/role/grant", {"name": role, "perm": permission}, f"role {role} may {item.access} {_told(item)}")
 
 
 def _revoke(role: str, item: Permission) -> Step:
-    body = {"role": role, "key": _b64(item.key), "range_end": _b64(item.range_end)}
+    body = {"role": role, "key": b64(item.key), "range_end": b64(item.range_end)}
     return Step("/auth/role/revoke", body, f"role {role} may no longer {item.access} {_told(item)}")
 
 

@@ -80,7 +80,7 @@ class RangeResult(t.NamedTuple):
 
 
 class TxnResult(t.NamedTuple):
-    """C(ranges) has the result of each range operation of the branch that was taken, in its order."""
+    """C(ranges) has the result of each range operation that was done, in its order."""
 
     succeeded: bool
     revision: int
@@ -99,38 +99,28 @@ def prefix_end(prefix: bytes) -> bytes:
     return b"\x00"
 
 
-def range_operation(
-    key: bytes,
-    range_end: bytes = b"",
-    *,
-    limit: int = 0,
-    revision: int = 0,
-    keys_only: bool = False,
-    count_only: bool = False,
-) -> dict[str, t.Any]:
-    """The body of a range request; sorted by key."""
-    body: dict[str, t.Any] = {"key": _b64(key)}
-    if range_end:
-        body["range_end"] = _b64(range_end)
+def _keys(key: bytes, range_end: bytes) -> dict[str, t.Any]:
+    """One key, or those from it up to but not including C(range_end)."""
+    return {"key": b64(key), "range_end": b64(range_end)} if range_end else {"key": b64(key)}
+
+
+def request_range(
+    key: bytes, range_end: bytes = b"", *, limit: int = 0, revision: int = 0, keys_only: bool = False
+) -> Operation:
+    """A range as an operation of a transaction; sorted by key."""
+    body = _keys(key, range_end)
     if limit:
         body["limit"] = str(limit)
     if revision:
         body["revision"] = str(revision)
     if keys_only:
         body["keys_only"] = True
-    if count_only:
-        body["count_only"] = True
-    return body
-
-
-def request_range(key: bytes, range_end: bytes = b"", *, keys_only: bool = False) -> Operation:
-    """A range as an operation of a transaction."""
-    return {"request_range": range_operation(key, range_end, keys_only=keys_only)}
+    return {"request_range": body}
 
 
 def request_put(key: bytes, value: bytes, lease: int = 0) -> Operation:
     """A put as an operation of a transaction."""
-    body = {"key": _b64(key), "value": _b64(value)}
+    body = {"key": b64(key), "value": b64(value)}
     if lease:
         body["lease"] = str(lease)
     return {"request_put": body}
@@ -138,26 +128,17 @@ def request_put(key: bytes, value: bytes, lease: int = 0) -> Operation:
 
 def request_delete(key: bytes, range_end: bytes = b"") -> Operation:
     """A deletion as an operation of a transaction."""
-    body = {"key": _b64(key)}
-    if range_end:
-        body["range_end"] = _b64(range_end)
-    return {"request_delete_range": body}
+    return {"request_delete_range": _keys(key, range_end)}
 
 
 def unmodified(key: bytes, mod_revision: int) -> Compare:
     """Holds when the key still has this revision; 0: when it does not exist."""
-    return {"key": _b64(key), "target": "MOD", "result": "EQUAL", "mod_revision": str(mod_revision)}
+    return {"key": b64(key), "target": "MOD", "result": "EQUAL", "mod_revision": str(mod_revision)}
 
 
 def unmodified_since(key: bytes, range_end: bytes, revision: int) -> Compare:
     """Holds when no key of the range was created or changed after the revision; deletions are not seen."""
-    return {
-        "key": _b64(key),
-        "range_end": _b64(range_end),
-        "target": "MOD",
-        "result": "LESS",
-        "mod_revision": str(revision + 1),
-    }
+    return {**_keys(key, range_end), "target": "MOD", "result": "LESS", "mod_revision": str(revision + 1)}
 
 
 def operation_bytes(*parts: bytes) -> int:
@@ -215,14 +196,14 @@ class EtcdClient:
         check_seconds("request_timeout", request_timeout)
         check_seconds("timeout", timeout)
         urls = [base_url("endpoints", endpoint) for endpoint in endpoints]
-        self._deadline = Deadline(timeout)
+        self.deadline = Deadline(timeout)
         # a name given twice is asked once
         self._clients = {
             url: HttpClient(
                 url,
                 tls=tls,
                 timeout=request_timeout,
-                deadline=self._deadline,
+                deadline=self.deadline,
                 max_body=_MAX_ANSWER_BYTES,
             )
             for url in urls
@@ -257,10 +238,6 @@ class EtcdClient:
         """Whether the last requests were a user's, which is only so with the cluster's authentication on."""
         return self._token is not None
 
-    @property
-    def deadline(self) -> Deadline:
-        return self._deadline
-
     def close(self) -> None:
         for client in self._clients.values():
             client.close()
@@ -268,20 +245,11 @@ class EtcdClient:
     # -- keys and values
 
     def range(
-        self,
-        key: bytes,
-        range_end: bytes = b"",
-        *,
-        limit: int = 0,
-        revision: int = 0,
-        keys_only: bool = False,
-        count_only: bool = False,
+        self, key: bytes, range_end: bytes = b"", *, limit: int = 0, revision: int = 0, keys_only: bool = False
     ) -> RangeResult:
         """Reads one key, or the keys from C(key) up to but not including C(range_end)."""
-        body = range_operation(
-            key, range_end, limit=limit, revision=revision, keys_only=keys_only, count_only=count_only
-        )
-        return _range_result(self.call("/kv/range", body))
+        operation = request_range(key, range_end, limit=limit, revision=revision, keys_only=keys_only)
+        return _range_result(self.call("/kv/range", operation["request_range"]))
 
     def read_prefix(self, prefix: bytes, *, keys_only: bool = False, limit: int = 0) -> RangeResult:
         """Reads all keys below a prefix at one revision, page by page.
@@ -324,29 +292,18 @@ class EtcdClient:
 
         :raises EtcdUncertain: when it may have been done
         """
-        self.call("/kv/deleterange", request_delete(key, range_end)["request_delete_range"], write=True)
+        self.call("/kv/deleterange", _keys(key, range_end), write=True)
 
-    def txn(
-        self,
-        compares: t.Sequence[Compare],
-        success: t.Sequence[Operation],
-        failure: t.Sequence[Operation] = (),
-    ) -> TxnResult:
-        """Does C(success) when all compares hold, else C(failure), as one.
+    def txn(self, compares: t.Sequence[Compare], success: t.Sequence[Operation]) -> TxnResult:
+        """Does C(success), as one, when all compares hold.
 
         :raises EtcdUncertain: when it writes, and may have been done
         """
-        body: dict[str, t.Any] = {}
-        if compares:
-            body["compare"] = list(compares)
-        if success:
-            body["success"] = list(success)
-        if failure:
-            body["failure"] = list(failure)
-        writes = any("request_range" not in operation for operation in (*success, *failure))
+        body = {name: list(part) for name, part in (("compare", compares), ("success", success)) if part}
+        writes = any("request_range" not in operation for operation in success)
         answer = self.call("/kv/txn", body, write=writes)
         succeeded = answer.flag("succeeded")
-        expected = success if succeeded or not compares else failure
+        expected = success if succeeded or not compares else ()
         responses = answer.objects("responses")
         if len(responses) != len(expected):
             raise answer.wrong("responses", f"{len(expected)} of them, not {len(responses)}")
@@ -407,7 +364,7 @@ class EtcdClient:
             if turn:
                 # worth another round only if an election may be over by then
                 electing = any(isinstance(error, EtcdError) for error in failures.values())
-                if not electing or self._deadline.left() < _ROUND_PAUSE:
+                if not electing or self.deadline.left() < _ROUND_PAUSE:
                     break
                 time.sleep(_ROUND_PAUSE * turn)
             for url in [endpoint] if endpoint else list(self._order):
@@ -420,27 +377,20 @@ class EtcdClient:
                         raise
                     self._move_back(url)
                     # a try that the end of the time cut short says less than the one before
-                    if not self._deadline.passed or url not in self._failures:
+                    if not self.deadline.passed or url not in self._failures:
                         self._failures[url] = error
                     failures[url] = self._failures[url]
                     if write and (isinstance(error, EtcdError) or error.sent):
                         raise EtcdUncertain(
                             f"{error}; the write may have succeeded: read the key before you retry"
                         ) from error
-                if self._deadline.passed:
+                if self.deadline.passed:
                     break
         raise unavailable(path, failures)
 
-    def _client(self, url: str) -> HttpClient:
-        client = self._clients.get(url)
-        if client is None:
-            raise OptionError(f"{url} is not one of the endpoints: {', '.join(self._clients)}")
-        return client
-
     def _move_back(self, url: str) -> None:
-        if url in self._order:
-            self._order.remove(url)
-            self._order.append(url)
+        self._order.remove(url)
+        self._order.append(url)
 
     def _ask(self, url: str, path: str, body: dict[str, t.Any]) -> Fields:
         if self._username and not self._authenticated:
@@ -452,7 +402,7 @@ class EtcdClient:
                 raise
             if _outdated_token(error):
                 self._authenticate(url)
-            elif error.code == PERMISSION_DENIED and self._deadline.left() > _COMMITTED:
+            elif error.code == PERMISSION_DENIED and self.deadline.left() > _COMMITTED:
                 # Before etcd 3.6 a user may be read as it was some writes ago, until the last ones are committed: root
                 # without its role. (The read buffer's single keys are looked for behind its end, too.)
                 time.sleep(_COMMITTED)
@@ -474,7 +424,7 @@ class EtcdClient:
 
     def _post(self, url: str, path: str, body: dict[str, t.Any]) -> Fields:
         headers = {"Authorization": self._token} if self._token else None
-        reply = self._client(url).request("POST", f"/v3{path}", body, headers=headers)
+        reply = self._clients[url].request("POST", f"/v3{path}", body, headers=headers)
         if reply.status != 200:
             raise refusal(reply)
         data = reply.json_object()
@@ -578,5 +528,6 @@ def _range_result(answer: Fields) -> RangeResult:
     return RangeResult(kvs, answer.integer("count"), answer.flag("more"), revision)
 
 
-def _b64(data: bytes) -> str:
+def b64(data: bytes) -> str:
+    """Bytes as the gateway takes them."""
     return base64.b64encode(data).decode("ascii")

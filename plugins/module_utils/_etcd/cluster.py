@@ -10,6 +10,7 @@ import math
 import re
 import time
 import typing as t
+from contextlib import closing
 
 from .._http_errors import ClusterError
 from .stream import EtcdStreamClient
@@ -100,7 +101,7 @@ class EtcdClusterClient(EtcdStreamClient):
 
     def metric(self, name: str) -> float:
         """A metric without labels of the member that is asked first, 0 when it has none of that name."""
-        reply = self._client(self._order[0]).request("GET", "/metrics")
+        reply = self._clients[self._order[0]].request("GET", "/metrics")
         match = re.search(rf"^{re.escape(name)} (\S+)$", reply.body.decode("utf-8", "replace"), re.MULTILINE)
         try:
             value = float(match[1]) if match and reply.status == 200 else 0.0
@@ -132,6 +133,11 @@ class View(t.NamedTuple):
         """The members that answer, with what they say."""
         pairs = [(member, self.statuses.get(member.id)) for member in self.members]
         return [(member, status) for member, status in pairs if isinstance(status, Status)]
+
+    def describe(self, alarm: Alarm) -> dict[str, str]:
+        """An alarm the way modules return it."""
+        name = next((member.name for member in self.members if member.id == alarm.member_id), "")
+        return {"name": name or f"{alarm.member_id:x}", "alarm": alarm.kind}
 
 
 def problems_of(view: View, expected: t.Collection[str], *, others: bool = True) -> list[str]:
@@ -171,29 +177,23 @@ def _member_problems(what: str, member: Member, status: Status | str | None) -> 
     return problems
 
 
-def look(client: EtcdClusterClient, open_member: OpenMember) -> tuple[View | None, str]:
+def look(client: EtcdClusterClient, open_member: OpenMember) -> View:
     """Ask for the member list, then every member for its status.
 
     :param open_member: makes a client for the client URLs of one member
-    :returns: the view, or None with the sentence that says why there is none
+    :raises ClusterError: when no member gives the list
     """
-    try:
-        members = tuple(client.member_list())
-    except ClusterError as exc:
-        return None, str(exc)
+    members = tuple(client.member_list())
     statuses: dict[int, Status | str] = {}
     for member in members:
         if not member.client_urls:
             continue
         try:
-            own = open_member(member.client_urls)
-            try:
+            with closing(open_member(member.client_urls)) as own:
                 statuses[member.id] = own.status()
-            finally:
-                own.close()
         except ClusterError as exc:
             statuses[member.id] = str(exc)
-    return View(members, statuses), ""
+    return View(members, statuses)
 
 
 def judge(
@@ -208,12 +208,12 @@ def judge(
     deadline = time.monotonic() + params["timeout"]
     before: tuple[View | None, list[str]] | None = None
     while True:
-        client = EtcdClusterClient.of({**params, "timeout": max(0.1, deadline - time.monotonic())})
-        try:
-            view, reason = look(client, member_opener(params))
-        finally:
-            client.close()
-        problems = [reason] if view is None else problems_of(view, expected, others=others)
+        with closing(EtcdClusterClient.of({**params, "timeout": max(0.1, deadline - time.monotonic())})) as client:
+            try:
+                view = look(client, member_opener(params))
+                problems = problems_of(view, expected, others=others)
+            except ClusterError as exc:
+                view, problems = None, [str(exc)]
         if problems and before and time.monotonic() > deadline:
             # a look that the deadline cut short says less than the one before
             return before

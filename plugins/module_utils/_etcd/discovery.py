@@ -33,10 +33,6 @@ _REGISTRY = "/_etcd/registry"
 _NO_PAGE_FIX = "check the URL, or bootstrap etcd without discovery (etcd_bootstrap: static)"
 
 
-class DiscoveryError(ClusterError):
-    """A token, or a service, that does not do."""
-
-
 @dataclass(frozen=True)
 class Registration:
     """One member that registered itself; C(peer_urls) in the order it gave them."""
@@ -100,14 +96,6 @@ def _clash(members: t.Sequence[Registration]) -> str:
     return ""
 
 
-def check_size(size: int) -> None:
-    """:raises OptionError: unless a cluster can have this size"""
-    if size not in SIZES:
-        raise OptionError(
-            f"size is {size}; give an odd number from 1 to 9, as an even one tolerates no more failures than one less"
-        )
-
-
 def split_token(value: str, url: str | None) -> tuple[str, str]:
     """The service's URL and the 32 digits of a token.
 
@@ -135,22 +123,6 @@ def _registered(key: str, value: str, order: int) -> Registration:
     )
 
 
-class Service(t.Protocol):
-    """What keeps tokens, by either protocol."""
-
-    def create(self, size: int) -> str:
-        """Makes a token for so many members; returns it as etcd takes it."""
-
-    def read(self, digits: str) -> Token:
-        """What is known of a token."""
-
-    def delete(self, digits: str) -> None:
-        """Removes all that is known of a token."""
-
-    def close(self) -> None:
-        """Ends all connections."""
-
-
 class RegistryClient:
     """The registry of v3 discovery: keys of an etcd."""
 
@@ -161,12 +133,11 @@ class RegistryClient:
         self._client.close()
 
     def create(self, size: int) -> str:
-        check_size(size)
         digits = uuid.uuid4().hex
         key = self._key(digits, "_config/size")
         made = self._client.txn([unmodified(key, 0)], [request_put(key, str(size).encode())])
         if not made.succeeded:
-            raise DiscoveryError("the new token was taken by somebody else in the meantime: run again")
+            raise ClusterError("the new token was taken by somebody else in the meantime: run again")
         return digits
 
     def read(self, digits: str) -> Token:
@@ -178,8 +149,9 @@ class RegistryClient:
             value = item.value.decode("utf-8", "replace")
             if path == "_config/size":
                 if not re.fullmatch(r"-?[0-9]{1,9}", value):
-                    raise DiscoveryError(
-                        f"the registry {self._where} has a size of the token that is not a number; create a new token"
+                    raise ClusterError(
+                        f"the registry {self._client.endpoints[0]} has a size of the token that is no number;"
+                        " create a new token"
                     )
                 size = int(value)
             elif path.startswith("members/"):
@@ -189,10 +161,6 @@ class RegistryClient:
     def delete(self, digits: str) -> None:
         prefix = self._key(digits, "")
         self._client.delete(prefix, prefix_end(prefix))
-
-    @property
-    def _where(self) -> str:
-        return self._client.endpoints[0]
 
     def _key(self, digits: str, path: str) -> bytes:
         return f"{_REGISTRY}/{digits}/{path}".encode()
@@ -227,9 +195,8 @@ class DiscoveryClient:
         """Makes a token for a cluster of so many members.
 
         :returns: its URL, as the service spells it; a secret
-        :raises DiscoveryError: when the service makes none, or one of another size
+        :raises ClusterError: when the service makes none, or one of another size
         """
-        check_size(size)
         reply = self._http.request("GET", f"/new?size={size}")
         if reply.status != 200:
             raise self._refused(reply)
@@ -240,13 +207,13 @@ class DiscoveryClient:
             if reply.body.lstrip().startswith(b"<"):
                 raise reply.unusable("page in place of a token", _NO_PAGE_FIX) from None
             # not repeated: it may be a token after all, spelled in a way that etcd does not take
-            raise DiscoveryError(
-                f"{reply.asked}: got {len(reply.body)} bytes that are not a URL with a token of 32 hexadecimal digits;"
+            raise ClusterError(
+                f"{reply.asked}: got {len(reply.body)} bytes that are no URL with a token of 32 hexadecimal digits;"
                 " check that this is a discovery service"
             ) from None
         token = self.read(digits)
         if token.size != size or token.members:
-            raise DiscoveryError(
+            raise ClusterError(
                 f"the discovery service {self._url} made a token for {size} members, and then said that"
                 f" {token.summary}; check what this service is"
             )
@@ -273,14 +240,14 @@ class DiscoveryClient:
 
         The service does not let anyone remove the empty directory that is left.
 
-        :raises DiscoveryError: when something of it is still there
+        :raises ClusterError: when something of it is still there
         """
         for member in self.read(digits).members:
             self._remove(digits, f"/{quote(member.id, safe='')}")
         self._remove(digits, "/_config?recursive=true&dir=true")
         left = self.read(digits)
         if left.status != "unknown":
-            raise DiscoveryError(
+            raise ClusterError(
                 f"the discovery service {self._url} accepted the deletion, and {left.summary.split(';')[0]};"
                 " it cannot delete tokens: remove the key in the etcd behind it"
             )
@@ -297,7 +264,7 @@ class DiscoveryClient:
         except HttpError as error:
             if error.kind == "closed":
                 # Debian's service does so when it cannot reach the etcd behind it
-                raise DiscoveryError(
+                raise ClusterError(
                     f"{error.asked}: {error.cause}; most likely the etcd behind the discovery service is down"
                 ) from error
             raise
@@ -318,11 +285,10 @@ class DiscoveryClient:
         order = node.get("createdIndex", 0) if isinstance(node, dict) else None
         if not isinstance(key, str) or not isinstance(value, str) or not isinstance(order, int):
             raise self._strange("member without key and value")
-        # a member with two URLs registers as name=url1,name=url2
         return _registered(key, value, order)
 
-    def _strange(self, what: str) -> DiscoveryError:
-        return DiscoveryError(
+    def _strange(self, what: str) -> ClusterError:
+        return ClusterError(
             f"the discovery service {self._url} answered a {what}; check that this is a discovery service"
         )
 
@@ -338,10 +304,10 @@ class DiscoveryClient:
         if "Unable to generate token" in text:
             hint = "the etcd behind the service is down or does not serve the v2 API (--enable-v2, up to etcd 3.5)"
         words = printable(text, 80) or "no text"
-        return DiscoveryError(f"{reply.asked}: the discovery service answered status {reply.status} ({words}); {hint}")
+        return ClusterError(f"{reply.asked}: the discovery service answered status {reply.status} ({words}); {hint}")
 
 
-def _service(params: t.Mapping[str, t.Any], url: str) -> Service:
+def _service(params: t.Mapping[str, t.Any], url: str) -> RegistryClient | DiscoveryClient:
     """The client for a module's parameters and, for v2, the service's URL."""
     limits = {"request_timeout": params["request_timeout"], "timeout": params["timeout"]}
     if params["protocol"] == "v3":
@@ -374,17 +340,20 @@ def _place(params: t.Mapping[str, t.Any]) -> tuple[str, str, str]:
 def run(params: t.Mapping[str, t.Any], *, check: bool) -> dict[str, t.Any]:
     """What the module does and returns.
 
-    :raises DiscoveryError: for a token that is not there or is for another size
+    :raises ClusterError: for a token that is not there or is for another size
     """
     size = params["size"]
-    if size is not None:
-        check_size(size)
+    if size is not None and size not in SIZES:
+        raise OptionError(
+            f"size is {size}; give an odd number from 1 to 9, as an even one tolerates no more failures than one less"
+        )
     if params["token"] is None and size is None:
         raise OptionError("size is missing; give the number of members that the new token is for")
     url, digits, where = _place(params)
     with closing(_service(params, url)) as client:
         if not digits:
-            return _created(client, t.cast(int, size), check, "token" if params["protocol"] == "v3" else "token_url")
+            made = {} if check else {"token" if params["protocol"] == "v3" else "token_url": client.create(size)}
+            return {"changed": True, **_described(Token(size, ())), **made}
         token = client.read(digits)
         there = token.status != "unknown"
         if params["state"] == "absent":
@@ -392,23 +361,17 @@ def run(params: t.Mapping[str, t.Any], *, check: bool) -> dict[str, t.Any]:
                 client.delete(digits)
             return {"changed": there, "members": [], "status": "absent", "summary": "the token is not there"}
     if not there:
-        raise DiscoveryError(f"{where}: {token.summary}")
+        raise ClusterError(f"{where}: {token.summary}")
     if size is not None and token.size is not None and token.size != size:
-        raise DiscoveryError(
+        raise ClusterError(
             f"{where}: the token is for {token.size} members, not for {size}; create one for {size}, or correct size"
         )
-    return {"changed": False, "size": token.size, **_described(token)}
-
-
-def _created(client: Service, size: int, check: bool, name: str) -> dict[str, t.Any]:
-    result: dict[str, t.Any] = {"changed": True, "size": size, **_described(Token(size, ()))}
-    if not check:
-        result[name] = client.create(size)
-    return result
+    return {"changed": False, **_described(token)}
 
 
 def _described(token: Token) -> dict[str, t.Any]:
     return {
+        "size": token.size,
         "members": [
             {"id": member.id, "name": member.name, "peer_urls": list(member.peer_urls)} for member in token.members
         ],

@@ -4,7 +4,7 @@
 
 """Brings many keys of etcd to what is wanted: reads, decides, and writes in guarded transactions.
 
-What to do is decided by pure functions (C(wanted_of), C(unexpected), C(plan)); C(apply) does the requests.
+What to do is decided by pure functions (C(unexpected), C(plan)); C(apply) does the requests.
 """
 
 from __future__ import annotations
@@ -25,16 +25,12 @@ from .client import (
     unmodified,
     unmodified_since,
 )
-from .kv_entries import Stored, Wanted, parse_prune, parse_wanted, read_leases, text_or_base64, unexpected_words
+from .kv_entries import Stored, Wanted, read_leases, text_or_base64, unexpected_words
 from .refusal import EtcdUncertain
 
 # another writer that changes the same keys between our read and our write, so often in a row
 _ATTEMPTS = 5
 HIDDEN = "(hidden)"
-
-
-class KvConflict(ClusterError):
-    """Another writer kept changing the same keys."""
 
 
 class KvUnexpected(ClusterError):
@@ -84,15 +80,6 @@ class Outcome:
         self.skipped: tuple[bytes, ...] = ()
 
 
-def wanted_of(keys: t.Any, state: str, prune: t.Sequence[str]) -> tuple[list[Wanted], list[bytes]]:
-    """What the options C(keys) and C(prune) ask for: entries, and prefixes below which nothing else is to be.
-
-    :raises OptionError: for anything that is not clear; nothing is guessed
-    """
-    wanted = parse_wanted(keys, state)
-    return wanted, parse_prune(prune, wanted)
-
-
 def read(client: EtcdClient, wanted: t.Sequence[Wanted], prune: t.Sequence[bytes] = (), *, values: bool) -> Stored:
     """Reads what the wanted entries concern.
 
@@ -105,8 +92,6 @@ def read(client: EtcdClient, wanted: t.Sequence[Wanted], prune: t.Sequence[bytes
         revision = max(revision, prefixes[prefix].revision)
     kvs = [keys[entry.key] for entry in wanted if entry.ttl is not None and not entry.prefix]
     leases = sorted({kv.lease for kv in kvs if kv is not None and kv.lease})
-    if not leases:
-        return Stored(keys, prefixes, revision)
     return Stored(keys, prefixes, revision, *read_leases(client, leases, wanted))
 
 
@@ -257,7 +242,7 @@ def apply(
     :param prune: prefixes below which no other keys are to be
     :param skip: whether entries whose condition does not hold are left out, rather than all
     :param show: whether an error may tell values
-    :raises KvConflict: when others change the same keys again and again
+    :raises ClusterError: when others change the same keys again and again
     :raises KvUnexpected: when a condition does not hold
     """
     outcome = Outcome()
@@ -273,13 +258,11 @@ def apply(
         outcome.skipped = tuple(entry.key for entry in others)
         left = set(outcome.skipped)
         steps = [step for step in plan(wanted, stored, prune, leases.id_of) if step.changes[0].key not in left]
-        if not check:
-            _settle(outcome, doubtful, {change.key for step in steps for change in step.changes} | left)
-            leases.grant(step.ttl for step in steps)
         if check:
             _record(outcome, (change for step in steps for change in step.changes))
             return outcome
-        complete = True
+        _settle(outcome, doubtful, {change.key for step in steps for change in step.changes} | left)
+        leases.grant(step.ttl for step in steps)
         for batch in cut(steps, lambda step: step.size):
             changes = [change for step in batch for change in step.changes]
             try:
@@ -287,18 +270,17 @@ def apply(
             except EtcdUncertain as error:
                 uncertain = error
                 doubtful.update((change.key, change) for change in changes)
-                complete = False
                 break
             if not result.succeeded:
-                complete = False
                 break
             outcome.revision = result.revision
             _record(outcome, changes)
-        if complete and leases.renew(wanted, stored):
-            return outcome
+        else:
+            if leases.renew(wanted, stored):
+                return outcome
     if uncertain is not None:
         raise uncertain
-    raise KvConflict(
+    raise ClusterError(
         f"another writer changed the same keys {_ATTEMPTS} times between reading and writing;"
         " stop it, or give it other keys"
     )

@@ -12,7 +12,7 @@ import typing as t
 from types import MappingProxyType
 
 from .._http_errors import OptionError, printable
-from .client import EtcdClient, KeyValue, RangeResult
+from .client import EtcdClient, KeyValue, RangeResult, b64
 from .refusal import PERMISSION_DENIED, EtcdError
 
 _VALUE_FIELDS = ("value", "value_base64", "value_file")
@@ -70,7 +70,7 @@ def text_or_base64(data: bytes) -> str:
     try:
         return data.decode("utf-8")
     except UnicodeDecodeError:
-        return "base64:" + base64.b64encode(data).decode("ascii")
+        return "base64:" + b64(data)
 
 
 def parse_wanted(raw: t.Any, default_state: str) -> list[Wanted]:
@@ -256,7 +256,7 @@ def read_leases(
     client: EtcdClient, leases: t.Iterable[int], wanted: t.Iterable[Wanted]
 ) -> tuple[dict[int, int], set[int]]:
     """Seconds of leases, 0 for one that has ended, and those with keys beside the ones that are to have one."""
-    ours = {base64.b64encode(entry.key).decode("ascii") for entry in wanted if entry.ttl is not None}
+    ours = {b64(entry.key) for entry in wanted if entry.ttl is not None}
     ttls, shared = {}, set()
     for lease in leases:
         try:

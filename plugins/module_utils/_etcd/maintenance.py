@@ -25,10 +25,6 @@ _PAUSE = 0.3
 OpenPatient = t.Callable[[t.Sequence[str], float], EtcdClusterClient]
 
 
-class MaintenanceError(ClusterError):
-    """Upkeep that is refused, or that did not come about."""
-
-
 @dataclass(frozen=True)
 class Wanted:
     """:ivar keep: revisions to keep, None to leave them all
@@ -113,15 +109,17 @@ class Maintenance:
 
     def apply(self, wanted: Wanted) -> Done:
         """Compacts, then writes databases anew, then disarms: in the order in which each one helps the next."""
-        view = self._view()
+        view = look(self._client, self._open)
         problems = problems_without_alarms(view)
         if problems and (wanted.unused is not None or wanted.keep is not None):
-            raise MaintenanceError(f"maintenance needs a healthy cluster: {'; '.join(problems)}; fix that first")
+            raise ClusterError(
+                f"nothing is done to a cluster that is not whole: {'; '.join(problems)}; see to that first"
+            )
         done = Done()
         if wanted.keep is not None:
             done.compacted = self._compact(wanted.keep)
             if done.compacted and not self._check:
-                view = self._view()
+                view = look(self._client, self._open)
         if wanted.unused is not None:
             for member, status in in_order(view):
                 # what compaction would free in check mode nobody knows
@@ -133,12 +131,6 @@ class Maintenance:
                 alarms = [alarm for alarm in client.alarms() if alarm.kind in wanted.alarms]
                 done.disarmed += [self._disarm(client, alarm, view) for alarm in alarms]
         return done
-
-    def _view(self) -> View:
-        view, reason = look(self._client, self._open)
-        if view is None:
-            raise MaintenanceError(f"the member list cannot be read: {reason}")
-        return view
 
     def _compact(self, keep: int) -> int:
         """Forgets revisions; returns the newest one that is forgotten, 0 when all of them were already."""
@@ -158,7 +150,7 @@ class Maintenance:
 
     def _is_compacted(self, revision: int) -> bool:
         try:
-            self._client.range(b"\x00", revision=max(1, revision - 1), limit=1, count_only=True)
+            self._client.range(b"\x00", revision=max(1, revision - 1), limit=1, keys_only=True)
         except EtcdError as error:
             if error.code == _OUT_OF_RANGE:
                 return True
@@ -187,7 +179,7 @@ class Maintenance:
             except ClusterError as error:
                 problem = str(error)
             if own.deadline.left() < _PAUSE:
-                raise MaintenanceError(f"{member.name} was defragmented and does not answer: {problem}")
+                raise ClusterError(f"{member.name} was defragmented and does not answer: {problem}")
             time.sleep(_PAUSE)
 
     def _disarm(self, client: EtcdClusterClient, alarm: Alarm, view: View) -> dict[str, str]:
@@ -195,5 +187,4 @@ class Maintenance:
             # each by its member: without one etcd says yes and disarms nothing
             body = {"action": "DEACTIVATE", "memberID": str(alarm.member_id), "alarm": alarm.kind}
             client.call("/maintenance/alarm", body)
-        name = next((member.name for member in view.members if member.id == alarm.member_id), "")
-        return {"name": name or f"{alarm.member_id:x}", "alarm": alarm.kind}
+        return view.describe(alarm)

@@ -11,18 +11,15 @@ from __future__ import annotations
 
 import time
 import typing as t
+from contextlib import closing, suppress
 from dataclasses import dataclass
 
-from .._http import Deadline, base_url
+from .._http import base_url
 from .._http_errors import ClusterError, OptionError, printable
 from .cluster import EtcdClusterClient, Member, OpenMember, Status, View, look
 from .refusal import FAILED_PRECONDITION, NOT_FOUND, UNAVAILABLE, EtcdError, EtcdUncertain
 
 _PAUSE = 0.3
-
-
-class MemberError(ClusterError):
-    """A change of the member list that is refused, or that did not come about."""
 
 
 @dataclass(frozen=True)
@@ -53,10 +50,8 @@ def parse_wanted(params: t.Mapping[str, t.Any]) -> Wanted:
     """
     number = 0
     if params["id"] is not None:
-        try:
+        with suppress(ValueError):
             number = int(params["id"], 16)
-        except ValueError:
-            number = 0
         if not 0 < number < 1 << 64:
             raise OptionError(
                 f"id is {printable(params['id'])!r}; give a member's id in hexadecimal digits, as member lists show it"
@@ -72,7 +67,7 @@ def parse_wanted(params: t.Mapping[str, t.Any]) -> Wanted:
 def find(members: t.Sequence[Member], wanted: Wanted) -> Member | None:
     """The member that is meant.
 
-    :raises MemberError: when what is given belongs to several members
+    :raises ClusterError: when what is given belongs to several members
     """
     matches = {
         member.id: member
@@ -83,7 +78,7 @@ def find(members: t.Sequence[Member], wanted: Wanted) -> Member | None:
     }
     if len(matches) > 1:
         several = "; ".join(describe(member) for member in matches.values())
-        raise MemberError(f"{wanted.shown} could be several members ({several}); give the id of one")
+        raise ClusterError(f"{wanted.shown} could be several members ({several}); give the id of one")
     return next(iter(matches.values()), None)
 
 
@@ -166,14 +161,10 @@ class Members:
         self._client = client
         self._open = open_member
         self._check = check
-        self._deadline: Deadline = client.deadline
 
     def view(self) -> View:
-        """:raises MemberError: when no member gives the list"""
-        view, reason = look(self._client, self._open)
-        if view is None:
-            raise MemberError(f"the member list cannot be read: {reason}")
-        return view
+        """:raises ClusterError: when no member gives the list"""
+        return look(self._client, self._open)
 
     def apply(self, wanted: Wanted) -> tuple[View, View, bool]:
         """Brings the member list to what is wanted.
@@ -194,7 +185,7 @@ class Members:
     def _must(self, view: View, wanted: Wanted) -> Member:
         member = find(view.members, wanted)
         if member is None:
-            raise MemberError(f"{wanted.shown} is not one of the members ({_named(view.members)}); add it first")
+            raise ClusterError(f"{wanted.shown} is none of the members ({_named(view.members)}); add it first")
         return member
 
     def _present(self, view: View, wanted: Wanted) -> bool:
@@ -211,13 +202,13 @@ class Members:
                 )
             return True
         if wanted.id:
-            raise MemberError(
-                f"{wanted.shown} is not one of the members ({_named(view.members)}); correct id, or leave it out to"
-                " add a member, whose id etcd chooses"
+            raise ClusterError(
+                f"{wanted.shown} is none of the members ({_named(view.members)}); correct id, or leave it out to add a"
+                " member, whose id etcd chooses"
             )
         reason = "" if wanted.force else refuse_add(view, wanted)
         if reason:
-            raise MemberError(f"{wanted.shown} is not added: {reason}")
+            raise ClusterError(f"{wanted.shown} is not added: {reason}")
         if not self._check:
             body = {"peerURLs": list(wanted.peer_urls)}
             if wanted.learner:
@@ -232,7 +223,7 @@ class Members:
         if not self._check:
             if not member.client_urls:
                 # a learner that never ran is never in sync
-                raise MemberError(f"{wanted.shown} has not joined yet: start its etcd, then promote it")
+                raise ClusterError(f"{wanted.shown} has not joined yet: start its etcd, then promote it")
             self._insist(
                 "/cluster/member/promote",
                 {"ID": str(member.id)},
@@ -246,7 +237,7 @@ class Members:
             return False
         reason = "" if wanted.force else refuse_remove(view, member)
         if reason:
-            raise MemberError(f"{wanted.shown} is not removed: {reason}")
+            raise ClusterError(f"{wanted.shown} is not removed: {reason}")
         if not self._check:
             leader = leader_of(view)
             # one that died leads on in what the others say, until they have elected another
@@ -264,12 +255,12 @@ class Members:
         member = self._must(view, wanted)
         leader = leader_of(view)
         if leader is None:
-            raise MemberError("the cluster has no leader now; restore quorum first")
+            raise ClusterError("the cluster has no leader now; see to a majority of its members first")
         if leader.id == member.id:
             return False
         if member.is_learner or not _answers(view, member):
             what = "is a learner" if member.is_learner else "does not answer"
-            raise MemberError(f"{wanted.shown} cannot lead: it {what}")
+            raise ClusterError(f"{wanted.shown} cannot lead: it {what}")
         if not self._check:
             self._move(leader, member)
         return True
@@ -291,22 +282,15 @@ class Members:
         """Only the leader itself takes the request."""
         if target is None:
             return
-        own = self._open(leader.client_urls)
         try:
-            own.call("/maintenance/transfer-leadership", {"targetID": str(target.id)}, write=True)
-        except (EtcdError, EtcdUncertain) as error:
+            with closing(self._open(leader.client_urls)) as own:
+                own.call("/maintenance/transfer-leadership", {"targetID": str(target.id)}, write=True)
+        except (EtcdError, EtcdUncertain):
             # it may have been done all the same, or the leader may have changed by itself
-            self._settled(lambda now: leader_of(now) not in (None, leader), error)
-        finally:
-            own.close()
-
-    def _settled(self, done: t.Callable[[View], bool], error: ClusterError) -> None:
-        while True:
-            if done(self.view()):
-                return
-            if self._deadline.left() < _PAUSE:
-                raise error
-            time.sleep(_PAUSE)
+            while leader_of(self.view()) in (None, leader):
+                if self._client.deadline.left() < _PAUSE:
+                    raise
+                time.sleep(_PAUSE)
 
     def _insist(self, path: str, body: dict[str, t.Any], done: t.Callable[[View], bool], *, gone: bool = False) -> None:
         """Asks until it is done, or the time is up, or etcd refuses for good.
@@ -333,6 +317,6 @@ class Members:
                 last = error
             if done(self.view()):
                 return
-            if self._deadline.left() < _PAUSE:
-                raise MemberError(f"{last}; tried again for {self._deadline.seconds:g} s") from last
+            if self._client.deadline.left() < _PAUSE:
+                raise ClusterError(f"{last}; tried again for {self._client.deadline.seconds:g} s") from last
             time.sleep(_PAUSE)

@@ -16,6 +16,7 @@ import json
 import os
 import shutil
 import typing as t
+from contextlib import suppress
 from dataclasses import dataclass
 
 from .._host import files
@@ -32,10 +33,6 @@ _RECORD = "flotilla-restored.json"
 RunCommand = t.Callable[[list[str]], tuple[int, str, str]]
 
 
-class SnapshotError(ClusterError):
-    """A snapshot that cannot be had, or is not what it should be."""
-
-
 @dataclass(frozen=True)
 class Snapshot:
     """A verified file. C(sha256) is of the whole file, so that any tool can check a copy of it."""
@@ -48,14 +45,14 @@ class Snapshot:
 def verify(path: str) -> Snapshot:
     """Reads the whole file and compares it with the sum at its end.
 
-    :raises SnapshotError: when it is no snapshot, or not what was saved
+    :raises ClusterError: when it is no snapshot, or not what was saved
     """
     content, whole = hashlib.sha256(), hashlib.sha256()
     try:
         size = os.path.getsize(path)
         if size % _PAGE != _SUM or size < _PAGE:
-            raise SnapshotError(
-                f"{path} has {size} bytes, so it is not a complete etcd snapshot (pages of {_PAGE} bytes and a sum of"
+            raise ClusterError(
+                f"{path} has {size} bytes, so it is no whole snapshot of etcd (pages of {_PAGE} bytes and a sum of"
                 f" {_SUM}): give a file that etcd_snapshot or 'etcdctl snapshot save' wrote"
             )
         left = size - _SUM
@@ -63,16 +60,16 @@ def verify(path: str) -> Snapshot:
             while left:
                 part = file.read(min(left, 1 << 20))
                 if not part:
-                    raise SnapshotError(f"{path} became shorter while it was read; wait until it is written")
+                    raise ClusterError(f"{path} became shorter while it was read; wait until it is written")
                 content.update(part)
                 whole.update(part)
                 left -= len(part)
             stated = file.read(_SUM)
             whole.update(stated)
     except OSError as error:
-        raise SnapshotError(f"{path} cannot be read: {os.strerror(error.errno or 0).lower()}; correct path") from error
+        raise ClusterError(f"{path} cannot be read: {os.strerror(error.errno or 0).lower()}; correct path") from error
     if content.digest() != stated:
-        raise SnapshotError(
+        raise ClusterError(
             f"{path} is damaged: its content has the SHA-256 {content.hexdigest()}, and the sum at its end is"
             f" {stated.hex()}; use another snapshot"
         )
@@ -82,19 +79,18 @@ def verify(path: str) -> Snapshot:
 def choose(client: EtcdClusterClient, open_member: OpenMember) -> tuple[tuple[str, ...], Status]:
     """The client URLs of the member to take a snapshot of: the follower that has got furthest, else the leader.
 
-    :raises SnapshotError: when no member answers for itself
+    :raises ClusterError: when no member answers for itself
     """
-    view, reason = look(client, open_member)
-    if view is None:
+    try:
+        view = look(client, open_member)
+    except ClusterError as reason:
         # without a majority nobody gives the list, and a member's own data are all the more worth saving
         left = []
         for endpoint in client.endpoints:
-            try:
+            with suppress(ClusterError):
                 left.append(client.status(endpoint))
-            except ClusterError:
-                continue
         if not left:
-            raise SnapshotError(f"no member can be asked for a snapshot: {reason}")
+            raise ClusterError(f"no member can be asked for a snapshot: {reason}") from None
         furthest = max(left, key=lambda status: (status.raft_applied_index, status.revision))
         return (furthest.endpoint,), furthest
     choices = [
@@ -104,7 +100,7 @@ def choose(client: EtcdClusterClient, open_member: OpenMember) -> tuple[tuple[st
     ]
     if not choices:
         silent = "; ".join(str(status) for status in view.statuses.values())
-        raise SnapshotError(f"no member answers for itself: {silent}")
+        raise ClusterError(f"no member answers for itself: {silent}")
     best = max(choices, key=lambda choice: choice[:2])
     return best[2], best[3]
 
@@ -124,7 +120,7 @@ def save(source: EtcdClusterClient, path: str) -> Snapshot:
             raise
         files.place([(part, path)])
     except OSError as error:
-        raise SnapshotError(
+        raise ClusterError(
             f"{path} cannot be written: {os.strerror(error.errno or 0).lower()}; give a path in a directory that"
             " exists and has room"
         ) from error
@@ -147,7 +143,7 @@ def prune(path: str, keep: int, patterns: t.Sequence[str], check: bool) -> list[
             for old in surplus:
                 os.unlink(old)
     except OSError as error:
-        raise SnapshotError(
+        raise ClusterError(
             f"{error.filename} cannot be removed: {os.strerror(error.errno or 0).lower()}; remove it by hand, or"
             " leave out keep"
         ) from error
@@ -158,7 +154,6 @@ def prune(path: str, keep: int, patterns: t.Sequence[str], check: bool) -> list[
 class Restore:
     """How a member's data directory is to be made from a snapshot."""
 
-    snapshot: str
     data_dir: str
     name: str
     initial_cluster: str
@@ -186,22 +181,22 @@ def restored_from(data_dir: str) -> dict[str, t.Any] | None:
 def is_restored(wanted: Restore, snapshot: Snapshot) -> bool:
     """Whether the data directory was made by this very restore.
 
-    :raises SnapshotError: when it holds the data of a member that was not
+    :raises ClusterError: when it holds the data of a member that was not
     """
     if not os.path.isdir(os.path.join(wanted.data_dir, "member")):
         return False
     if restored_from(wanted.data_dir) == {**wanted.record, "sha256": snapshot.sha256}:
         return True
-    raise SnapshotError(
+    raise ClusterError(
         f"{wanted.data_dir} holds the data of a member already: move {wanted.data_dir}/member away first, as a restore"
         " never overwrites data"
     )
 
 
-def command(wanted: Restore, run: RunCommand, target: str) -> tuple[list[str], str]:
+def command(wanted: Restore, snapshot: Snapshot, run: RunCommand, target: str) -> tuple[list[str], str]:
     """The command that restores, with the options that the program at hand knows, and a warning or "".
 
-    :raises SnapshotError: when no program is there, or it cannot raise the revision though it is wanted
+    :raises ClusterError: when no program is there, or it cannot raise the revision though it is wanted
     """
     for program in wanted.programs:
         path = shutil.which(program)
@@ -221,14 +216,14 @@ def command(wanted: Restore, run: RunCommand, target: str) -> tuple[list[str], s
                     " take old revisions for new ones"
                 )
         if warning and wanted.bump:
-            raise SnapshotError(
+            raise ClusterError(
                 f"{warning}; give programs of a newer release, or leave out bump_revision (etcd_restore_bump_revision)"
             )
         arguments = [
             path,
             "snapshot",
             "restore",
-            wanted.snapshot,
+            snapshot.path,
             f"--data-dir={target}",
             f"--name={wanted.name}",
             f"--initial-cluster={wanted.initial_cluster}",
@@ -237,7 +232,7 @@ def command(wanted: Restore, run: RunCommand, target: str) -> tuple[list[str], s
             *bump,
         ]
         return arguments, warning and f"{warning}: restart them"
-    raise SnapshotError(
+    raise ClusterError(
         f"none of {', '.join(wanted.programs)} is there to restore a snapshot with: install etcd's programs, or name"
         " one in programs"
     )
@@ -252,11 +247,11 @@ def restore(wanted: Restore, snapshot: Snapshot, run: RunCommand) -> str:
     try:
         owner = os.stat(wanted.data_dir)
         shutil.rmtree(target, ignore_errors=True)
-        arguments, warning = command(wanted, run, target)
+        arguments, warning = command(wanted, snapshot, run, target)
         code, out, errors = run(arguments)
         if code != 0:
             last = (errors.strip() or out.strip()).splitlines()[-1:]
-            raise SnapshotError(f"the restore of {wanted.snapshot} failed: {printable(' '.join(last))}; see its output")
+            raise ClusterError(f"the restore of {snapshot.path} failed: {printable(' '.join(last))}; see its words")
         record = json.dumps({**wanted.record, "sha256": snapshot.sha256}, sort_keys=True).encode()
         files.write(os.path.join(wanted.data_dir, _RECORD), record, 0o600, (owner.st_uid, owner.st_gid))
         for folder, _folders, names in os.walk(target):
@@ -265,7 +260,7 @@ def restore(wanted: Restore, snapshot: Snapshot, run: RunCommand) -> str:
         os.rename(os.path.join(target, "member"), os.path.join(wanted.data_dir, "member"))
         shutil.rmtree(target, ignore_errors=True)
     except OSError as error:
-        raise SnapshotError(
+        raise ClusterError(
             f"{wanted.data_dir} cannot be made: {os.strerror(error.errno or 0).lower()}; run as root, with the"
             " directory there"
         ) from error
@@ -282,7 +277,6 @@ def parse_restore(params: t.Mapping[str, t.Any]) -> Restore:
             f"name {printable(params['name'])!r} is not in initial_cluster ({', '.join(sorted(members))}); add it there"
         )
     return Restore(
-        snapshot=params["path"],
         data_dir=params["data_dir"],
         name=params["name"],
         initial_cluster=",".join(f"{name}={url}" for name, url in sorted(members.items())),

@@ -6,18 +6,17 @@
 
 from __future__ import annotations
 
-import base64
 import typing as t
 
 from .._http import Reply
 from .._http_errors import ClusterError, HttpError
-from .client import EtcdClient, Fields, passing
+from .client import EtcdClient, Fields, b64, passing
 from .refusal import EtcdError, refusal, unavailable
 
 
 def watch_body(key: bytes, revision: int) -> dict[str, t.Any]:
     """The body of a watch of one key, from a revision on."""
-    return {"create_request": {"key": base64.b64encode(key).decode("ascii"), "start_revision": str(revision)}}
+    return {"create_request": {"key": b64(key), "start_revision": str(revision)}}
 
 
 class EtcdStreamClient(EtcdClient):
@@ -50,7 +49,7 @@ class EtcdStreamClient(EtcdClient):
         if self._username and not self._authenticated:
             self._authenticate(url)
         headers = {"Authorization": self._token} if self._token else None
-        rows = self._client(url).rows(f"/v3{path}", body, headers=headers, silence=silence)
+        rows = self._clients[url].rows(f"/v3{path}", body, headers=headers, silence=silence)
         if isinstance(rows, Reply):
             raise refusal(rows)
         for row in rows:

@@ -119,6 +119,13 @@ def describe_machine(machine: Machine) -> dict[str, t.Any]:
     return {**machine._asdict(), "metadata": dict(machine.metadata), "warnings": list(machine.warnings)}
 
 
+def with_names(text: str, machines: t.Iterable[Machine]) -> str:
+    """A text of fleetd in which machines are called as people know them."""
+    for machine in machines:
+        text = text.replace(machine.id, machine.name or machine.id[:8])
+    return text
+
+
 def fleet_client(params: t.Mapping[str, t.Any]) -> FleetClient:
     """The client for the parameters of C(FLEET_ARGUMENTS)."""
     return FleetClient(

@@ -19,7 +19,7 @@ from .._http import Deadline, check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .._unit.events import Events, wait_until_up
 from .._unit.records import Machine
-from .client import FleetClient, describe_machine, fleet_client
+from .client import FleetClient, describe_machine, fleet_client, with_names
 
 MACHINE_ID = "/etc/machine-id"
 # as fleet's API has it
@@ -78,13 +78,6 @@ def after(machine: Machine, todo: Plan) -> Machine:
     metadata = {key: value for key, value in {**machine.metadata, **todo.metadata}.items() if value}
     draining = machine.draining if todo.drain is None else todo.drain
     return machine._replace(metadata=metadata, draining=draining)
-
-
-def with_names(text: str, machines: t.Iterable[Machine]) -> str:
-    """A text of fleetd in which machines are called as people know them."""
-    for machine in machines:
-        text = text.replace(machine.id, machine.name or machine.id[:8])
-    return text
 
 
 def own_id(path: str = MACHINE_ID) -> str:

@@ -46,7 +46,7 @@ from .._unit.progress import (
 )
 from .._unit.quadlet import quadlet_options
 from .._unit.records import NO_IMAGE, Machine, Unit, UnitState
-from .client import FleetClient, describe, fleet_client
+from .client import FleetClient, describe, fleet_client, with_names
 
 if t.TYPE_CHECKING:
     from ansible.module_utils.basic import AnsibleModule
@@ -66,10 +66,6 @@ _CURES = {
 _MOST_TOLD = 5
 # of its journal, when a unit does not come up: systemd's own words of some tries, and what the program said in them
 _JOURNAL_LINES = 20
-
-
-class WaitError(ClusterError):
-    """Units that did not come to the state asked for."""
 
 
 @dataclass(frozen=True)
@@ -325,7 +321,7 @@ def wait(client: FleetClient, actions: t.Sequence[Action], seconds: float) -> Ob
 
     :param seconds: how long it may take until one more is there, or a global one on one more machine
     :returns: what was seen of all of them, of each when it was there
-    :raises WaitError: when none gets there in time, or systemd has given up on one
+    :raises ClusterError: when none gets there in time, or systemd has given up on one
     """
     deadline = Deadline(seconds)
     furthest: dict[str, int] = {}
@@ -348,7 +344,7 @@ def wait(client: FleetClient, actions: t.Sequence[Action], seconds: float) -> Ob
         if not pending:
             return Observation(units, [state for own in states.values() for state in own], ())
         if deadline.passed:
-            raise WaitError(_too_late(client, {action.name: steps[action.name] for action in pending}, seconds))
+            raise ClusterError(_too_late(client, {action.name: steps[action.name] for action in pending}, seconds))
         if events is None:
             _try_again(client, pending, steps)
             # what changes between this look and the stream's beginning is seen by the next look, at once
@@ -377,7 +373,7 @@ def _is_over(client: FleetClient, action: Action, step: Progress, left: float | 
     """Whether there is nothing more to wait for.
 
     :param left: seconds until an end that the step tells of counts; None when it is none
-    :raises WaitError: for an end that is not what was asked for
+    :raises ClusterError: for an end that is not what was asked for
     """
     if step.kind == DONE or (step.kind == ENDED and action.kind == "none"):
         return True
@@ -386,12 +382,14 @@ def _is_over(client: FleetClient, action: Action, step: Progress, left: float | 
     if step.kind == ENDED:
         return True
     if step.kind != UNPLACED:
-        raise WaitError(f"{_told(client, [step])} ({client.endpoint}){_last_words(client, action.name, step.machine)}")
+        raise ClusterError(
+            f"{_told(client, [step])} ({client.endpoint}){_last_words(client, action.name, step.machine)}"
+        )
     # While a machine is away, the others get their new version.
     if action.before is not None and action.before.has_no_place:
         return True
     cure = next((cure for words, cure in _CURES.items() if words in step.text), _CURES[""])
-    raise WaitError(f"{_told(client, [step])}; {cure}")
+    raise ClusterError(f"{_told(client, [step])}; {cure}")
 
 
 def _told(client: FleetClient, steps: t.Collection[Progress]) -> str:
@@ -402,8 +400,7 @@ def _told(client: FleetClient, steps: t.Collection[Progress]) -> str:
 def _with_names(client: FleetClient, text: str, most: int) -> str:
     """The text, of so many characters, with names of hosts in place of machine ids."""
     with suppress(ClusterError):  # what has happened is told in any case
-        for one in client.machines() if re.search("machine [0-9a-f]{32}", text) else ():
-            text = text.replace(one.id, one.name or one.id[:8])
+        text = with_names(text, client.machines() if re.search("machine [0-9a-f]{32}", text) else ())
     return printable(text, most)
 
 

@@ -156,7 +156,7 @@ def test_nothing_is_sent_when_the_deadline_has_passed(serve):
 
 def test_a_stream_that_lasts_longer_than_all_requests_may_names_the_option_for_it(serve):
     server = serve(Exchange("POST", "/", {}, answer=b"a\nb\n"))
-    rows = HttpClient(server.url, deadline=Deadline(0.5)).rows("/", {})
+    rows = HttpClient(server.url, deadline=Deadline(0.5)).rows("/", {}, silence=10)
     assert next(rows) == b"a"
     time.sleep(0.5)
     with pytest.raises(HttpError, match=r"within 0\.5 s; check that it is healthy, or raise timeout"):

@@ -90,7 +90,7 @@ def test_a_look_that_the_deadline_cuts_short_does_not_hide_what_is_wrong(monkeyp
     def look(*_arguments):
         seconds, reason = next(answers)
         time.sleep(seconds)
-        return None, reason
+        raise _etcd_cluster.ClusterError(reason)
 
     monkeypatch.setattr(_etcd_cluster, "look", look)
     params = dict.fromkeys(("ca_cert", "client_cert", "client_key", "username", "password"))
@@ -130,8 +130,9 @@ def test_the_whole_module(serve, run_module):
     assert (found["joined"], found["leader"], found["version"]) == (True, True, "3.6.14")
 
 
-def test_the_leader_restarts_last():
-    result = etcd_cluster_info.more(view(), [], {"details": False, "hash": False}, None)
+def test_the_leader_restarts_last(monkeypatch):
+    monkeypatch.setattr(etcd_cluster_info, "judge", lambda *_arguments, **_options: (view(), []))
+    result = etcd_cluster_info.ask_cluster(dict.fromkeys(("members", "others", "wait", "details", "hash")), None)
     assert (result["leader"], result["restart_order"]) == ("core-01", ["core-02", "core-03", "core-01"])
 
 

@@ -22,7 +22,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.refusal imp
     EtcdUncertain,
 )
 from ansible_collections.flotilla.cluster.plugins.module_utils._http import Reply
-from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import HttpError, OptionError
+from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import HttpError
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import ANY, Exchange
 
 
@@ -70,11 +70,6 @@ def test_status_of_one_member(serve):
     assert (status.db_size, status.revision, status.raft_term, status.leader) == (20480, 41, 3, 0)
 
 
-def test_an_endpoint_that_is_not_one_of_the_clients_is_refused():
-    with pytest.raises(OptionError, match="is not one of the endpoints"):
-        EtcdClusterClient(["http://127.0.0.1:1"]).status("http://127.0.0.1:2")
-
-
 def test_put_and_delete(serve):
     key = base64.b64encode(b"/k").decode()
     put = {"request_put": {"key": key, "value": "AP8=", "lease": "9"}}
@@ -85,22 +80,6 @@ def test_put_and_delete(serve):
     client = EtcdClient([server.url])
     assert client.txn([], [_etcd.request_put(b"/k", b"\x00\xff", lease=9)]).revision == 5
     client.delete(b"/k", b"/k")
-
-
-def test_the_other_branch_of_a_transaction(serve):
-    server = serve(
-        post(
-            "/kv/txn",
-            {
-                "header": {"revision": "5"},
-                "responses": [{"response_range": {"kvs": [{"key": "aw==", "value": "dg=="}]}}],
-            },
-        )
-    )
-    compare = _etcd.unmodified(b"k", 1)
-    result = EtcdClient([server.url]).txn([compare], [_etcd.request_put(b"k", b"x")], [_etcd.request_range(b"k")])
-    assert result.succeeded is False
-    assert result.ranges[0].kvs[0].value == b"v"
 
 
 @pytest.mark.parametrize("trouble", [{"hang_up": True}, {"status": 503, "answer": {"code": 14, "message": "x"}}])
