@@ -351,7 +351,7 @@ def stop(module: AnsibleModule, findings: t.Sequence[Finding], **more: t.Any) ->
     bad = [one for one in findings if one.severity in SEVERITIES[module.params["fail_on"]]]
     if bad:
         module.fail_json(
-            msg="; ".join(one.sentence() for one in bad), findings=[one.as_dict() for one in findings], **more
+            msg="; ".join(one.sentence() for one in bad), findings=[one._asdict() for one in findings], **more
         )
 
 
@@ -392,9 +392,9 @@ def render_many(module: AnsibleModule, request: cloud.Request) -> dict[str, t.An
         done.append((machine, own, rendered))
     if len(done) < len(module.params["machines"]):
         errors = [one for one in findings if one.severity == ERROR]
-        module.fail_json(msg=sentences(errors), findings=[one.as_dict() for one in findings])
+        module.fail_json(msg=sentences(errors), findings=[one._asdict() for one in findings])
     stop(module, findings)
-    result: dict[str, t.Any] = {"findings": [one.as_dict() for one in findings], "machines": {}, "files_changed": []}
+    result: dict[str, t.Any] = {"findings": [one._asdict() for one in findings], "machines": {}, "files_changed": []}
     differences: list[dict[str, str]] = []
     plans = write(module, ((rendered, own, machine["dest"]) for machine, own, rendered in done))
     for (machine, own, rendered), plan in zip(done, plans):
@@ -421,11 +421,11 @@ def render(
     try:
         rendered = cloud.render_checked(checked, request, params["secret_files"], document)
     except cloud.CloudConfigError as error:
-        module.fail_json(msg=str(error), findings=[one.as_dict() for one in error.findings])
+        module.fail_json(msg=str(error), findings=[one._asdict() for one in error.findings])
     stop(module, rendered.findings)
     secret = is_secret(module, rendered)
     result = {"changed": False, **cloud.described(rendered, request, secret)}
-    result["findings"] = [one.as_dict() for one in rendered.findings]
+    result["findings"] = [one._asdict() for one in rendered.findings]
     if params["dest"]:
         [plan] = write(module, [(rendered, request, params["dest"])])
         result.update(changed=bool(plan.paths), files_changed=[os.path.join(params["dest"], one) for one in plan.paths])
@@ -504,27 +504,24 @@ def main() -> None:
         module.exit_json(**render_many(module, request))
     document = read_document(module)
     more: dict[str, t.Any] = {}
-    # only CoreOS's agent puts addresses in by itself
-    leave = request.addresses is None and params["format"] in (None, "coreos")
-    addresses = None if leave else request.addresses or {}
     if document is None:
-        checked = lint.check_data(params["config"], addresses=addresses, allow_secrets=request.allow_secrets)
+        checked = lint.check_data(params["config"], addresses=request.known, allow_secrets=request.allow_secrets)
     else:
         if params["migrate"]:
             try:
                 migrated = cloud.migrate(document)
             except cloud.CloudConfigError as error:
-                module.fail_json(msg=str(error), findings=[one.as_dict() for one in error.findings])
+                module.fail_json(msg=str(error), findings=[one._asdict() for one in error.findings])
             more = {"migrated": migrated.document, "changes": migrated.changes}
             document = migrated.document.encode("utf-8", "surrogatepass")
-        checked = lint.check_text(document, addresses=addresses, allow_secrets=request.allow_secrets)
+        checked = lint.check_text(document, addresses=request.known, allow_secrets=request.allow_secrets)
         more["config"] = checked.data
     if params["format"]:
         module.exit_json(**{**render(module, checked, request, document), **more})
     if not params["migrate"]:
         # what is left after a migration is for the reader of its report
         stop(module, checked.findings, **more)
-    module.exit_json(changed=False, findings=[one.as_dict() for one in checked.findings], **more)
+    module.exit_json(changed=False, findings=[one._asdict() for one in checked.findings], **more)
 
 
 if __name__ == "__main__":

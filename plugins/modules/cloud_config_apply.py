@@ -183,11 +183,8 @@ def write_keys(home: str, lines: t.Iterable[str], owner: tuple[int, int]) -> Non
 def read_accounts(names: t.Iterable[str]) -> dict[str, apply.Account]:
     """Those of the users that exist."""
     hashes: dict[str, str] = {}
-    try:
-        with open("/etc/shadow", encoding="utf-8", errors="replace") as stream:
-            hashes = dict(line.split(":", 2)[:2] for line in stream if line.count(":") > 1)
-    except OSError:
-        hashes = {}
+    with contextlib.suppress(OSError), open("/etc/shadow", encoding="utf-8", errors="replace") as stream:
+        hashes = dict(line.split(":", 2)[:2] for line in stream if line.count(":") > 1)
     accounts = {}
     for name in names:
         try:
@@ -309,7 +306,7 @@ def main() -> None:
     if not any(one.severity == ERROR for one in findings):
         model = models.build(lint.substitute(checked.data, params["addresses"]), params["addresses"])
         findings += cloud.network_problems(model) + cloud.cluster_problems(checked.data, cluster)
-    said = [one.as_dict() for one in findings]
+    said = [one._asdict() for one in findings]
     errors = [one.sentence() for one in findings if one.severity == ERROR]
     if errors:
         module.fail_json(msg="; ".join(errors), findings=said)

@@ -47,12 +47,7 @@ def address_problems(addresses: t.Mapping[str, t.Any]) -> list[Finding]:
         if name not in schema.VARIABLES:
             allowed = ", ".join(schema.VARIABLES)
             findings.append(_error("address", path, f"is no variable of a cloud-config; allowed are {allowed}"))
-            continue
-        try:
-            version = ipaddress.ip_address(str(value)).version if value else int(name[-1])
-        except ValueError:
-            version = 0
-        if version != int(name[-1]):
+        elif value and models.ip_version(str(value)) != int(name[-1]):
             findings.append(_error("address", path, f"is {shown(value)}; give an IPv{name[-1]} address"))
     return findings
 
@@ -60,51 +55,41 @@ def address_problems(addresses: t.Mapping[str, t.Any]) -> list[Finding]:
 def not_expressible(model: Model, data: t.Mapping[str, t.Any], format_: str) -> list[Finding]:
     """What a dialect cannot say, so that nothing is dropped without a word."""
     judges = {"coreos": _not_coreos, "ignition": _not_ignition, "cloud-init": _not_cloud_init}
-    return [Finding("not-expressible", *rest) for rest in judges[format_](model, data)]
+    return [Finding("not-expressible", severity, 0, key, text) for severity, key, text in judges[format_](model, data)]
 
 
-_Rest = tuple[str, int, str, str]  # a finding without its rule
+_Rest = tuple[str, str, str]  # severity, key and message
 _EMPTY_RUN = "holds a path below /run, which is empty again after"
 
 
 def _not_coreos(model: Model, data: t.Mapping[str, t.Any]) -> t.Iterator[_Rest]:
     for key in ("links", "directories", "filesystems", "groups", "packages"):
         if data.get(key):
-            yield ERROR, 0, key, "has no place in a CoreOS cloud-config; render another format, or leave it out"
+            yield ERROR, key, "has no place in a CoreOS cloud-config; render another format, or leave it out"
     for number, file in enumerate(model.files):
         if file.path.startswith("/usr/"):
             where = f"write_files[{number}].path"
-            yield ERROR, 0, where, f"is {file.path}; /usr cannot be written on CoreOS and Flatcar; use /etc or /opt"
+            yield ERROR, where, f"is {file.path}; /usr cannot be written on CoreOS and Flatcar; use /etc or /opt"
 
 
 def _runtime_units(model: Model, format_: str) -> t.Iterator[_Rest]:
     for number, unit in enumerate(model.units):
         if unit.runtime:
-            yield (
-                INFO,
-                0,
-                f"coreos.units[{number}].runtime",
-                f"is not known to {format_}; the unit stays after a reboot",
-            )
+            yield INFO, f"coreos.units[{number}].runtime", f"is not known to {format_}; the unit stays after a reboot"
 
 
 def _not_ignition(model: Model, data: t.Mapping[str, t.Any]) -> t.Iterator[_Rest]:
     yield from _runtime_units(model, "ignition")
     if data.get("packages"):
-        yield ERROR, 0, "packages", "has no place in Ignition, whose systems bring no package manager"
+        yield ERROR, "packages", "has no place in Ignition, whose systems bring no package manager"
     for number, unit in enumerate(model.units):
         if unit.command and unit.command not in ("start", "restart"):
             where = f"coreos.units[{number}].command"
-            yield WARNING, 0, where, f"is {unit.command}, and Ignition runs before any unit does"
+            yield WARNING, where, f"is {unit.command}, and Ignition runs before any unit does"
     if any(file.path.startswith("/run/") for file in model.files):
-        yield ERROR, 0, "write_files", f"{_EMPTY_RUN} Ignition has run"
+        yield ERROR, "write_files", f"{_EMPTY_RUN} Ignition has run"
     if any(file.path.startswith("/usr/") for file in model.files):
-        yield (
-            WARNING,
-            0,
-            "write_files",
-            "holds a path below /usr, which is read-only on Flatcar; it is for other systems",
-        )
+        yield WARNING, "write_files", "holds a path below /usr, which is read-only on Flatcar; it is for other systems"
 
 
 def _not_cloud_init(model: Model, data: t.Mapping[str, t.Any]) -> t.Iterator[_Rest]:
@@ -112,9 +97,9 @@ def _not_cloud_init(model: Model, data: t.Mapping[str, t.Any]) -> t.Iterator[_Re
     for number, unit in enumerate(data.get("coreos", {}).get("units", ())):
         if unit["name"] in schema.FLATCAR_UNITS and lint.is_missing(data, unit):
             message = f"starts {unit['name']}, which only Flatcar brings; leave it out, or give its content"
-            yield WARNING, 0, f"coreos.units[{number}]", message
+            yield WARNING, f"coreos.units[{number}]", message
     if any(file.path.startswith("/run/") for file in model.files):
-        yield ERROR, 0, "write_files", f"{_EMPTY_RUN} the first boot, and cloud-init writes it only then"
+        yield ERROR, "write_files", f"{_EMPTY_RUN} the first boot, and cloud-init writes it only then"
 
 
 def network_problems(model: Model) -> list[Finding]:
@@ -140,7 +125,7 @@ def _address_problems(one: models.Interface, seen: dict[str, str]) -> t.Iterator
             yield "addresses", f"holds {ip}, which {seen[ip]} has already"
         seen[ip] = one.key
     for key, value in (("gateway", one.gateway), *(("dns", server) for server in one.dns)):
-        if value and not _address(value):
+        if value and not models.ip_version(value):
             yield key, f"is {shown(value)}; give an IP address"
     if one.dhcp and one.addresses:
         yield "dhcp", "excludes addresses; keep one of them"
@@ -155,14 +140,6 @@ def _layer_problems(one: models.Interface, networks: t.Sequence[models.Interface
         yield "vlan_id", f"is {one.vlan_id}; give 1 to 4094"
     if one.vlan_id and one.vlan_link not in {other.name for other in networks if other.name}:
         yield "vlan_link", f"is {one.vlan_link!r}; name the interface that the VLAN is on"
-
-
-def _address(text: str) -> bool:
-    try:
-        ipaddress.ip_address(text)
-    except ValueError:
-        return False
-    return True
 
 
 def network_place_problems(model: Model, request: Request) -> list[Finding]:
@@ -262,6 +239,11 @@ class Request(t.NamedTuple):
     allow_secrets: bool = False
     stub_url: str = ""
 
+    @property
+    def known(self) -> t.Mapping[str, str] | None:
+        """Addresses to put in; None leaves variables to an agent, which no other format has."""
+        return {} if self.addresses is None and self.format != "coreos" else self.addresses
+
 
 def render(config: t.Any, request: Request, extra_files: t.Sequence[t.Mapping[str, t.Any]] = ()) -> Rendered:
     """Check a description and render it.
@@ -271,7 +253,7 @@ def render(config: t.Any, request: Request, extra_files: t.Sequence[t.Mapping[st
     :raises CloudConfigError: with all errors
     """
     return render_checked(
-        lint.check_data(config, addresses=_known(request), allow_secrets=request.allow_secrets), request, extra_files
+        lint.check_data(config, addresses=request.known, allow_secrets=request.allow_secrets), request, extra_files
     )
 
 
@@ -281,13 +263,6 @@ class CloudConfigError(Exception):
     def __init__(self, findings: t.Sequence[Finding]) -> None:
         self.findings = list(findings)
         super().__init__("; ".join(finding.sentence() for finding in self.findings if finding.severity == ERROR))
-
-
-def _known(request: Request) -> t.Mapping[str, str] | None:
-    """Addresses to put in; None leaves variables to an agent, which no other format has."""
-    if request.addresses is not None or request.format == "coreos":
-        return request.addresses
-    return {}
 
 
 def render_checked(
@@ -301,7 +276,7 @@ def render_checked(
     :param document: what was checked; the format coreos keeps its comments
     :raises CloudConfigError: with all errors
     """
-    addresses = _known(request)
+    addresses = request.known
     findings = [*checked.findings, *address_problems(addresses or {})]
     _stop(findings)
     data = checked.data if addresses is None else lint.substitute(checked.data, addresses)
@@ -358,13 +333,10 @@ def _documents(data: dict[str, t.Any], model: Model, request: Request, resolved:
 
 
 class Migrated(t.NamedTuple):
-    """An old document in today's spelling, what was done to it, and what is left to do. C(kept): comments are there."""
+    """An old document in today's spelling, and what was done to it."""
 
     document: str
-    data: dict[str, t.Any]
     changes: list[dict[str, t.Any]]
-    remaining: list[Finding]
-    kept: bool
 
 
 _FIXED = ("hyphenated-key", "unquoted-octal", "unquoted-boolean", "enable-race", "duplicate-ssh-key", "header",
@@ -387,11 +359,6 @@ def migrate(document: bytes) -> Migrated:
     text = trees.unwrap(document).text
     data = _repaired(checked)
     edited = _edited(text, checked)
-    again = lint.check_text(edited.encode("utf-8", "surrogatepass"))
-    kept = _same(again, data)
-    if not kept:
-        edited = renderers.coreos(data, models.build({}), resolved=False)
-        again = lint.check_text(edited.encode("utf-8", "surrogatepass"))
     changes = [
         {"rule": one.rule, "line": one.line, "key": one.key, "message": one.message}
         for one in checked.findings
@@ -401,9 +368,10 @@ def migrate(document: bytes) -> Migrated:
         changes.insert(
             0, {"rule": "wrapping", "line": 0, "key": "", "message": f"was opened: {', '.join(checked.wrapping)}"}
         )
-    if not kept:
-        changes.append({key: value for key, value in _rewritten(text).as_dict().items() if key != "severity"})
-    return Migrated(edited, data, changes, again.findings, kept)
+    if not _same(lint.check_text(edited.encode("utf-8", "surrogatepass")), data):
+        edited = renderers.coreos(data, models.build({}), resolved=False)
+        changes.append({key: value for key, value in _rewritten(text)._asdict().items() if key != "severity"})
+    return Migrated(edited, changes)
 
 
 def _same(checked: Checked, data: t.Mapping[str, t.Any]) -> bool:

@@ -61,8 +61,7 @@ class _Rules:
     def __init__(self, walker: Walker, data: dict[str, t.Any], neutral: bool) -> None:
         self.walker, self.data, self.neutral = walker, data, neutral
         self.say = walker.say
-        coreos = data.get("coreos")
-        self.coreos: dict[str, t.Any] = coreos if isinstance(coreos, dict) else {}
+        self.coreos: dict[str, t.Any] = data.get("coreos", {})
 
     def run(self) -> None:
         self.names()
@@ -82,29 +81,17 @@ class _Rules:
 
     def names(self) -> None:
         """Every entry has a name, and no two have the same."""
-        for listed, key in schema.NAMES.items():
-            if listed == "coreos.units.drop_ins":
-                groups = [
-                    (
-                        f"{path}.drop_ins",
-                        [(f"{path}.drop_ins[{n}]", d) for n, d in enumerate(unit.get("drop_ins") or [])],
-                    )
-                    for path, unit in self.entries("coreos.units")
-                ]
-            else:
-                groups = [(listed, self.entries(listed))]
-            for _group, entries in groups:
-                self._named(listed, key, entries)
+        for listed, (what, key) in schema.NAMES.items():
+            self._named(self.entries(listed), what, key)
+        for path, unit in self.entries("coreos.units"):
+            self._named(_drop_ins(path, unit), "drop-in", "name")
 
-    def _named(self, listed: str, key: str, entries: list[tuple[str, dict[str, t.Any]]]) -> None:
-        what = {"coreos.units": "unit", "coreos.units.drop_ins": "drop-in", "write_files": "file"}.get(
-            listed, listed.rstrip("s")
-        )
+    def _named(self, entries: list[tuple[str, dict[str, t.Any]]], what: str, key: str) -> None:
         seen: dict[str, str] = {}
         for path, entry in entries:
             name = entry.get(key)
             if not name:
-                if (listed == "networks" and entry.get("mac")) or entry.get("format") == "swap":
+                if entry.get("mac") or entry.get("format") == "swap":
                     continue
                 self.say("missing-name", ERROR, path, f"has no {key}, so it would be passed over; give one")
                 continue
@@ -117,9 +104,7 @@ class _Rules:
 
     def sections(self) -> None:
         for name, section in schema.SECTIONS.items():
-            if name not in self.coreos:
-                continue
-            if section.deprecated:
+            if name in self.coreos and section.deprecated:
                 self.say("deprecated", WARNING, f"coreos.{name}", section.deprecated)
         for name in ("etcd", "etcd2"):
             self._etcd(f"coreos.{name}", self.coreos.get(name) or {})
@@ -185,8 +170,8 @@ class _Rules:
 
     def _unit(self, path: str, name: str, unit: dict[str, t.Any]) -> None:
         suffix = name.rpartition(".")[2]
-        for number, drop_in in enumerate(unit.get("drop_ins") or []):
-            inner = f"{path}.drop_ins[{number}]"
+        for inner, drop_in in _drop_ins(path, unit):
+            self._unit_text(f"{inner}.content", drop_in.get("content"), name)
             if not drop_in.get("content"):
                 self.say("missing-content", ERROR, inner, "has no content; give it, or leave the drop-in out")
             if drop_in.get("name") and not re.fullmatch(r"[A-Za-z0-9:_.@-]+\.conf", drop_in["name"]):
@@ -216,8 +201,6 @@ class _Rules:
                 " content",
             )  # fmt: skip
         self._unit_text(f"{path}.content", unit.get("content"), name)
-        for number, drop_in in enumerate(unit.get("drop_ins") or []):
-            self._unit_text(f"{path}.drop_ins[{number}].content", drop_in.get("content"), name)
 
     def _unit_text(self, path: str, content: str | None, name: str) -> None:
         for line in (content or "").splitlines():
@@ -323,6 +306,10 @@ class _Rules:
                     break
 
 
+def _drop_ins(path: str, unit: t.Mapping[str, t.Any]) -> list[tuple[str, dict[str, t.Any]]]:
+    return [(f"{path}.drop_ins[{number}]", one) for number, one in enumerate(unit.get("drop_ins") or [])]
+
+
 def is_missing(data: t.Mapping[str, t.Any], unit: t.Mapping[str, t.Any]) -> bool:
     """Whether a unit is to be started and nothing in the data brings it: no content, no file, no package."""
     name = str(unit.get("name"))
@@ -381,48 +368,24 @@ def _leaves(value: t.Any, wanted: t.Any, path: str = "") -> t.Iterator[tuple[str
         yield path, wanted if isinstance(wanted, Key) else None, value
 
 
-def variable_findings(
-    walker_lines: t.Mapping[str, int], data: t.Any, known: t.Mapping[str, str] | None
-) -> list[Finding]:
+def _check_variables(walker: Walker, data: t.Any, known: t.Mapping[str, str] | None) -> None:
     """Address variables that stay what they are. C(known) None: the machine's own agent will replace them."""
-    findings = []
     for path, _key, text in _leaves(data, None):
-        for match in _VARIABLE.finditer(text):
-            escaped, open_, side, version, close = match.groups()
+        for escaped, open_, side, version, close in _VARIABLE.findall(text):
             name = f"{side}_ipv{version}"
-            line = walker_lines.get(path, 0)
+            if escaped:
+                continue
             if open_ and close:
-                if not escaped:
-                    findings.append(
-                        Finding(
-                            "braced-variable",
-                            WARNING,
-                            line,
-                            path,
-                            f"holds ${{{name}}}, which nothing replaces; write ${name}",
-                        )
-                    )
-            elif not escaped and known is not None and not known.get(name):
-                findings.append(
-                    Finding(
-                        "unresolved-variable",
-                        ERROR,
-                        line,
-                        path,
-                        f"holds ${name}, and that address is not known; give it, as an empty one would be put there",
-                    )
+                walker.say(
+                    "braced-variable", WARNING, path, f"holds ${{{name}}}, which nothing replaces; write ${name}"
                 )
-    return findings
+            elif known is not None and not known.get(name):
+                message = f"holds ${name}, and that address is not known; give it, as an empty one would be put there"
+                walker.say("unresolved-variable", ERROR, path, message)
 
 
 def substitute(data: t.Any, known: t.Mapping[str, str]) -> t.Any:
     """The data with addresses in place of their variables; C(\\$private_ipv4) stays as C($private_ipv4)."""
-    if isinstance(data, dict):
-        return {key: substitute(value, known) for key, value in data.items()}
-    if isinstance(data, list):
-        return [substitute(item, known) for item in data]
-    if not isinstance(data, str) or "_ipv" not in data:
-        return data
 
     def put(match: t.Match[str]) -> str:
         escaped, open_, side, version, close = match.groups()
@@ -431,7 +394,7 @@ def substitute(data: t.Any, known: t.Mapping[str, str]) -> t.Any:
         name = f"${side}_ipv{version}"
         return (name if escaped else known.get(name[1:], "")) + close
 
-    return _VARIABLE.sub(put, data)
+    return tree.replaced(data, _VARIABLE, put)
 
 
 def check_tree(
@@ -446,7 +409,8 @@ def check_tree(
     wanted = {**schema.DOCUMENT, **(schema.EXTENSIONS if neutral else {})}
     data = walker.read(root, wanted, "") or {}
     _Rules(walker, data, neutral).run()
-    findings = walker.findings + variable_findings(walker.lines, data, addresses)
+    _check_variables(walker, data, addresses)
+    findings = walker.findings
     if allow_secrets:
         findings = [one._replace(severity=INFO) if one.rule == "secret" else one for one in findings]
     findings.sort(key=lambda one: (one.line, one.key, one.rule))
@@ -468,22 +432,15 @@ def check_text(
         }
         note = Finding("kind", INFO, 1, "", f"is {what[unwrapped.kind]}; there is nothing to check")
         return Checked([note], {}, {}, unwrapped.kind, unwrapped.wrapping)
-    first = unwrapped.text.split("\n", 1)[0]
-    if unwrapped.kind == "unknown":
-        header = Finding(
-            "header", ERROR, 1, "", f"begins with {shown(first, 30)}; its first line has to be {schema.HEADER}"
-        )
-        try:
-            rest = check_tree(tree.parse(unwrapped.text), addresses=addresses, allow_secrets=allow_secrets)
-        except DocumentError as error:
-            return Checked([header, _fatal(error)], {}, {}, "unknown", unwrapped.wrapping)
-        return rest._replace(findings=[header, *rest.findings], kind="unknown", wrapping=unwrapped.wrapping)
     try:
-        root = tree.parse(unwrapped.text)
-        checked = check_tree(root, addresses=addresses, allow_secrets=allow_secrets)
+        checked = check_tree(tree.parse(unwrapped.text), addresses=addresses, allow_secrets=allow_secrets)
     except DocumentError as error:
-        return Checked([_fatal(error)], {}, {}, "cloud-config", unwrapped.wrapping)
-    return checked._replace(wrapping=unwrapped.wrapping)
+        checked = Checked([_fatal(error)], {})
+    if unwrapped.kind == "unknown":
+        first = unwrapped.text.partition("\n")[0]
+        message = f"begins with {shown(first, 30)}; its first line has to be {schema.HEADER}"
+        checked.findings.insert(0, Finding("header", ERROR, 1, "", message))
+    return checked._replace(kind=unwrapped.kind, wrapping=unwrapped.wrapping)
 
 
 def check_data(config: t.Any, *, addresses: t.Mapping[str, str] | None = None, allow_secrets: bool = False) -> Checked:

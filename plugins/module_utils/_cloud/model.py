@@ -10,6 +10,7 @@ start from here, so that a machine gets the same files whichever way it was told
 
 from __future__ import annotations
 
+import ipaddress
 import re
 import typing as t
 
@@ -159,17 +160,13 @@ def _simple(path: str) -> str:
     return re.sub("/+", "/", path).rstrip("/") or "/"
 
 
-def _mode(text: str, default: int) -> int:
-    return int(text, 8) if text else default
-
-
 def _file(entry: t.Mapping[str, t.Any]) -> File:
     # the original hands the owner to chown, which leaves the group to whom it was written by
     owner, group = _owner(entry.get("owner", ""), "root")
     return File(
         path=_simple(entry["path"]),
         content=tree.decode_content(entry.get("content", ""), entry.get("encoding", "")),
-        mode=_mode(entry.get("permissions", ""), 0o644),
+        mode=int(entry.get("permissions") or "644", 8),
         owner=owner,
         group=group,
     )
@@ -177,7 +174,7 @@ def _file(entry: t.Mapping[str, t.Any]) -> File:
 
 def _directory(entry: t.Mapping[str, t.Any]) -> Directory:
     owner, group = _owner(entry.get("owner", ""))
-    return Directory(_simple(entry["path"]), _mode(entry.get("permissions", ""), 0o755), owner, group)
+    return Directory(_simple(entry["path"]), int(entry.get("permissions") or "755", 8), owner, group)
 
 
 def _unit(entry: t.Mapping[str, t.Any]) -> Unit:
@@ -244,12 +241,8 @@ def variable_text(value: t.Any) -> str:
 
 def section_variables(name: str, settings: t.Mapping[str, t.Any]) -> tuple[tuple[str, str], ...]:
     """Variables of a section in the original's order."""
-    variables = []
-    for key, what in schema.SECTIONS[name].keys.items():
-        text = variable_text(settings.get(key))
-        if text:
-            variables.append((what.env, text))
-    return tuple(variables)
+    texts = ((what.env, variable_text(settings.get(key))) for key, what in schema.SECTIONS[name].keys.items())
+    return tuple((variable, text) for variable, text in texts if text)
 
 
 def build(data: t.Mapping[str, t.Any], addresses: t.Mapping[str, str] | None = None) -> Model:
@@ -381,6 +374,14 @@ def settled(model: Model, ours: t.Iterable[File]) -> list[File]:
 
 
 # --- networks -----------------------------------------------------------------------------------------------------
+
+
+def ip_version(text: str) -> int:
+    """4 or 6; 0 for what is no address."""
+    try:
+        return ipaddress.ip_address(text).version
+    except ValueError:
+        return 0
 
 
 def network_units(networks: t.Sequence[Interface]) -> list[Unit]:

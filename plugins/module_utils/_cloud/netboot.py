@@ -192,21 +192,14 @@ def lease_address(machine: Machine) -> str:
     machine keeps using DHCP, and it is the machine's address.
     """
     if not machine.networks:
-        return machine.address if _version(machine.address) == 4 else ""
+        return machine.address if models.ip_version(machine.address) == 4 else ""
     own = next((one for one in machine.networks if as_mac(one.mac) == as_mac(machine.mac)), None)
     if own is not None and own.bond:
         own = next((one for one in machine.networks if one.bond_mode and one.name == own.bond), own)
     if own is not None and own.dhcp:
-        return machine.address if _version(machine.address) == 4 else ""
+        return machine.address if models.ip_version(machine.address) == 4 else ""
     addresses = [str(ipaddress.ip_interface(one).ip) for one in (own.addresses if own else ())]
-    return next((one for one in addresses if _version(one) == 4), "")
-
-
-def _version(text: str) -> int:
-    try:
-        return ipaddress.ip_address(text).version
-    except ValueError:
-        return 0
+    return next((one for one in addresses if models.ip_version(one) == 4), "")
 
 
 def asset(url: str, sha256: str) -> str:
@@ -226,12 +219,12 @@ def _subnet_problems(server: Server) -> t.Iterator[str]:
             " such as 192.0.2.0/24"
         )
         return
-    if _version(server.address) != 4 or ipaddress.IPv4Address(server.address) not in subnet:
+    if models.ip_version(server.address) != 4 or ipaddress.IPv4Address(server.address) not in subnet:
         yield f"netboot_address is {server.address!r}: give the server's own address in netboot_subnet, {subnet}"
     if len(server.range) not in (0, 2):
         yield f"netboot_range has {len(server.range)} entries: give the first and the last address, or none"
     for address in server.range:
-        if _version(address) != 4 or ipaddress.IPv4Address(address) not in subnet:
+        if models.ip_version(address) != 4 or ipaddress.IPv4Address(address) not in subnet:
             yield f"netboot_range holds {address!r}: give addresses of netboot_subnet, {subnet}"
     if server.range and server.proxy:
         yield "netboot_range is given and netboot_dhcp is proxy: addresses are then another server's, so leave it out"

@@ -16,7 +16,7 @@ import re
 import typing as t
 
 from . import model as models
-from . import schema
+from . import schema, tree
 from .model import File, Interface, Model, Unit
 
 try:
@@ -58,24 +58,12 @@ def to_yaml(value: t.Any) -> str:
 # --- CoreOS -------------------------------------------------------------------------------------------------------
 
 
-def _keep_variables(value: t.Any) -> t.Any:
-    """Text that looks like a variable to the machine's agent, protected from it."""
-    if isinstance(value, dict):
-        return {key: _keep_variables(item) for key, item in value.items()}
-    if isinstance(value, list):
-        return [_keep_variables(item) for item in value]
-    if isinstance(value, str) and "_ipv" in value:
-        return re.sub(r"\$(?=(?:public|private)_ipv[46])", r"\\$", value)
-    return value
-
-
 def coreos(data: t.Mapping[str, t.Any], model: Model, resolved: bool = True) -> str:
     """A cloud-config for CoreOS and Flatcar, with underscores, whose agents write what it says.
 
     :param data: checked data
     :param resolved: variables were replaced; what looks like one is text
     """
-    known = {key: value for key, value in data.items() if key in schema.DOCUMENT and key != "coreos"}
     inner = dict(data.get("coreos", {}))
     for name, section in schema.SECTIONS.items():
         # the agent puts values into Environment="" as they are
@@ -84,19 +72,17 @@ def coreos(data: t.Mapping[str, t.Any], model: Model, resolved: bool = True) -> 
                 key: models.escape_environment(value) if isinstance(value, str) else value
                 for key, value in inner[name].items()
             }
-    units = [*inner.get("units", ()), *(_plain_unit(unit) for unit in models.network_units(model.networks))]
+    networks = ({"name": unit.name, "content": unit.content} for unit in models.network_units(model.networks))
+    units = [*inner.get("units", ()), *networks]
     if units:
         inner["units"] = units
-    ordered = {key: known[key] for key in schema.DOCUMENT if key in known}
+    ordered = {key: data[key] for key in schema.DOCUMENT if key in data and key != "coreos"}
     if inner:
         ordered["coreos"] = inner
     if resolved:
-        ordered = _keep_variables(ordered)
+        # what looks like a variable to the machine's agent is protected from it
+        ordered = tree.replaced(ordered, re.compile(r"\$(?=(?:public|private)_ipv[46])"), r"\\$")
     return f"{schema.HEADER}\n\n{to_yaml(ordered) if ordered else ''}"
-
-
-def _plain_unit(unit: Unit) -> dict[str, t.Any]:
-    return {"name": unit.name, "content": unit.content}
 
 
 # --- Ignition -----------------------------------------------------------------------------------------------------
@@ -116,15 +102,14 @@ def _ignition_file(file: File) -> dict[str, t.Any]:
     else:
         entry["overwrite"] = True
         entry["contents"] = _source(file.content)
-    if file.owner != "root":
-        entry["user"] = _account(file.owner)
-    if file.group != "root":
-        entry["group"] = _account(file.group)
-    return entry
+    return {**entry, **_owners(file)}
 
 
-def _account(name: str) -> dict[str, t.Any]:
-    return {"id": int(name)} if name.isdigit() else {"name": name}
+def _owners(one: File | models.Directory) -> dict[str, t.Any]:
+    names = {"user": one.owner, "group": one.group}
+    return {
+        key: {"id": int(name)} if name.isdigit() else {"name": name} for key, name in names.items() if name != "root"
+    }
 
 
 def _ignition_user(user: models.User) -> dict[str, t.Any]:
@@ -178,18 +163,9 @@ def mask_links(units: t.Iterable[Unit]) -> list[models.Link]:
 
 def escape_path(path: str) -> str:
     """A path as systemd names the unit that mounts it."""
-    words = [word for word in path.split("/") if word]
-    parts = []
-    for number, word in enumerate(words):
-        parts.append(
-            "".join(
-                char
-                if char.isascii() and (char.isalnum() or char in ":_" or (char == "." and (number or index)))
-                else "".join(f"\\x{byte:02x}" for byte in char.encode())
-                for index, char in enumerate(word)
-            )
-        )
-    return "-".join(parts) or "-"
+    inner = "/".join(filter(None, path.split("/"))).encode()
+    escaped = re.sub(rb"^\.|[^\w:./]", lambda match: b"\\x%02x" % match[0][0], inner)
+    return escaped.decode().replace("/", "-") or "-"
 
 
 def mount_units(model: Model) -> list[Unit]:
@@ -221,15 +197,7 @@ def ignition(model: Model) -> str:
     files = models.settled(model, ours)
     links = {one.path: one for one in (*boot_links(units), *mask_links(networks), *model.links)}
     storage: dict[str, t.Any] = {
-        "directories": [
-            {
-                "path": one.path,
-                "mode": one.mode,
-                **({"user": _account(one.owner)} if one.owner != "root" else {}),
-                **({"group": _account(one.group)} if one.group != "root" else {}),
-            }
-            for one in model.directories
-        ],
+        "directories": [{"path": one.path, "mode": one.mode, **_owners(one)} for one in model.directories],
         "files": [_ignition_file(file) for file in files],
         "links": [{"path": one.path, "target": one.target, "overwrite": True} for one in links.values()],
         "filesystems": [
@@ -291,12 +259,8 @@ def _plain(text: str) -> bool:
 
 
 def _cloud_init_user(user: models.User) -> dict[str, t.Any]:
-    names = {
-        "gecos": "gecos", "homedir": "homedir", "no_create_home": "no_create_home", "primary_group": "primary_group",
-        "no_user_group": "no_user_group", "system": "system", "no_log_init": "no_log_init", "shell": "shell",
-    }  # fmt: skip
-    entry: dict[str, t.Any] = {"name": user.name}
-    entry.update({new: getattr(user, old) for old, new in names.items() if getattr(user, old)})
+    same = ("gecos", "homedir", "no_create_home", "primary_group", "no_user_group", "system", "no_log_init", "shell")
+    entry: dict[str, t.Any] = {"name": user.name, **{key: getattr(user, key) for key in same if getattr(user, key)}}
     if user.name == "core":
         # what the user core is on CoreOS and Flatcar
         entry.setdefault("shell", "/bin/bash")
@@ -443,12 +407,14 @@ def network_config(networks: t.Sequence[Interface]) -> str:
     return to_yaml(document)
 
 
+def _default_route(one: Interface) -> list[tuple[str, str]]:
+    return [("::/0" if ":" in one.gateway else "0.0.0.0/0", one.gateway)] if one.gateway else []
+
+
 def _interface_entry(one: Interface) -> dict[str, t.Any]:
     """What all kinds of interfaces have in common."""
     entry: dict[str, t.Any] = {"dhcp4": one.dhcp}
-    routes = [{"to": to, "via": via} for to, via in one.routes]
-    if one.gateway:
-        routes.insert(0, {"to": "::/0" if ":" in one.gateway else "0.0.0.0/0", "via": one.gateway})
+    routes = [{"to": to, "via": via} for to, via in (*_default_route(one), *one.routes)]
     more: dict[str, t.Any] = {
         "addresses": list(one.addresses),
         "routes": routes,
@@ -474,7 +440,7 @@ def network_data(networks: t.Sequence[Interface]) -> dict[str, t.Any]:
     for one in networks:
         if one.dhcp:
             entries.append({"type": "ipv4_dhcp", "link": one.key})
-        routes = [*one.routes, *([("::/0" if ":" in one.gateway else "0.0.0.0/0", one.gateway)] if one.gateway else [])]
+        routes = [*one.routes, *_default_route(one)]
         for number, address in enumerate(map(ipaddress.ip_interface, one.addresses)):
             entry: dict[str, t.Any] = {"type": f"ipv{address.version}", "link": one.key, "ip_address": str(address.ip)}
             entry["netmask"] = str(address.netmask)
@@ -504,14 +470,9 @@ def boot_arguments(networks: t.Sequence[Interface], hostname: str = "") -> list[
             arguments.append(f"ifname={one.key}:{one.mac.lower()}")
         for address in one.addresses:
             parsed = ipaddress.ip_interface(address)
+            client, mask, gateway = str(parsed.ip), str(parsed.netmask), one.gateway
             if parsed.version == 6:
-                client, mask, gateway = (
-                    f"[{parsed.ip}]",
-                    str(parsed.network.prefixlen),
-                    f"[{one.gateway}]" if one.gateway else "",
-                )
-            else:
-                client, mask, gateway = str(parsed.ip), str(parsed.netmask), one.gateway
+                client, mask, gateway = f"[{client}]", str(parsed.network.prefixlen), gateway and f"[{gateway}]"
             arguments.append(f"ip={client}::{gateway}:{mask}:{hostname}:{one.key}:none")
         if one.dhcp:
             arguments.append(f"ip={one.key}:dhcp")

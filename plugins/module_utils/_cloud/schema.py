@@ -246,14 +246,13 @@ EXTENSIONS: dict[str, Schema] = {
     "networks": [{**INTERFACE, "routes": [ROUTE]}],
     "filesystems": [FILESYSTEM],
 }
-#: What names an entry of a list; two of the same name contradict each other.
+#: What an entry of a list is, and the key that names it; two of the same name contradict each other.
 NAMES = {
-    "users": "name",
-    "write_files": "path",
-    "coreos.units": "name",
-    "coreos.units.drop_ins": "name",
-    "links": "path",
-    "directories": "path",
-    "networks": "name",
-    "filesystems": "path",
+    "users": ("user", "name"),
+    "write_files": ("file", "path"),
+    "coreos.units": ("unit", "name"),
+    "links": ("link", "path"),
+    "directories": ("directory", "path"),
+    "networks": ("network", "name"),
+    "filesystems": ("filesystem", "path"),
 }

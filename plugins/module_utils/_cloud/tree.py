@@ -11,9 +11,7 @@ it was quoted, or that its key was there twice.
 from __future__ import annotations
 
 import base64
-import binascii
 import email
-import email.message
 import json
 import re
 import typing as t
@@ -70,11 +68,9 @@ def parse(text: str) -> Node:
             raise DocumentError("is indented with a tab; YAML takes spaces only", "tab", mark.line + 1) from None
         said = " ".join(part for part in (error.context, error.problem) if part)
         raise DocumentError(f"is not YAML: {said}", "yaml", mark.line + 1 if mark else 0) from None
-    except yaml.YAMLError as error:
-        raise DocumentError(f"is not YAML: {' '.join(str(error).split())[:200]}") from None
     except RecursionError:
         raise DocumentError(f"is nested too deeply; {MAX_DEPTH} levels are allowed", "limit") from None
-    except (ValueError, OverflowError, UnicodeError) as error:
+    except (yaml.YAMLError, ValueError, OverflowError) as error:
         raise DocumentError(f"is not YAML: {' '.join(str(error).split())[:200]}") from None
     return Node("map", []) if root is None else _Reader().node(root, 0)
 
@@ -166,7 +162,7 @@ def _unpacked(text: str, line: int) -> str:
     """The text that is given as C(!!binary)."""
     try:
         return base64.b64decode("".join(text.split()), validate=True).decode("utf-8")
-    except (binascii.Error, ValueError):
+    except ValueError:
         message = "is !!binary, and no base64 of a text; give other contents as base64 with encoding: b64"
         raise DocumentError(message, "undecodable-content", line) from None
 
@@ -201,12 +197,9 @@ def from_data(value: t.Any, depth: int = 0) -> Node:
         return Node("null", None)
     if isinstance(value, bool):
         return Node("bool", value, text=str(value).lower())
-    if isinstance(value, int):
-        return Node("int", value, text=str(value))
-    if isinstance(value, float):
-        return Node("float", value, text=repr(value))
-    if isinstance(value, str):
-        return Node("str", value, text=value)
+    for kind in (int, float, str):
+        if isinstance(value, kind):
+            return Node(kind.__name__, value, text=str(value))
     if isinstance(value, t.Mapping):
         return Node("map", [(str(key), 0, from_data(item, depth + 1)) for key, item in value.items()])
     if isinstance(value, (list, tuple)):
@@ -214,11 +207,20 @@ def from_data(value: t.Any, depth: int = 0) -> Node:
     raise DocumentError(f"holds {value}; mappings, lists, text in quotes, numbers and truth values are allowed")
 
 
+def replaced(value: t.Any, pattern: t.Pattern[str], new: str | t.Callable[[t.Match[str]], str]) -> t.Any:
+    """Plain data with a pattern replaced in all of its texts."""
+    if isinstance(value, dict):
+        return {key: replaced(item, pattern, new) for key, item in value.items()}
+    if isinstance(value, list):
+        return [replaced(item, pattern, new) for item in value]
+    return pattern.sub(new, value) if isinstance(value, str) else value
+
+
 class Unwrapped(t.NamedTuple):
     """What a file of user-data is.
 
     C(kind) is cloud-config, script, ignition or unknown. C(wrapping) lists what was around it, outermost first: gzip,
-    mime, base64.
+    mime.
     """
 
     kind: str
@@ -300,13 +302,11 @@ def decode_content(content: str, encoding: str) -> bytes:
     :raises DocumentError: when it is not what its encoding says
     """
     data = content.encode("utf-8", "surrogatepass")
-    if encoding in ("", None):
-        return data
     words = encoding.split("+")
     if words[-1] in ("b64", "base64"):
         try:
             data = base64.b64decode("".join(content.split()), validate=True)
-        except (binascii.Error, ValueError) as error:
+        except ValueError as error:
             raise DocumentError(f"content is not base64: {error}", "undecodable-content") from None
     if words[0] in ("gz", "gzip"):
         data = inflate(data, "content")

@@ -15,6 +15,7 @@ from .schema import Key
 from .tree import Node
 
 ERROR, WARNING, INFO = "error", "warning", "info"
+_MOST_TOLD = 20
 
 
 class Finding(t.NamedTuple):
@@ -31,19 +32,16 @@ class Finding(t.NamedTuple):
         place = ", ".join(part for part in (f"line {self.line}" if self.line else "", self.key) if part)
         return f"{place or 'the document'}: {self.message} [{self.rule}]"
 
-    def as_dict(self) -> dict[str, t.Any]:
-        return self._asdict()
-
 
 def of_machine(finding: Finding, name: str) -> Finding:
     """A finding that says which of many machines it is about."""
     return finding._replace(key=f"{name}: {finding.key}" if finding.key else name)
 
 
-def sentences(findings: t.Sequence[Finding], limit: int = 20) -> str:
+def sentences(findings: t.Sequence[Finding]) -> str:
     """Findings in one message; of very many only some."""
-    more = len(findings) - limit
-    return "; ".join(one.sentence() for one in findings[:limit]) + (f"; and {more} more" if more > 0 else "")
+    more = len(findings) - _MOST_TOLD
+    return "; ".join(one.sentence() for one in findings[:_MOST_TOLD]) + (f"; and {more} more" if more > 0 else "")
 
 
 def shown(value: t.Any, limit: int = 60) -> str:
@@ -192,15 +190,13 @@ class Walker:
                     f"is {node.text} without quotes, read as octal here and as a decimal number elsewhere (it may have"
                     f" been {octal} once); write '0{node.text}', or '{octal}' if that is what it was",
                 )  # fmt: skip
-        elif node.kind == "bool" and key.pattern:
+        elif node.kind == "bool" and key.pattern and node.text.lower() in ("off", "on"):
             # off without quotes: the original reads the word, everything that rewrites it makes false of it
-            if node.text.lower() in ("off", "on"):
-                self.say(
-                    "unquoted-boolean", ERROR, path,
-                    f"is {node.text} without quotes, which whatever rewrites the document makes"
-                    f" {str(node.value).lower()} of; write '{node.text}'",
-                )  # fmt: skip
-            return node.text
+            self.say(
+                "unquoted-boolean", ERROR, path,
+                f"is {node.text} without quotes, which whatever rewrites the document makes"
+                f" {str(node.value).lower()} of; write '{node.text}'",
+            )  # fmt: skip
         return node.text
 
     def _words(self, node: Node, path: str) -> list[str] | None:

@@ -601,13 +601,12 @@ write_files:
 
 def test_an_articles_document_is_migrated_line_by_line():
     found = cloud.migrate(ARTICLE)
-    assert found.kept
     assert "# generate a new token" in found.document
     assert "permissions: '0644'  # for all" in found.document
     assert '{ "drop-ins": "10.1.0.0/16" }' in found.document
     assert "content: drop-ins" in found.document
     assert "enable" not in found.document
-    assert [one for one in found.remaining if one.severity == "error"] == []
+    assert cloud.lint.check_text(found.document.encode()).errors == []
     assert {one["rule"] for one in found.changes} == {
         "hyphenated-key",
         "unquoted-octal",
@@ -675,13 +674,12 @@ write_files:
 def test_comments_outlive_a_migration():
     found = cloud.migrate(COMMENTED.encode())
     assert found.document == MENDED
-    assert found.kept
+    assert "rewritten" not in {one["rule"] for one in found.changes}
 
 
 def test_what_cannot_be_mended_in_place_is_written_anew_and_told():
     twice = "    reboot-strategy: reboot # why\n"
     found = cloud.migrate(f"#cloud-config\ncoreos:\n  update:\n{twice}{twice}".encode())
-    assert not found.kept
     message = "was written anew; lost are the comments of line 4, 5"
     assert found.changes[-1] == {"rule": "rewritten", "line": 0, "key": "", "message": message}
     assert yaml.safe_load(found.document)["coreos"]["update"] == {"reboot_strategy": "reboot"}
@@ -706,7 +704,6 @@ def test_a_migrated_document_needs_no_migration():
     once = cloud.migrate(ARTICLE)
     twice = cloud.migrate(once.document.encode())
     assert (twice.changes, twice.document) == ([], once.document)
-    assert twice.data == once.data
 
 
 def test_packed_documents_are_opened_by_migration():
