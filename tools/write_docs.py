@@ -21,7 +21,9 @@ from antsibull_docs_parser.parser import Context, parse
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.append(str(ROOT / "fleet"))
 
-from flotilla_fleet.ctl.help import reference  # noqa: E402
+from flotilla_fleet.ctl.commands import COMMANDS, GLOBAL_FLAGS  # noqa: E402
+from flotilla_fleet.ctl.flags import Flag  # noqa: E402
+from flotilla_fleet.ctl.help import usage, value_of  # noqa: E402
 
 Spec = Mapping[str, Any]
 
@@ -162,6 +164,28 @@ def with_pki_directory() -> Iterator[tuple[Path, str]]:
         for path in ROOT.glob(pattern):
             if old != new and old in path.read_text():
                 yield path, path.read_text().replace(old, new)
+
+
+def _markdown_flags(flags: tuple[Flag, ...]) -> list[str]:
+    shown = [flag for flag in flags if not flag.hidden]
+    if not shown:
+        return []
+    lines = ["", "| flag | meaning |", "|---|---|"]
+    for flag in shown:
+        short = f"`-{flag.short}`, " if flag.short else ""
+        lines.append(f"| {short}`--{flag.name}{value_of(flag)}` | {flag.text} |")
+    return lines
+
+
+def reference() -> str:
+    """All commands and flags of fleetctl in Markdown."""
+    lines = ["### Flags of all commands", *_markdown_flags(GLOBAL_FLAGS)]
+    for name, command in COMMANDS.items():
+        if command.hidden:
+            continue
+        lines += ["", f"### {name}", "", f"{command.text[:1].upper()}{command.text[1:]}.", ""]
+        lines += ["```", usage(name, command), command.example, "```", *_markdown_flags(command.flags)]
+    return "\n".join(lines) + "\n"
 
 
 def pages() -> Iterator[tuple[Path, str]]:

@@ -15,7 +15,8 @@ import os
 import re
 import signal
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Literal, NamedTuple
@@ -76,6 +77,16 @@ def unescape_path(path: str) -> str:
         return ""
     raw = re.sub(rb"_(..)", lambda match: bytes.fromhex(match[1].decode()), escaped.encode())
     return raw.decode("utf-8", "replace")
+
+
+@contextmanager
+def _if_known() -> Iterator[None]:
+    """Ends the block without an error when systemd does not know the unit."""
+    try:
+        yield
+    except SystemdError as exc:
+        if exc.name != NO_SUCH_UNIT:
+            raise
 
 
 class Systemd:
@@ -247,15 +258,11 @@ class Systemd:
 
     async def stop(self, name: str) -> None:
         """Stop and wait until systemd has; a unit that systemd does not know is stopped."""
-        try:
-            future = await self._job("StopUnit", name)
-        except SystemdError as exc:
-            if exc.name == NO_SUCH_UNIT:
-                return
-            raise
-        ended = await asyncio.shield(future)  # how long that may last is TimeoutStopSec's business, not ours
-        if ended.result not in ("done", "condition", "skipped"):
-            log.warning("stop of %s ended with %s", name, ended.result)
+        with _if_known():
+            # how long that may last is TimeoutStopSec's business, not ours
+            ended = await asyncio.shield(await self._job("StopUnit", name))
+            if ended.result not in ("done", "condition", "skipped"):
+                log.warning("stop of %s ended with %s", name, ended.result)
 
     async def reload_unit(self, name: str) -> Ended:
         """Have a unit that runs reload, and wait until it has, or says no ("failed") and runs on."""
@@ -263,7 +270,7 @@ class Systemd:
 
     async def reload_failure(self, name: str) -> Literal["harmless", "stopped", "timeout"]:
         """Whether a reload that failed has stopped what ran, as its exit status says, or may have, as it was killed."""
-        path = str((await self._manager("GetUnit", "s", [name]))[0])
+        path = await self._path(name)
         if await self._property(path, SERVICE, "ReloadResult") == "timeout":
             return "timeout"
         statuses = [command[-1] for command in await self._property(path, SERVICE, "ExecReload")]
@@ -282,13 +289,9 @@ class Systemd:
 
     async def is_loaded(self, name: str) -> bool:
         """Whether systemd holds a unit of this name in memory."""
-        try:
-            await self._manager("GetUnit", "s", [name])
-        except SystemdError as exc:
-            if exc.name == NO_SUCH_UNIT:
-                return False
-            raise
-        return True
+        with _if_known():
+            return bool(await self._path(name))
+        return False
 
     async def states(self, names: list[str]) -> dict[str, ActiveState]:
         """The states of all these units, in one call. While systemd reloads, the answer waits."""
@@ -298,13 +301,11 @@ class Systemd:
 
     async def reason(self, name: str) -> str:
         """Why a service has ended, where its program has told systemd (ERRNO= and STATUS= of sd_notify), or ""."""
-        path = str((await self._manager("GetUnit", "s", [name]))[0])
-        return await self.status(name) if await self._property(path, SERVICE, "StatusErrno") else ""
+        return await self.status(name) if await self._property(await self._path(name), SERVICE, "StatusErrno") else ""
 
     async def status(self, name: str) -> str:
         """What a service has told of itself (STATUS= of sd_notify), or ""."""
-        path = str((await self._manager("GetUnit", "s", [name]))[0])
-        return str(await self._property(path, SERVICE, "StatusText"))
+        return str(await self._property(await self._path(name), SERVICE, "StatusText"))
 
     async def link(self, paths: list[str]) -> None:
         """Make unit files outside the search path known until the next reboot."""
@@ -330,11 +331,8 @@ class Systemd:
             log.debug("%s", exc)
 
     async def reset_failed(self, name: str) -> None:
-        try:
+        with _if_known():
             await self._manager("ResetFailedUnit", "s", [name])
-        except SystemdError as exc:
-            if exc.name != NO_SUCH_UNIT:
-                raise
 
     async def reboot(self) -> None:
         """Reboot the machine, unless somebody must not be interrupted, as apt while it installs.
@@ -355,11 +353,13 @@ class Systemd:
 
     async def queued_job_type(self, name: str) -> str:
         """The type of the job that is queued for a unit (start, stop, restart, …), or ""."""
-        body = await self._manager("GetUnit", "s", [name])
-        number, path = await self._property(str(body[0]), UNIT, "Job")
+        number, path = await self._property(await self._path(name), UNIT, "Job")
         if not number:
             return ""
         return str(await self._property(str(path), f"{SYSTEMD}.Job", "JobType"))
+
+    async def _path(self, name: str) -> str:
+        return str((await self._manager("GetUnit", "s", [name]))[0])
 
     async def _property(self, path: str, interface: str, name: str) -> Any:
         body = await self._call(Message(SYSTEMD, path, PROPERTIES, "Get", signature="ss", body=[interface, name]))

@@ -33,43 +33,10 @@ def _page(schema_id: str, field: str, item: str) -> Json:
 
 _UNIT = "units/{unitName}"
 _PAGE = ("nextPageToken",)
-_METHODS: tuple[tuple[str, str, str, str, str, tuple[str, ...], str, str], ...] = (
-    # resource, id, HTTP method, path, description, parameters of the query, request, response
-    (
-        "Machines",
-        "Machine.List",
-        "GET",
-        "machines",
-        "Machines that are present, one page of them.",
-        _PAGE,
-        "",
-        "MachinePage",
-    ),
-    ("Units", "Unit.List", "GET", "units", "Units, one page of them.", _PAGE, "", "UnitPage"),
-    ("Units", "Unit.Get", "GET", _UNIT, "One unit.", (), "", "Unit"),
-    ("Units", "Unit.Delete", "DELETE", _UNIT, "Remove a unit.", (), "", ""),
-    (
-        "Units",
-        "Unit.Set",
-        "PUT",
-        _UNIT,
-        "Create a unit, replace its content, or set its desired state.",
-        (),
-        "Unit",
-        "",
-    ),
-    (
-        *("UnitState", "UnitState.Get", "GET", "state/{unitName}"),
-        *("The state of one unit on the first machine that has it.", (), "", "UnitState"),
-    ),
-    (
-        *("UnitState", "UnitState.List", "GET", "state", "States of units on machines, one page of them."),
-        *((*_PAGE, "unitName", "machineID"), "", "UnitStatePage"),
-    ),
-)
 
 
-def _method(name: str, verb: str, path: str, text: str, query: tuple[str, ...], request: str, response: str) -> Json:
+def _method(name: str, verb: str, path: str, text: str, query: tuple[str, ...] = (), **bodies: str) -> Json:
+    """``bodies`` are the schemas of ``request`` and ``response``."""
     in_path = ["unitName"] if "{unitName}" in path else []
     parameters: Json = {key: {**_TEXT, "location": "path", "required": True} for key in in_path}
     parameters.update({key: {**_TEXT, "location": "query"} for key in query})
@@ -82,11 +49,7 @@ def _method(name: str, verb: str, path: str, text: str, query: tuple[str, ...], 
     }
     if in_path:
         method["parameterOrder"] = in_path
-    if request:
-        method["request"] = {"$ref": request}
-    if response:
-        method["response"] = {"$ref": response}
-    return method
+    return method | {body: {"$ref": schema} for body, schema in bodies.items()}
 
 
 def _schemas() -> Json:
@@ -109,12 +72,31 @@ def _schemas() -> Json:
     return {schema["id"]: schema for schema in schemas}
 
 
+def _resources() -> Json:
+    change = "Create a unit, replace its content, or set its desired state."
+    first = "The state of one unit on the first machine that has it."
+    states = "States of units on machines, one page of them."
+    machines = "Machines that are present, one page of them."
+    resources = {
+        "Machines": [_method("Machine.List", "GET", "machines", machines, _PAGE, response="MachinePage")],
+        "Units": [
+            _method("Unit.List", "GET", "units", "Units, one page of them.", _PAGE, response="UnitPage"),
+            _method("Unit.Get", "GET", _UNIT, "One unit.", response="Unit"),
+            _method("Unit.Delete", "DELETE", _UNIT, "Remove a unit."),
+            _method("Unit.Set", "PUT", _UNIT, change, request="Unit"),
+        ],
+        "UnitState": [
+            _method("UnitState.Get", "GET", "state/{unitName}", first, response="UnitState"),
+            _method(
+                "UnitState.List", "GET", "state", states, (*_PAGE, "unitName", "machineID"), response="UnitStatePage"
+            ),
+        ],
+    }
+    return {name: {"methods": {one["id"].rpartition(".")[2]: one for one in own}} for name, own in resources.items()}
+
+
 def document() -> Json:
     """The document, ready for JSON."""
-    resources: Json = {}
-    for resource, name, verb, path, text, query, request, response in _METHODS:
-        methods = resources.setdefault(resource, {"methods": {}})["methods"]
-        methods[name.partition(".")[2]] = _method(name, verb, path, text, query, request, response)
     return {
         "kind": "discovery#restDescription",
         "discoveryVersion": "v1",
@@ -133,5 +115,5 @@ def document() -> Json:
         "parameters": {},
         "auth": {},
         "schemas": _schemas(),
-        "resources": resources,
+        "resources": _resources(),
     }

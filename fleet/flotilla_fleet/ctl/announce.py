@@ -99,12 +99,9 @@ class Engine:
         return Connection(lambda: unix_socket(self._path, timeout), "localhost")
 
     def inspect(self, name: str) -> Json | None:
-        connection = self._connection(10)
-        try:
+        with contextlib.closing(self._connection(10)) as connection:
             response = connection.request("GET", f"/containers/{quote(name, safe='')}/json", None, {})
             text = response.read()
-        finally:
-            connection.close()
         if response.status == 404:
             return None
         if response.status != 200:
@@ -133,8 +130,7 @@ class Engine:
     def follow(self, look: Any) -> None:
         """Call ``look`` with the container now and after each event of it, until the engine goes away."""
         filters = {"type": ["container"], "container": [self._container], "event": list(EVENTS)}
-        connection = self._connection(None)
-        try:
+        with contextlib.closing(self._connection(None)) as connection:
             response = connection.request("GET", f"/events?{urlencode({'filters': json.dumps(filters)})}", None, {})
             if response.status != 200:
                 raise WireError(f"it answered {response.status}")
@@ -143,8 +139,6 @@ class Engine:
             for line in response.lines():
                 if line.strip():
                     look(self._current())
-        finally:
-            connection.close()
 
 
 class Sidekick:

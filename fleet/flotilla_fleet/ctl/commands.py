@@ -83,16 +83,14 @@ class Command(NamedTuple):
         return not self.text
 
     def run(self, options: Options, arguments: list[str]) -> int:
+        from contextlib import closing
         from importlib import import_module
 
         from .session import Session
 
         module, _colon, function = self.target.partition(":")
-        session = Session(options)
-        try:
+        with closing(Session(options)) as session:
             return int(getattr(import_module(f"{__package__}.{module}"), function)(session, arguments))
-        finally:
-            session.close()
 
 
 def _fields(default: str, more: str = "") -> Flag:

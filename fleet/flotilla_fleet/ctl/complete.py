@@ -200,8 +200,7 @@ def _asked(options: Options, kind: str, current: str) -> list[str]:
     if options.text("tunnel"):
         return []  # takes too long
     options.put("request-timeout", min(options.seconds("request-timeout") or TIMEOUT, TIMEOUT))
-    session = Session(options)
-    try:
+    with contextlib.closing(Session(options)) as session:
         place = _PLACE.fullmatch(current) if kind == "placed" else None
         if place is not None:
             ids = [state.machine_id for state in session.client.states(place[1])]
@@ -210,8 +209,6 @@ def _asked(options: Options, kind: str, current: str) -> list[str]:
             return _machines(session, session.machines(), current)
         units = session.client.units(namePrefix=current)
         return _starting((unit.name for unit in units if _is(kind, unit)), current)
-    finally:
-        session.close()
 
 
 def _machines(session: Session, ids: Iterable[str], current: str) -> list[str]:

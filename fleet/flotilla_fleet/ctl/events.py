@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import time
+from contextlib import closing
 from typing import Any, NamedTuple
 
 from ..unit.records import Machine, Unit, UnitState
@@ -93,19 +94,15 @@ def events(session: Session, arguments: list[str]) -> int:
     printer = _Printer(session)
     gone_since: float | None = None
     while True:
-        stream = None
         try:
             stream = session.client.events()
             if stream is None:
                 session.client.machines()  # says why, if the server is away
                 raise UsageError("this fleetd does not stream events")
             gone_since = None
-            for line in stream.lines():
-                if line.strip():
+            with closing(stream):
+                for line in filter(bytes.strip, stream.lines()):
                     printer.take(json.loads(line))
         except CtlError as exc:
             gone_since = still_gone(session, exc, gone_since)
-        finally:
-            if stream is not None:
-                stream.close()
         time.sleep(RETRY)

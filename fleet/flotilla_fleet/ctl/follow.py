@@ -22,7 +22,7 @@ from collections.abc import Iterator, Sequence
 from string import Template
 from typing import Any, NamedTuple
 
-from .client import Stream, place_of
+from .client import place_of
 from .errors import CtlError, UsageError
 from .session import Session, tell
 
@@ -207,19 +207,15 @@ def _changes(session: Session, services: Sequence[str]) -> Iterator[list[Json] |
     """All that is announced, now and after each change, for ever; None once in a while. Without fleetd: nothing."""
     said = ""
     while True:
-        stream: Stream | None = None
         try:
-            stream = session.client.follow_announcements(services)
-            said = ""
-            for line in stream.lines():
-                yield _announced(line)
+            with contextlib.closing(session.client.follow_announcements(services)) as stream:
+                said = ""
+                for line in stream.lines():
+                    yield _announced(line)
         except CtlError as exc:
             if str(exc) != said:
                 tell(f"{exc} (trying again)")
             said = str(exc)
-        finally:
-            if stream is not None:
-                stream.close()
         yield None
         time.sleep(RETRY)
 

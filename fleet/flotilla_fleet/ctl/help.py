@@ -10,7 +10,7 @@ from .commands import COMMANDS, GLOBAL_FLAGS, Command
 from .flags import Flag
 
 
-def _value_of(flag: Flag) -> str:
+def value_of(flag: Flag) -> str:
     return "" if isinstance(flag.default, bool) else "=" + type(flag.default).__name__.upper()
 
 
@@ -19,11 +19,11 @@ def _flag_lines(flags: tuple[Flag, ...]) -> list[str]:
     for flag in flags:
         if not flag.hidden:
             short = f"-{flag.short}, " if flag.short else "    "
-            lines.append(f"  {short}{'--' + flag.name + _value_of(flag):<28} {flag.text}")
+            lines.append(f"  {short}{'--' + flag.name + value_of(flag):<28} {flag.text}")
     return lines
 
 
-def _usage(name: str, command: Command) -> str:
+def usage(name: str, command: Command) -> str:
     return " ".join(word for word in (f"fleetctl {name}", "[FLAGS]", command.arguments) if word)
 
 
@@ -50,32 +50,10 @@ def general_help() -> str:
 
 def command_help(name: str) -> str:
     command = COMMANDS[name]
-    lines = [f"{command.text[:1].upper()}{command.text[1:]}.", "", f"Usage: {_usage(name, command)}"]
+    lines = [f"{command.text[:1].upper()}{command.text[1:]}.", "", f"Usage: {usage(name, command)}"]
     if command.flags:
         lines += ["", "Flags:", *_flag_lines(command.flags)]
     if command.example:
         lines += ["", "Example:", f"  {command.example}"]
     lines += ["", "fleetctl help lists the flags of all commands."]
     return "\n".join(lines)
-
-
-def _markdown_flags(flags: tuple[Flag, ...]) -> list[str]:
-    shown = [flag for flag in flags if not flag.hidden]
-    if not shown:
-        return []
-    lines = ["", "| flag | meaning |", "|---|---|"]
-    for flag in shown:
-        short = f"`-{flag.short}`, " if flag.short else ""
-        lines.append(f"| {short}`--{flag.name}{_value_of(flag)}` | {flag.text} |")
-    return lines
-
-
-def reference() -> str:
-    """All commands and flags in Markdown."""
-    lines = ["### Flags of all commands", *_markdown_flags(GLOBAL_FLAGS)]
-    for name, command in COMMANDS.items():
-        if command.hidden:
-            continue
-        lines += ["", f"### {name}", "", f"{command.text[:1].upper()}{command.text[1:]}.", ""]
-        lines += ["```", _usage(name, command), command.example, "```", *_markdown_flags(command.flags)]
-    return "\n".join(lines) + "\n"

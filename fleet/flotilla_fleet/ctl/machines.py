@@ -9,9 +9,10 @@ import math
 import re
 import sys
 import time
+from contextlib import closing
 from typing import Any
 
-from ..unit.events import LOOK, wait_until_up
+from ..unit.events import wait_until_up
 from ..unit.name import is_machine_id
 from ..unit.progress import DONE, ENDED, FAILED, GRACE, UNPLACED, WAITING, Goal, Progress, progress
 from ..unit.records import Unit, UnitState
@@ -77,25 +78,20 @@ class _Drain:
     def __init__(self, session: Session, machines: list[str]) -> None:
         self._session = session
         self._pending = {machine: session.machine_legend(machine) for machine in machines}
-        attempts = session.options.number("block-attempts")
-        self._end = time.monotonic() + attempts * wait.ROUND if attempts > 0 else None
+        self._end = time.monotonic() + (session.options.number("block-attempts") * wait.ROUND or math.inf)
         self._left: dict[str, list[str]] = {}
         self._told: dict[str, float] = {}
         self._moved: set[str] = set()
 
     def run(self) -> int:
-        events = wait.Events(self._session.client)
-        try:
+        with closing(wait.Events(self._session.client)) as events:
             while self._look():
-                if self._end is not None and time.monotonic() >= self._end:
+                if time.monotonic() >= self._end:
                     for machine, legend in self._pending.items():
                         err(f"Gave up on machine {legend}: {left_text(self._left[machine])}")
                     return 1
-                pause = LOOK if self._end is None else max(self._end - time.monotonic(), 0.01)
-                events.pause({"state", "machine"}, pause)
+                events.pause({"state", "machine"}, max(self._end - time.monotonic(), 0.01))
             self._tell_homeless(events)
-        finally:
-            events.close()
         return 0
 
     def _look(self) -> bool:
@@ -114,8 +110,9 @@ class _Drain:
 
     def _tell_homeless(self, events: wait.Events) -> None:
         """What has left is up elsewhere, or on its way there, or has no other place for longer than a moment."""
-        end = math.inf if self._end is None else self._end
-        steps = wait_until_up(self._session.client, self._moved, events, end, GRACE[UNPLACED], self._tell_starting)
+        steps = wait_until_up(
+            self._session.client, self._moved, events, self._end, GRACE[UNPLACED], self._tell_starting
+        )
         for name, step in steps.items():
             err(f"Unit {name} {'has no other place' if step.kind == UNPLACED else 'is not up'}: {step.text}")
 
@@ -196,25 +193,20 @@ class _Moves:
     def __init__(self, session: Session, moves: list[Json]) -> None:
         self._session = session
         self._pending = {move["name"]: move for move in moves}
-        attempts = session.options.number("block-attempts")
         self._begun = time.monotonic()
-        self._end = self._begun + attempts * wait.ROUND if attempts > 0 else None
+        self._end = self._begun + (session.options.number("block-attempts") * wait.ROUND or math.inf)
         self._failed = False
 
     def run(self) -> int:
-        events = wait.Events(self._session.client)
-        try:
+        with closing(wait.Events(self._session.client)) as events:
             while self._look():
-                left = LOOK if self._end is None else self._end - time.monotonic()
-                events.pause(set(self._pending), max(min(left, self._begun + _STAYS - time.monotonic()), 0.1))
-        finally:
-            events.close()
+                events.pause(set(self._pending), max(min(self._end, self._begun + _STAYS) - time.monotonic(), 0.1))
         return int(self._failed)
 
     def _look(self) -> bool:
         """Whether something is left to wait for."""
         units, states = wait.read(self._session.client, set(self._pending))
-        out_of_time = self._end is not None and time.monotonic() >= self._end
+        out_of_time = time.monotonic() >= self._end
         for name, move in list(self._pending.items()):
             step = self._step(move, units.get(name), states[name])
             if step.kind == WAITING and out_of_time:

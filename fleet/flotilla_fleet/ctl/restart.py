@@ -18,8 +18,7 @@ from .wait import SOMEWHERE
 
 def _restart_command(session: Session, unit: Unit) -> RemoteCommand:
     """Restarting takes as long as the unit takes to stop, unless the user says how long."""
-    attempts = session.options.number("block-attempts")
-    timeout = attempts * wait.ROUND if attempts > 0 else None
+    timeout = session.options.number("block-attempts") * wait.ROUND or None
     return RemoteCommand("restart", restart_command(unit.name, service_of(unit.name, unit.options)), timeout)
 
 

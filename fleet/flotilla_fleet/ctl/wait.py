@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable
+from contextlib import closing
 from typing import NamedTuple
 
 from ..unit import events
@@ -111,7 +112,7 @@ class Waiter:
         notice: Callable[[str], None],
     ) -> None:
         self._client = client
-        self._seconds = attempts * ROUND if attempts > 0 else None
+        self._seconds = attempts * ROUND or math.inf
         self._attempts = attempts
         self._reached = reached
         self._notice = notice
@@ -122,24 +123,21 @@ class Waiter:
         """The outcome of each goal, in the order in which they ended."""
         if not goals:
             return []
-        events = Events(self._client)
-        try:
+        with closing(Events(self._client)) as events:
             return self._loop({goal.name: goal for goal in goals}, events)
-        finally:
-            events.close()
 
     def _loop(self, pending: dict[str, Goal], events: Events) -> list[Outcome]:
         outcomes: list[Outcome] = []
         grace = {UNTOLD: SOMEWHERE_GRACE, **(IN_ORDER if events.open else {})}
-        if self._seconds is not None:
+        if self._attempts:
             grace[UNPLACED] = math.inf  # the user said how long
         patience = Patience(grace)
         started = self._noticed = time.monotonic()
         while True:
             units, states = read(self._client, set(pending))
             now = time.monotonic()
-            out_of_time = self._seconds is not None and now - started >= self._seconds
-            pause, last = self._seconds or LOOK, ""
+            out_of_time = now - started >= self._seconds
+            pause, last = LOOK, ""
             for name, goal in sorted(pending.items()):
                 step = judge(goal, units.get(name), states[name])
                 if step.reached and name not in self._told:
@@ -156,8 +154,7 @@ class Waiter:
             if now - self._noticed >= NOTICE:
                 self._noticed = now
                 self._notice(f"still waiting: {last}")
-            if self._seconds is not None:
-                pause = min(pause, max(started + self._seconds - now, 0.01))
+            pause = min(pause, max(started + self._seconds - now, 0.01))
             events.pause(set(pending), pause, SETTLE if len(pending) > MANY else 0)
 
     def _outcome(self, goal: Goal, step: Progress) -> Outcome:

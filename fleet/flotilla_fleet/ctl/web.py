@@ -105,8 +105,6 @@ class Upstream:
 class Server(ThreadingHTTPServer):
     """Serves the page and what it asks for on a free port of 127.0.0.1."""
 
-    daemon_threads = True
-
     def __init__(self, upstream: Upstream, name: str, write: bool, port: int = 0) -> None:
         self.upstream = upstream
         self.write = write

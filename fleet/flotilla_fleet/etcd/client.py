@@ -409,8 +409,8 @@ class Etcd:
             kvs.extend(page.kvs)
         return e.RangeResult(result.revision, tuple(kvs))
 
-    async def txn(self, compares: Sequence[Json], success: Sequence[Json], failure: Sequence[Json] = ()) -> e.TxnResult:
-        body: Json = {"compare": list(compares), "success": list(success), "failure": list(failure)}
+    async def txn(self, compares: Sequence[Json], success: Sequence[Json]) -> e.TxnResult:
+        body: Json = {"compare": list(compares), "success": list(success)}
         answer = await self._call("/v3/kv/txn", body)
         ranges: list[tuple[e.KV, ...]] = []
         deleted = 0
