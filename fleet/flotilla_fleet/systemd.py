@@ -289,9 +289,10 @@ class Systemd:
 
     async def is_loaded(self, name: str) -> bool:
         """Whether systemd holds a unit of this name in memory."""
+        path = ""
         with _if_known():
-            return bool(await self._path(name))
-        return False
+            path = await self._path(name)
+        return bool(path)
 
     async def states(self, names: list[str]) -> dict[str, ActiveState]:
         """The states of all these units, in one call. While systemd reloads, the answer waits."""

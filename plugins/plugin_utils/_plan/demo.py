@@ -34,7 +34,7 @@ def plan(_host: Host, cluster: Cluster, _controller: Controller, machines: list[
     """fleet knows machines by id and address, Ansible by name."""
     by_address = {address(cluster.hosts[name], "fleet_public_ip"): name for name in cluster.playing}
     addresses = {machine["id"]: machine["primary_ip"] for machine in machines}
-    names = {machine["id"]: by_address.get(machine["primary_ip"], machine["name"]) for machine in machines}
+    names = {machine["id"]: by_address.get(machine["primary_ip"]) or machine["name"] for machine in machines}
 
     def line(unit: Values) -> str:
         places = sorted(names[state["machine_id"]] for state in unit["states"])
