@@ -1,8 +1,8 @@
 ---
-# Starts the units of examples/units, kills the machine that runs one of them, and shows the unit on another.
-# Local hosts (make up) are switched off as by a power failure. Other machines are switched off only on request:
+# Starts the units of examples/units, takes away the machine that runs one of them, and shows the unit on another.
+# Local hosts (make up) are switched off as by a power failure. Other machines are only switched off when asked to:
 #   ansible-playbook -i INVENTORY flotilla.cluster.demo -e demo_kill=true
-# and you have to switch them on again. -e demo_clean=true removes the units instead.
+# and somebody has to switch such a machine on again. -e demo_clean=true removes the units instead.
 - name: Show fleet at work
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
@@ -27,13 +27,6 @@
         units: "{{ __demo_fleet | map('combine', {'state': 'absent'}) }}"
       run_once: true
       when: demo_clean | default(false) | bool
-
-    - name: Ask the machines for their ids
-      ansible.builtin.command: cat /etc/machine-id
-      register: __demo_own
-      changed_when: false
-      check_mode: false
-      ignore_unreachable: true
 
     - name: Show a failover
       when: not demo_clean | default(false) | bool

@@ -18,9 +18,9 @@ from ..plugin_utils._plan.hosts import Cluster, Host
 
 #: Files in plugin_utils/_plan, whose function plan decides
 ABOUT = [
-    *("cloud_config", "compose", "demo", "discovery", "drain", "etcd_recover", "etcd_replace", "etcd_restore"),
-    *("etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages", "reboot", "reset", "rotation"),
-    *("service", "status", "volume_restore"),
+    *("build", "cloud_config", "compose", "demo", "discovery", "drain", "etcd_recover", "etcd_replace", "etcd_restore"),
+    *("etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages", "quadlets", "reboot", "reset"),
+    *("rotation", "service", "service_packages", "status", "volume_restore"),
 ]
 #: Functions too small for a file of their own, and the file that has each
 SMALL = {"etcd_backup": "etcd_restore", "etcd_check": "status", "python": "packages"}

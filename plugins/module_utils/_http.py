@@ -395,7 +395,7 @@ class HttpClient:
         expected = response.headers.get("Content-Length", "")
         # requests with urllib3 before 2.0 is silent about an answer that ends early
         if expected.isdigit() and len(body) < int(expected) and not response.headers.get("Content-Encoding"):
-            raise closed(asked, "the connection was closed before a whole answer had come")
+            raise closed(asked, "the connection was closed before a complete response arrived")
         return Reply(asked, response.status_code, bytes(body))
 
     def _new_session(self) -> requests.Session:

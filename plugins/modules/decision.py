@@ -26,9 +26,9 @@ options:
     description: What to decide about.
     type: str
     choices:
-      [cloud_config, compose, demo, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace, etcd_restore,
-       etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages, python, reboot, reset, rotation, service,
-       status, volume_restore]
+      [build, cloud_config, compose, demo, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace,
+       etcd_restore, etcd_scale, etcd_token, etcd_upgrade, from_git, netboot, packages, python, quadlets, reboot, reset,
+       rotation, service, service_packages, status, volume_restore]
     required: true
   given:
     description: What the function has to know beside variables, by the names of its arguments.

@@ -150,7 +150,7 @@ class RegistryClient:
             if path == "_config/size":
                 if not re.fullmatch(r"-?[0-9]{1,9}", value):
                     raise ClusterError(
-                        f"the registry {self._client.endpoints[0]} has a size of the token that is no number;"
+                        f"the registry {self._client.endpoints[0]} has a token size that is not a number;"
                         " create a new token"
                     )
                 size = int(value)
@@ -208,7 +208,7 @@ class DiscoveryClient:
                 raise reply.unusable("page in place of a token", _NO_PAGE_FIX) from None
             # not repeated: it may be a token after all, spelled in a way that etcd does not take
             raise ClusterError(
-                f"{reply.asked}: got {len(reply.body)} bytes that are no URL with a token of 32 hexadecimal digits;"
+                f"{reply.asked}: got {len(reply.body)} bytes that are not a URL with a token of 32 hexadecimal digits;"
                 " check that this is a discovery service"
             ) from None
         token = self.read(digits)

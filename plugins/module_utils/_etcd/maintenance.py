@@ -112,9 +112,7 @@ class Maintenance:
         view = look(self._client, self._open)
         problems = problems_without_alarms(view)
         if problems and (wanted.unused is not None or wanted.keep is not None):
-            raise ClusterError(
-                f"nothing is done to a cluster that is not whole: {'; '.join(problems)}; see to that first"
-            )
+            raise ClusterError(f"maintenance needs a healthy cluster: {'; '.join(problems)}; fix that first")
         done = Done()
         if wanted.keep is not None:
             done.compacted = self._compact(wanted.keep)

@@ -185,7 +185,7 @@ class Members:
     def _must(self, view: View, wanted: Wanted) -> Member:
         member = find(view.members, wanted)
         if member is None:
-            raise ClusterError(f"{wanted.shown} is none of the members ({_named(view.members)}); add it first")
+            raise ClusterError(f"{wanted.shown} is not one of the members ({_named(view.members)}); add it first")
         return member
 
     def _present(self, view: View, wanted: Wanted) -> bool:
@@ -203,8 +203,8 @@ class Members:
             return True
         if wanted.id:
             raise ClusterError(
-                f"{wanted.shown} is none of the members ({_named(view.members)}); correct id, or leave it out to add a"
-                " member, whose id etcd chooses"
+                f"{wanted.shown} is not one of the members ({_named(view.members)}); correct id, or leave it out to"
+                " add a member, whose id etcd chooses"
             )
         reason = "" if wanted.force else refuse_add(view, wanted)
         if reason:
@@ -255,7 +255,7 @@ class Members:
         member = self._must(view, wanted)
         leader = leader_of(view)
         if leader is None:
-            raise ClusterError("the cluster has no leader now; see to a majority of its members first")
+            raise ClusterError("the cluster has no leader now; restore quorum first")
         if leader.id == member.id:
             return False
         if member.is_learner or not _answers(view, member):

@@ -52,7 +52,7 @@ def verify(path: str) -> Snapshot:
         size = os.path.getsize(path)
         if size % _PAGE != _SUM or size < _PAGE:
             raise ClusterError(
-                f"{path} has {size} bytes, so it is no whole snapshot of etcd (pages of {_PAGE} bytes and a sum of"
+                f"{path} has {size} bytes, so it is not a complete etcd snapshot (pages of {_PAGE} bytes and a sum of"
                 f" {_SUM}): give a file that etcd_snapshot or 'etcdctl snapshot save' wrote"
             )
         left = size - _SUM
@@ -251,7 +251,7 @@ def restore(wanted: Restore, snapshot: Snapshot, run: RunCommand) -> str:
         code, out, errors = run(arguments)
         if code != 0:
             last = (errors.strip() or out.strip()).splitlines()[-1:]
-            raise ClusterError(f"the restore of {snapshot.path} failed: {printable(' '.join(last))}; see its words")
+            raise ClusterError(f"the restore of {snapshot.path} failed: {printable(' '.join(last))}; see its output")
         record = json.dumps({**wanted.record, "sha256": snapshot.sha256}, sort_keys=True).encode()
         files.write(os.path.join(wanted.data_dir, _RECORD), record, 0o600, (owner.st_uid, owner.st_gid))
         for folder, _folders, names in os.walk(target):

@@ -295,6 +295,6 @@ def etcd_check(_host: Host, cluster: Cluster, _controller: Controller, gathered:
     """
     findings = list(etcd["findings"])
     for name, own in gathered.items():
-        seen = own["__etcd_seen"]["findings"] if name in cluster.playing else ["it cannot be looked at, see above"]
+        seen = own["__etcd_seen"]["findings"] if name in cluster.playing else ["it cannot be inspected, see above"]
         findings += [f"{name}: {finding}" for finding in seen]
     return Findings(findings)

@@ -6,7 +6,9 @@
 
 from __future__ import annotations
 
+import dataclasses
 import hashlib
+import time
 import typing as t
 
 from ansible.parsing.dataloader import DataLoader

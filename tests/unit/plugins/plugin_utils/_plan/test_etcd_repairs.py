@@ -159,7 +159,7 @@ def test_findings_name_their_host_and_one_that_did_not_answer():
     results = [{"findings": []}, {"unreachable": True}, {"findings": ["full"]}]
     gathered = {name: {"__etcd_seen": result} for name, result in zip(NAMES, results)}
     plan = decided(status.etcd_check, ["core-01", "core-03"], gathered=gathered, etcd={"findings": ["no leader"]})
-    assert plan.problems == ["no leader", "core-02: it cannot be looked at, see above", "core-03: full"]
+    assert plan.problems == ["no leader", "core-02: it cannot be inspected, see above", "core-03: full"]
 
 
 def backup(*down, **given):

@@ -121,7 +121,7 @@ def test_a_rotation_goes_on_with_what_was_begun():
 def test_a_rotation_needs_all_hosts():
     assert rotation.plan(FIRST, THREE, Memory(), "", "now", {}).problems == []
     (problem,) = rotation.plan(FIRST, dataclasses.replace(THREE, playing=["core-01"]), Memory(), "", "now", {}).problems
-    assert problem.startswith("core-02, core-03 of the groups etcd and machines take no part in this play")
+    assert problem.startswith("core-02, core-03 of the groups etcd and machines are not in this play")
 
 
 def test_switches_of_a_rotation_are_words_on_the_command_line():
