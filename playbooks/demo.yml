@@ -1,8 +1,8 @@
 ---
-# Starts the units of examples/units, takes away the machine that runs one of them, and shows the unit on another.
-# Local hosts (make up) are switched off as by a power failure. Other machines are only switched off when asked to:
+# Starts the units of examples/units, kills the machine that runs one of them, and shows the unit on another.
+# Local hosts (make up) are switched off as by a power failure. Other machines are switched off only on request:
 #   ansible-playbook -i INVENTORY flotilla.cluster.demo -e demo_kill=true
-# and somebody has to switch such a machine on again. -e demo_clean=true removes the units instead.
+# and you have to switch them on again. -e demo_clean=true removes the units instead.
 - name: Show fleet at work
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
