@@ -14,6 +14,7 @@ from ansible.plugins.action import ActionBase
 
 from ..plugin_utils import _cache
 from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight
+from ..plugin_utils._plan.etcd_programs import Release
 from ..plugin_utils._plan.hosts import Cluster, Host
 
 # What a host that takes no part in the play has to say is in the inventory.
@@ -56,23 +57,22 @@ def read_hosts(playing: t.Sequence[str], groups: t.Mapping[str, t.Sequence[str]]
     return {**hosts, **{name: read_host(name, hostvars) for name in dict.fromkeys(others)}}
 
 
-def obtainable(plan: cluster.Plan) -> tuple[bool, str]:
-    """Whether the release of etcd can be had that a new cluster would run, and a sentence if it cannot."""
-    wanted = next(host.etcd.wanted for host in plan.hosts.values() if host.etcd)
+def unobtainable(wanted: Release) -> list[str]:
+    """A warning if the release of etcd that a new cluster would run cannot be downloaded."""
     if os.path.exists(wanted.archive):
-        return True, ""
+        return []
     # Not _http: this has to ask as get_url will, with its redirects, proxies and authorities.
     # Only a new cluster gets here, and it takes as long to load as all decisions together.
     from ansible.module_utils.urls import open_url
 
     try:
         with open_url(wanted.url, method="HEAD", timeout=5):
-            return True, ""
+            return []
     except Exception as error:  # whatever is wrong with the place or the way to it
-        return False, (
+        return [
             f"etcd comes from packages of the distribution, because {wanted.url} cannot be downloaded ({error})."
             f" This is kept; for etcd {wanted.version} set etcd_release_mirror, or etcd_release_url to its archive."
-        )
+        ]
 
 
 class ActionModule(ActionBase):
@@ -125,14 +125,17 @@ class ActionModule(ActionBase):
         only = [name for name in asked["only"] or () if name] or None
         options = etcd.Options(None, asked["upgrade"], only, asked["first_boot"], not asked["refuse"])
         warnings: list[str] = []
+        # A mirror is asked once: a later plan that got another answer would count on packages that nobody installed.
+        mirrors = dict((variables.get("__flotilla_plan") or {}).get("mirrors") or {})
         try:
             plan = cluster.plan(hosts, disk, asked["roles"], current, options)
             if asked["refuse"] and any(host.etcd and host.etcd.undecided for host in plan.hosts.values()):
-                can_be_had, warning = obtainable(plan)
-                warnings = [warning] if warning else []
-                plan = cluster.plan(
-                    hosts, disk, asked["roles"], current, dataclasses.replace(options, obtainable=can_be_had)
-                )
+                wanted = next(host.etcd.wanted for host in plan.hosts.values() if host.etcd)
+                if wanted.url not in mirrors:
+                    warnings = unobtainable(wanted)
+                    mirrors[wanted.url] = not warnings
+                options = dataclasses.replace(options, obtainable=mirrors[wanted.url])
+                plan = cluster.plan(hosts, disk, asked["roles"], current, options)
             if asked["by_group"] and asked["refuse"] and not plan.problems:
                 self._write_way(hosts, disk, variables["hostvars"], variables["inventory_hostname"])
         except (OSError, ValueError) as error:
@@ -148,5 +151,6 @@ class ActionModule(ActionBase):
             "users": dataclasses.asdict(plan.users) if plan.users else None,
             "users_later": plan.users_later,
             "steps": plan.steps,
+            "mirrors": mirrors,
             "_ansible_no_log": True,
         }

@@ -91,10 +91,14 @@ users_later:
   description: Whether those users are made after the services, as no member of etcd makes them with its own.
   returned: success
   type: bool
+mirrors:
+  description: Whether an etcd release could be downloaded, by its URL. Later plans of the same run go by it.
+  returned: success
+  type: dict
 steps:
   description: Those steps of C(site.yml) before the services that any host needs.
   returned: success
   type: list
   elements: str
-  sample: [certificates, install]
+  sample: [install, certificates]
 """
