@@ -74,7 +74,9 @@ def upgrades(lab: Lab, script: str) -> list[tuple[float, float]]:
         lab.on(host, script)
     for host in lab.hosts:
         lab.on(host, "while systemctl is-active apt-daily-upgrade | grep -q activating; do sleep 1; done")
-        assert lab.on(host, "systemctl show --property InvocationID etcd.service") != member[host]
+        assert lab.on(host, "systemctl show --property InvocationID etcd.service") != member[host], lab.on(
+            host, "journalctl -u apt-daily-upgrade -n 40"
+        )
         said = lab.on(host, f"journalctl --since @{int(begun)} --output short-unix --identifier apt-get").splitlines()
         spans.append((float(said[0].split()[0]), float(said[-1].split()[0])))
     return spans
