@@ -199,7 +199,7 @@ class Consenting(Etcd):
     async def prefix(self, prefix: str, keys_only: bool = False) -> RangeResult:
         return self.listing
 
-    async def txn(self, compares: Sequence[Json], success: Sequence[Json], failure: Sequence[Json] = ()) -> TxnResult:
+    async def txn(self, compares: Sequence[Json], success: Sequence[Json]) -> TxnResult:
         return TxnResult(self.agrees, 1, (), 0)
 
 

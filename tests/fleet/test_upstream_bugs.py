@@ -81,15 +81,13 @@ async def test_a_registration_without_an_answer_is_taken_up(
     machine = FakeMachine("a", [etcd_process.url], tmp_path / "a", TTL, f"/{tmp_path.name}/")
     real, lost = Etcd.txn, []
 
-    async def txn(
-        self: Etcd, compares: Sequence[Json], success: Sequence[Json], failure: Sequence[Json] = ()
-    ) -> TxnResult:
+    async def txn(self: Etcd, compares: Sequence[Json], success: Sequence[Json]) -> TxnResult:
         if self is machine.etcd and not lost and any("presence" in machine_key(op) for op in success):
             lost.append(True)
             if committed:
-                await real(self, compares, success, failure)
+                await real(self, compares, success)
             raise Unreachable("no answer")
-        return await real(self, compares, success, failure)
+        return await real(self, compares, success)
 
     monkeypatch.setattr(Etcd, "txn", txn)
     await machine.start()
@@ -130,7 +128,7 @@ async def test_a_template_that_upstream_left_on_a_host_is_cleared_away(tmp_path:
 class Deaf(Etcd):
     """Agrees to everything."""
 
-    async def txn(self, compares: Sequence[Json], success: Sequence[Json], failure: Sequence[Json] = ()) -> TxnResult:
+    async def txn(self, compares: Sequence[Json], success: Sequence[Json]) -> TxnResult:
         return TxnResult(True, 1, (), 0)
 
 

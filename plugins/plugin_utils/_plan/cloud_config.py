@@ -190,7 +190,7 @@ def combined(needed: Values, description: Values) -> tuple[dict[str, t.Any], lis
     own = [{**unit, **units.pop(unit["name"], {})} for unit in whole["coreos"].get("units", ())]
     whole["coreos"]["units"] = [*own, *units.values()]
     for key in needed.keys() - {"coreos"}:
-        own, name = checked.data.get(key, []), schema.NAMES.get(key)
+        own, (_what, name) = checked.data.get(key, []), schema.NAMES.get(key, ("", ""))
         whole[key] = [*own, *needed[key]]
         taken = {entry[name] for entry in needed[key]} if name else ()
         problems += [

@@ -290,7 +290,7 @@ def test_the_members_of_a_token_of_an_etcd(run_module, serve):
     [
         (None, "the token is unknown to the service: create a new one"),
         (5, "the token is for 5 members, not for 3; create one for 3, or correct size"),
-        ("three", "has a size of the token that is not a number"),
+        ("three", "has a token size that is not a number"),
     ],
 )
 def test_a_token_of_an_etcd_that_does_not_do(run_module, serve, size, words):
