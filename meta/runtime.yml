@@ -35,3 +35,12 @@ plugin_routing:
       tombstone:
         removal_version: 1.0.0
         warning_text: Use ansible.builtin.fileglob and ansible.builtin.file.
+  filter:
+    cluster_members:
+      tombstone:
+        removal_version: 1.0.0
+        warning_text: flotilla.cluster.fleet_machine_info and flotilla.cluster.etcd_cluster_info return addresses.
+    service_plan:
+      tombstone:
+        removal_version: 1.0.0
+        warning_text: Run role flotilla.cluster.service with --check --diff to see the units that it would make.
