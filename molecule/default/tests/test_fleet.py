@@ -8,6 +8,7 @@ from __future__ import annotations
 import urllib.request
 
 from support.cluster_access import SECONDS, Machine
+from support.deployed import wait
 
 
 def rows(machine: Machine, command: str) -> list[list[str]]:
@@ -44,18 +45,20 @@ def test_container_runs_on_that_machine_alone(machines: list[Machine]) -> None:
     assert len([container for container in running if container]) == 1
 
 
-# Debian's etcd has known faults, so there is something to tell on every cluster of local hosts.
+# Debian's etcd has known faults, so there is something to tell on every cluster of local hosts. The leader checks
+# at intervals, and a fast run gets here before that.
+NOTICED_SECONDS = 120
 
 
 def test_a_login_shows_what_needs_attention(machines: list[Machine]) -> None:
     login = "(sleep 1; echo exit) | script --quiet --command 'login -f root' /dev/null"
-    for machine in machines:
-        shown = machine.host.check_output(login)
-        assert "This cluster needs attention (fleetctl notices):\r\n* etcd " in shown, machine.name
+    text = "This cluster needs attention (fleetctl notices):\r\n* etcd "
+    wait("all logins show it", NOTICED_SECONDS, lambda: all(text in one.host.check_output(login) for one in machines))
 
 
 def test_one_machine_has_told_it_once(machines: list[Machine]) -> None:
     journal = "journalctl --quiet --output=cat --identifier=notified"
+    wait("the command has run", NOTICED_SECONDS, lambda: any(one.host.check_output(journal) for one in machines))
     told = [line for machine in machines for line in machine.host.check_output(journal).splitlines()]
     assert len([line for line in told if line.startswith("new: etcd ") and " is older than " in line]) == 1, told
 
