@@ -18,12 +18,10 @@ from ..plugin_utils._plan.hosts import Cluster, Host
 
 #: Files in plugin_utils/_plan, whose function plan decides
 ABOUT = [
-    *("build", "cloud_config", "compose", "demo", "discovery", "drain", "etcd_recover", "etcd_replace", "etcd_restore"),
-    *("etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages", "quadlets", "reboot", "reset"),
-    *("rotation", "service", "service_packages", "status", "volume_restore"),
+    *("build", "cloud_config", "compose", "demo", "discovery", "drain", "etcd_backup", "etcd_check", "etcd_recover"),
+    *("etcd_replace", "etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages"),
+    *("python", "quadlets", "reboot", "reset", "rotation", "service", "service_packages", "status", "volume_restore"),
 ]
-#: Functions too small for a file of their own, and the file that has each
-SMALL = {"etcd_backup": "etcd_restore", "etcd_check": "status", "python": "packages"}
 
 
 class Hosts(dict[str, Host]):
@@ -58,7 +56,7 @@ class ActionModule(ActionBase):
         variables = task_vars or {}
         _result, asked = action.validate_argument_spec(
             {
-                "about": {"type": "str", "required": True, "choices": [*ABOUT, *SMALL]},
+                "about": {"type": "str", "required": True, "choices": ABOUT},
                 "given": {"type": "dict", "default": {}},
                 "gather": {"type": "list", "elements": "str"},
                 "refuse": {"type": "bool", "default": True},
@@ -80,8 +78,7 @@ class ActionModule(ActionBase):
             asked["given"] = {**asked["given"], "gathered": gathered(asked["gather"], variables)}
         try:
             # what only this decision needs is loaded by nobody else
-            file = importlib.import_module(f"{controller.__package__}.{SMALL.get(about, about)}")
-            decide = getattr(file, about if about in SMALL else "plan")
+            decide = importlib.import_module(f"{controller.__package__}.{about}").plan
             plan = decide(host, hosts, disk, **asked["given"])
         except (OSError, ValueError) as error:
             return {"failed": True, "msg": controller.unreadable(error)}

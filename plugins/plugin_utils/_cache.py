@@ -104,11 +104,13 @@ def restore(module: str, kept: Path, of_play: Path) -> None:
     """Hand a play what an earlier one has packed of a module, unless that is damaged."""
     with contextlib.suppress(OSError):
         for path in kept.glob(PACKED.format(module)):
+            if (of_play / path.name).exists():
+                continue
             digest, _newline, packed = path.read_bytes().partition(b"\n")
-            if digest != hashlib.sha256(packed).hexdigest().encode():
-                path.unlink()
-            elif not (of_play / path.name).exists():
+            if digest == hashlib.sha256(packed).hexdigest().encode():
                 _put(of_play / path.name, packed)
+            else:
+                path.unlink()
 
 
 def keep(module: str, kept: Path, of_play: Path) -> None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import base64
 import glob
-import hashlib
 import json
 import os
 import secrets
@@ -22,6 +21,7 @@ from pathlib import Path
 import jinja2
 from ansible.plugins.filter.core import comment
 
+from ...module_utils._digest import sha256_of
 from ...module_utils._host import files
 from .._variables import FOLDER
 
@@ -126,10 +126,7 @@ class Disk:
 
     def sha256(self, path: str) -> str:
         """Of a file, in hexadecimal digits; "" when it is not there. Raises OSError when it cannot be read."""
-        if not self.exists(path):
-            return ""
-        with Path(self._folder, path).open("rb") as file:
-            return hashlib.file_digest(file, "sha256").hexdigest()
+        return sha256_of(os.path.join(self._folder, path)) if self.exists(path) else ""
 
     def write(self, path: str, text: str) -> None:
         """Makes a file what it is to be; check mode leaves it. Raises OSError."""

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Where a snapshot of etcd is saved, and which cluster is made of one."""
+"""Which cluster of etcd is made of a snapshot."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import typing as t
 
 from .etcd_start import Member
 from .etcd_values import unconfirmed
-from .hosts import Cluster, Controller, Host, Values
+from .hosts import Cluster, Controller, Host
 
 
 @dataclasses.dataclass(frozen=True)
@@ -40,27 +40,3 @@ def plan(host: Host, cluster: Cluster, controller: Controller, members: t.Sequen
     )
     peers = {member["name"]: member["peer_url"] for member in members}
     return Plan(problems or unconfirmed(host, loss), peers, f"{token}-{time}")
-
-
-@dataclasses.dataclass(frozen=True)
-class Backup:
-    """The host that saves a snapshot, and the name of its file."""
-
-    problems: list[str]
-    host: str
-    name: str
-
-
-def etcd_backup(
-    host: Host, cluster: Cluster, controller: Controller, gathered: Values, time: str, before: str = ""
-) -> Backup:
-    """The first host that can be reached will do: a backup counts most while another one is down.
-
-    :arg time: the present one, as it stands in names
-    :arg before: the version that members are about to get
-    """
-    reached = [name for name in cluster.playing if not gathered[name]["__etcd_reached"].get("unreachable")]
-    if not reached:
-        return Backup([f"none of {', '.join(cluster.playing)} can be reached: see above for why"], "", "")
-    occasion = f"before-{before}" if before else host.values["etcd_token"]
-    return Backup([], reached[0], f"{occasion}-{time}.snapshot")

@@ -2,15 +2,13 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Which packages role P(flotilla.cluster.bootstrap#role) installs and how, and where a host gets a Python from."""
+"""Which packages role P(flotilla.cluster.bootstrap#role) installs, and how."""
 
 from __future__ import annotations
 
 import dataclasses
-import os
 
 from .hosts import Cluster, Controller, Host
-from .preflight import PYTHON
 from .settings import Bootstrap
 
 
@@ -44,25 +42,3 @@ def plan(host: Host, cluster: Cluster, _controller: Controller) -> Plan:
     """Decide about one host, for entry point C(packages)."""
     asked = Bootstrap.of(host.values)
     return installation(host, host.missing(asked.packages + asked.extra_packages), cluster.check_mode)
-
-
-@dataclasses.dataclass(frozen=True)
-class Python:
-    """Decisions for M(flotilla.cluster.python_push).
-
-    :ivar archive: on the controller, "" for none
-    :ivar download: whether it has to be fetched first
-    """
-
-    problems: list[str]
-    archive: str
-    download: bool
-    minimum: str = PYTHON
-
-
-def python(host: Host, _cluster: Cluster, _controller: Controller) -> Python:
-    """Decide about a host that may have no Python."""
-    url, sha256 = host.values["bootstrap_python_release_url"], host.values["bootstrap_python_release_sha256"]
-    if url.startswith(("http://", "https://")):
-        return Python([], os.path.expanduser(f"~/.cache/flotilla/python-{sha256[:12]}.tar.gz"), download=True)
-    return Python([], url, download=False)

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The reports of status.yml and etcd_check.yml: what etcd, fleet, docker and the hosts say of a cluster."""
+"""The report of playbook status.yml: what etcd, fleet, docker and the hosts say of a cluster."""
 
 from __future__ import annotations
 
@@ -278,23 +278,3 @@ def plan(
         units=judged,
         time=f"{datetime.datetime.fromtimestamp(moment, datetime.timezone.utc):%Y-%m-%d %H:%M} UTC",
     )
-
-
-@dataclasses.dataclass(frozen=True)
-class Findings:
-    """What etcd_check.yml has found, one sentence each."""
-
-    problems: list[str]
-
-
-def etcd_check(_host: Host, cluster: Cluster, _controller: Controller, gathered: Record, etcd: Record) -> Findings:
-    """A host that has not answered is a finding, too.
-
-    :arg gathered: what each host has seen of itself
-    :arg etcd: what M(flotilla.cluster.etcd_cluster_info) has seen of the cluster
-    """
-    findings = list(etcd["findings"])
-    for name, own in gathered.items():
-        seen = own["__etcd_seen"]["findings"] if name in cluster.playing else ["it cannot be inspected, see above"]
-        findings += [f"{name}: {finding}" for finding in seen]
-    return Findings(findings)

@@ -11,10 +11,11 @@ import dataclasses
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import (
     etcd,
+    etcd_backup,
+    etcd_check,
     etcd_recover,
     etcd_replace,
     etcd_restore,
-    status,
 )
 from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
 
@@ -158,16 +159,16 @@ def test_a_restore_is_refused():
 def test_findings_name_their_host_and_one_that_did_not_answer():
     results = [{"findings": []}, {"unreachable": True}, {"findings": ["full"]}]
     gathered = {name: {"__etcd_seen": result} for name, result in zip(NAMES, results)}
-    plan = decided(status.etcd_check, ["core-01", "core-03"], gathered=gathered, etcd={"findings": ["no leader"]})
+    plan = decided(etcd_check.plan, ["core-01", "core-03"], gathered=gathered, etcd={"findings": ["no leader"]})
     assert plan.problems == ["no leader", "core-02: it cannot be inspected, see above", "core-03: full"]
 
 
 def backup(*down, **given):
     gathered = {name: {"__etcd_reached": {"unreachable": True} if name in down else {"ping": "pong"}} for name in NAMES}
-    return decided(etcd_restore.etcd_backup, variables={"etcd_token": "blue"}, gathered=gathered, time="noon", **given)
+    return decided(etcd_backup.plan, variables={"etcd_token": "blue"}, gathered=gathered, time="noon", **given)
 
 
 def test_the_first_host_that_can_be_reached_saves_a_snapshot():
-    assert backup() == etcd_restore.Backup([], "core-01", "blue-noon.snapshot")
-    assert backup("core-01", before="3.7.1") == etcd_restore.Backup([], "core-02", "before-3.7.1-noon.snapshot")
+    assert backup() == etcd_backup.Plan([], "core-01", "blue-noon.snapshot")
+    assert backup("core-01", before="3.7.1") == etcd_backup.Plan([], "core-02", "before-3.7.1-noon.snapshot")
     assert backup(*NAMES).problems == ["none of core-01, core-02, core-03 can be reached: see above for why"]

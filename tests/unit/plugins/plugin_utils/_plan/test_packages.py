@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import look, packages
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import look, packages, python
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
 
 
@@ -47,5 +47,5 @@ def test_what_was_installed_is_known_without_a_second_look():
 def test_only_a_python_at_a_url_is_downloaded(monkeypatch, url, archive, download):
     monkeypatch.setenv("HOME", "/home/me")
     one = host(bootstrap_python_release_url=url, bootstrap_python_release_sha256="ab" * 32)
-    plan = packages.python(one, cluster(one), Memory())
+    plan = python.plan(one, cluster(one), Memory())
     assert (plan.archive, plan.download) == (archive, download)
