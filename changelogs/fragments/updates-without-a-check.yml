@@ -11,3 +11,5 @@ bugfixes:
     ``site.yml`` first.
   - service role - a mount of docker's socket or ``/etc/localtime`` without ``:ro`` made updates and drains stop the old container first.
   - fleet - on a busy machine a replica was withdrawn from the proxies for a second while its new version took its name.
+  - fleet - an update dropped requests for half a second if the old container was younger than the interval of its health check.
+    The fix reaches a replica when its ``-announce`` unit next starts.

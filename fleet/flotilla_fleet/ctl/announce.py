@@ -17,6 +17,7 @@ import queue
 import signal
 import threading
 import time
+from collections.abc import Set
 from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
@@ -49,11 +50,11 @@ class Place(NamedTuple):
     port: int
 
 
-def whereabouts(container: Json | None, port: int, healthy: str = "") -> Place | str:
+def whereabouts(container: Json | None, port: int, healthy: Set[str] = frozenset()) -> Place | str:
     """Where the container's port is reached from other machines, or why nothing is to be announced.
 
-    ``container`` is what the engine's inspection gives, None when there is no such container; ``healthy`` the id of one
-    whose health check has passed before the engine has run it.
+    ``container`` is what the engine's inspection gives, None when there is no such container; ``healthy`` the ids of
+    those whose health check has passed before the engine has run it.
     """
     if container is None:
         return "there is no container"
@@ -61,7 +62,7 @@ def whereabouts(container: Json | None, port: int, healthy: str = "") -> Place |
     if not state.get("Running") or state.get("Paused"):
         return f"the container is {state.get('Status') or 'not running'}"
     health = (state.get("Health") or {}).get("Status", "none")
-    if health == "starting" and container.get("Id") != healthy:
+    if health == "starting" and container.get("Id") not in healthy:
         return IS_STARTING
     if health == "unhealthy":
         return IS_UNHEALTHY
@@ -94,6 +95,7 @@ class Engine:
         self._path = path
         self._container = container
         self._id = ""
+        self._healthy: set[str] = set()
 
     def _connection(self, timeout: float | None) -> Connection:
         return Connection(lambda: unix_socket(self._path, timeout), "localhost")
@@ -114,12 +116,14 @@ class Engine:
             raise WireError("it answered with something that is not a container")
         return container
 
-    def healthy(self) -> str:
-        """The id of the container whose check has passed before the engine has run it."""
-        try:
-            return Path(HEALTHY + self._container).read_text()
-        except OSError:
-            return ""
+    def healthy(self) -> Set[str]:
+        """The ids of containers whose check has passed before the engine has run it.
+
+        At an update the file names the new container while the old one still serves, so earlier ids count, too.
+        """
+        with contextlib.suppress(OSError):
+            self._healthy.add(Path(HEALTHY + self._container).read_text())
+        return self._healthy
 
     def _current(self) -> Json | None:
         """At an update the old container gives up its name before the new one gets it, and counts until then."""
