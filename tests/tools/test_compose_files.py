@@ -29,8 +29,8 @@ def test_a_command_that_is_cut_is_told(files: Files) -> None:
     plan = files.read("services:\n  a:\n    image: x\n    command: fetch http://a.example/?x=1&b=2 --out f")
     assert plan.services[0]["command"] == ["fetch", "http://a.example/?x=1"]
     assert plan.warnings == [
-        "shop/0.yaml: services.a.command: service a gets only what stands before the first unquoted &, ;, |, < or >,"
-        " also one from a variable: put it in quotes, or write the command as a list of words"
+        "shop/0.yaml: services.a.command: service a gets only the text before the first unquoted &, ;, |, < or >,"
+        " even one from a variable: put it in quotes, or write the command as a list of words"
     ]
     quoted = "services: {a: {image: x, command: 'sh -c \"a; b | c\"', entrypoint: [x, 'a;b']}}"
     assert files.read(quoted).warnings == []
@@ -61,14 +61,14 @@ def test_images_are_not_built_where_only_one_machine_would_get_them(files: Files
 def test_a_check_called_none_is_no_check(files: Files) -> None:
     plan = files.read("services: {a: {image: x, healthcheck: {test: NONE}}}")
     assert plan.services[0]["arguments"] == ["--no-healthcheck"]
-    assert "services.a.healthcheck.test: docker compose runs a program called NONE" in plan.warnings[0]
+    assert "services.a.healthcheck.test: docker compose would run a program called NONE" in plan.warnings[0]
     assert files.read("services: {a: {image: x, healthcheck: {test: [NONE]}}}").warnings == []
 
 
 def test_data_of_a_volume_with_one_letter_are_in_that_volume(files: Files) -> None:
     plan = files.read('services: {a: {image: x, volumes: ["d:/data"]}}\nvolumes: {d: }')
     assert plan.services[0]["volumes"] == ["shop_d:/data"]
-    assert 'docker compose takes "d:" for a drive' in plan.warnings[0]
+    assert 'docker compose reads "d:" as a drive letter' in plan.warnings[0]
 
 
 def test_numbers_that_change_are_told(files: Files) -> None:
@@ -117,17 +117,19 @@ services:
     [
         (
             ['services: {a: {image: x, ports: ["80:80"]}}', 'services: {a: {ports: ["80:81"]}}'],
-            "shop/1.yaml: services.a.ports: two of them have port 80 of the machine: keep one of them",
+            "shop/1.yaml: services.a.ports: host port 80 is published twice: keep one entry",
         ),
         (
             ["services: {a: {image: x, cpus: 0.5, deploy: {resources: {limits: {memory: 50M}}}}}"],
-            "can't set distinct values on 'cpus' and 'deploy.resources.limits.cpus'.*: give all limits below deploy",
+            "can't set distinct values on 'cpus' and 'deploy.resources.limits.cpus'.*:"
+            " set either all limits or none under deploy",
         ),
         (
             ["services: {a: {image: x, depends_on: [b]}, b: {image: x, profiles: [p]}}"],
-            'service "a" depends on undefined service "b".*: if that one has a profile, name it in COMPOSE_PROFILES',
+            'service "a" depends on undefined service "b".*:'
+            " if that service has a profile, add the profile to COMPOSE_PROFILES",
         ),
-        (["services: {a: {imge: x}}"], "services.a .*imge.* not allowed: correct the key"),
+        (["services: {a: {imge: x}}"], "services.a .*imge.* not allowed: correct or remove the key"),
         (
             ["services: {a: {image: 'x:${TAG}'}}"],
             "^variable TAG has no value: set it in the environment, in .*/shop/.env",
@@ -148,16 +150,16 @@ services:
             ["services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {environment: NONE}}"],
             "shop/0.yaml: secrets.s: variable NONE has no value: set it in the environment or in .env",
         ),
-        (["services: {a: {image: x}}\nx-flotilla: [a]"], "shop/0.yaml: x-flotilla: give names of services"),
+        (["services: {a: {image: x}}\nx-flotilla: [a]"], "shop/0.yaml: x-flotilla: must map service names"),
         (
             ["services: {a: {image: x, volumes: ['./data:/a', 'data:/b']}}\nvolumes: {data: }"],
             "services.a.volumes: .*/shop/data and the volume of that name would both be the volume shop_data: rename",
         ),
-        (["services: {a: {image: x, expose: [http]}}"], 'services.a.expose: "http" is no port: give a number'),
-        (["services: {a: {image: x, ports: [{target: 1, published: b}]}}"], 'services.a.ports: "b" is no port'),
+        (["services: {a: {image: x, expose: [http]}}"], 'services.a.expose: "http" is not a port: use a number'),
+        (["services: {a: {image: x, ports: [{target: 1, published: b}]}}"], 'services.a.ports: "b" is not a port'),
         (["services: {a: {image: x, healthcheck: {test: [CMD-SHELL]}}}"], "test: CMD-SHELL has no command: add"),
-        (["services: {a: {image: x, volumes: [{type: bind, target: /a}]}}"], "volumes: /a has no source: give"),
-        (["services: {a: {image: x"], "docker compose refuses the file: .*/0.yaml:1: .*: correct the file"),
+        (["services: {a: {image: x, volumes: [{type: bind, target: /a}]}}"], "volumes: /a has no source: specify"),
+        (["services: {a: {image: x"], "docker compose rejects the file: .*/0.yaml:1: .*: correct the file"),
     ],
 )
 def test_what_is_wrong_is_told_with_the_cure(files: Files, texts: list[str], told: str) -> None:
@@ -206,7 +208,7 @@ def test_a_controller_without_docker_compose(
         (tmp_path / "docker-compose").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
     (problem,) = compose.plan(None, None, Disk("/", False), "x", "/").problems  # type: ignore[arg-type]
-    assert f"{told}, and compose files need 2 or later: run 'apt install docker-compose'" in problem
+    assert f"{told}, but version 2 or later is required: run 'apt install docker-compose'" in problem
 
 
 def test_a_file_that_is_not_there(files: Files) -> None:
@@ -218,7 +220,7 @@ def test_a_secret_that_is_too_large(files: Files) -> None:
     (files.folder / "large").write_text("x" * 500_001)
     (problem,) = files.read("services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./large}}").problems
     assert "secrets.s: " in problem
-    assert "500001 bytes, and 500000 is the most" in problem
+    assert "500001 bytes, over the limit of 500000" in problem
 
 
 def test_all_that_has_no_counterpart_is_in_one_message(files: Files) -> None:
@@ -326,15 +328,15 @@ services:
     assert [name for name, service in described.items() if "constraints" in service] == ["db"]
     assert described["web"]["arguments"] == ["--volume=/app/node_modules", "--volume=/tmp"]
     named, lost = plan.warnings
-    assert "services.db.volumes: /var/lib/postgresql/data is kept in the volume shop_db_var" in named
-    assert "services.many.volumes: data in /data go with each container" in lost
+    assert "services.db.volumes: /var/lib/postgresql/data is stored in the volume shop_db_var" in named
+    assert "services.many.volumes: data in /data is lost when a container is replaced" in lost
 
 
 def test_an_image_is_asked_for_its_volumes_when_a_service_that_others_use_has_none(files: Files) -> None:
     text = "services: {db: {image: pg}, web: {image: x, environment: {URL: 'pg://db:5432'}}}"
     said = {"pg": {"ports": None, "volumes": ["/data"]}}
     assert files.read(text).unknown == ["pg"]
-    assert "the image keeps data in /data" in files.read(text, images=said).warnings[0]
+    assert "the image's data in /data is lost" in files.read(text, images=said).warnings[0]
     assert files.read(text, "services: {db: {tmpfs: ['/data:size=1m']}}", images=said).warnings == []
     assert files.read(text, "services: {db: {volumes: ['./data:/data']}}").unknown == []
 
@@ -366,12 +368,14 @@ def test_absolute_paths_beside_the_compose_file(files: Files) -> None:
     assert plan.services[0]["files"] == [{"path": "/n.conf", "content": "n", "mode": "0444"}]
     assert plan.services[0]["volumes"] == [f"{files.folder}/data:/data"]
     (warning,) = plan.warnings
-    assert warning.endswith("is a path of the machine that runs the service: write ./data for the one here")
+    assert warning.endswith(
+        "is a path on the machine that runs the service: write ./data to use the path on the controller"
+    )
 
 
 def test_replicas_with_a_volume_are_told_of(files: Files) -> None:
     text = "services: {a: {image: x, deploy: {replicas: 3}, volumes: ['up:/up']}}\nvolumes: {up: }"
-    assert "services.a.volumes: its 3 replicas have other data in shop_up on each" in files.read(text).warnings[0]
+    assert "services.a.volumes: its 3 replicas have separate data in shop_up on each" in files.read(text).warnings[0]
     assert files.read(text, "volumes: {up: {driver_opts: {type: nfs}}}").warnings == []
 
 
@@ -385,7 +389,7 @@ def test_what_keeps_a_folder_in_git_is_no_data(files: Files) -> None:
 def test_a_file_that_is_no_text(files: Files) -> None:
     (files.folder / "compose.yaml").write_bytes(b"# \xff\nservices: {}")
     plan = files.plan("shop")
-    assert f"{files.folder}/compose.yaml: it is no text in UTF-8" in plan.problems[0]
+    assert f"{files.folder}/compose.yaml: not valid UTF-8 text" in plan.problems[0]
 
 
 def test_a_number_of_ours_may_come_from_a_variable(files: Files) -> None:

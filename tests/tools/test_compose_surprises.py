@@ -157,8 +157,8 @@ def test_ports_have_no_effect_in_the_network_of_the_machine(files: Files) -> Non
     [
         (["8080-8082:80"], ["8081:80"], "port 8081 is taken on all machines by service b"),
         (["8080-8082:80", "8080:81"], [], "port 8080 is taken on all machines by service a"),
-        (["127.0.0.1:80:80", "80:81"], [], "two of them have port 80 of the machine"),
-        (["192.0.2.1:53:53/udp", "53:54/udp"], [], "two of them have port 53 of the machine"),
+        (["127.0.0.1:80:80", "80:81"], [], "host port 80 is published twice"),
+        (["192.0.2.1:53:53/udp", "53:54/udp"], [], "host port 53 is published twice"),
         (["8080-8082:80/udp", "53:53", "53:53/udp", "127.0.0.1:80:80", "[::1]:80:80"], ["8081:80"], ""),
     ],
 )
@@ -313,13 +313,13 @@ def test_a_path_that_is_not_to_be_made(files: Files, bind: str, must_exist: bool
     assert plan.services[0]["volumes"] == ["/o:/o", "/data:/d"]
     assert told(plan) == ["shop/0.yaml: services.a.volumes"] * must_exist
     problems = files.read(text.replace("/data", "./data")).problems
-    assert ["./data is not there" in problem for problem in problems] == [True] * must_exist
+    assert ["./data does not exist" in problem for problem in problems] == [True] * must_exist
 
 
 def test_a_secret_that_is_no_text(files: Files) -> None:
     (files.folder / "key").write_bytes(b"\xff\xfe")
     (problem,) = files.read("services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./key}}").problems
-    assert re.search("secrets.s: .*/key is no text: .*base64", problem)
+    assert re.search("secrets.s: .*/key is not a text file: .*base64", problem)
 
 
 def test_a_blank_in_the_name_of_a_file(files: Files) -> None:

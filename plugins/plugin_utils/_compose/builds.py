@@ -68,7 +68,7 @@ def read(name: str, project: Project, report: Report) -> Build | None:
         return None
     path, folder = f"services.{name}.build", str(build.get("context") or ".")
     if re.match(r"[\w+]+://|git@", folder):
-        report.refuse(f"{path}.context", f"{folder} is not on the controller: clone it, and name the folder")
+        report.refuse(f"{path}.context", f"remote context {folder} is unsupported: clone it, and use the local path")
         return None
     inline = str(build.get("dockerfile_inline") or "")
     context = Context(project.path(folder), INLINE if inline else build.get("dockerfile") or "Dockerfile", inline)

@@ -110,7 +110,7 @@ def _environment(name: str, service: Model, report: Report) -> tuple[Description
     given = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
     shown = {key: value for key, value in given.items() if not _service_units.is_line(value)}
     for key in shown:
-        sentence = "whoever may read units can read it, as it has several lines: use secrets if it is one"
+        sentence = "multi-line values are visible to anyone who can read units: use secrets if it is sensitive"
         report.warn(f"services.{name}.environment.{key}", sentence)
     return shown, {key: value for key, value in given.items() if key not in shown}
 
@@ -129,8 +129,8 @@ def _arguments(name: str, service: Model, report: Report) -> list[str]:
     for place in keys.places({"services": {name: service}}):
         option = keys.KEYS[place.key].option if place.key else ""
         if option in _SHARED and ":" in str(place.value):
-            cure = "reach it by its name, over the network"
-            report.refuse(place.path, f"{place.value} is a container that may be on another machine: {cure}")
+            cure = "connect to it by name over the network"
+            report.refuse(place.path, f"{place.value} refers to a container that may run on another machine: {cure}")
         elif option and place.value != "bridge":
             arguments += options.words(option, place.value)
     return list(dict.fromkeys(arguments))
@@ -148,7 +148,7 @@ def _ports(
     spans: list[str] = []
     everywhere: list[Description] = []
     if service.get("ports") and service.get("network_mode") == "host":
-        sentence = "with network_mode host they have no effect, and only its own machine answers: remove one of the two"
+        sentence = "ignored with network_mode host, so only the service's machine answers: remove one of the two"
         report.warn(f"services.{name}.ports", sentence)
         return ports, spans, everywhere
     for port in service.get("ports") or []:
@@ -178,8 +178,8 @@ def _refuse_twice(name: str, ports: list[str], everywhere: list[Description], re
     taken += [(entry["port"], None, entry.get("address", "")) for entry in everywhere]
     for one, other in itertools.combinations(taken, 2):
         if one[:2] == other[:2] and (one == other or "" in (one[2], other[2])):
-            cure = "keep one of them (with !override where two files have one each)"
-            report.refuse(f"services.{name}.ports", f"two of them have port {one[0]} of the machine: {cure}")
+            cure = "keep one entry (use !override if they come from different files)"
+            report.refuse(f"services.{name}.ports", f"host port {one[0]} is published twice: {cure}")
 
 
 def _resources(service: Model) -> tuple[Description, list[str]]:
@@ -202,7 +202,7 @@ def _health(name: str, service: Model, report: Report) -> tuple[Description, lis
     check: Model = service.get("healthcheck") or {}
     test = check.get("test") or []
     if test == ["CMD-SHELL", "NONE"]:
-        sentence = 'docker compose runs a program called NONE, and here there is no check: write ["NONE"]'
+        sentence = 'docker compose would run a program called NONE, but here it disables the check: write ["NONE"]'
         report.warn(f"services.{name}.healthcheck.test", sentence)
     if test in (["CMD"], ["CMD-SHELL"]):
         report.refuse(f"services.{name}.healthcheck.test", f"{test[0]} has no command: add it to the list")
@@ -238,7 +238,7 @@ def _restart(name: str, service: Model, once: bool, report: Report) -> str:
     policy = (service.get("deploy") or {}).get("restart_policy")
     asked, _colon, most = str(service.get("restart") or "").partition(":")
     if most:
-        sentence = f"it is started again after each failure, not only {most} times: write on-failure, or no"
+        sentence = f"the retry limit {most} is ignored, so it restarts after every failure: write on-failure, or no"
         report.warn(f"services.{name}.restart", sentence)
     if policy is not None and not asked:
         asked = {"none": "no", "on-failure": "on-failure"}.get(policy.get("condition"), "always")
@@ -254,11 +254,11 @@ def _constraints(name: str, placement: Model, report: Report) -> Description:
         if label := _LABEL.fullmatch(text):
             metadata.append(f"{label[1]}={label[2]}")
         elif not _EVERYWHERE.fullmatch(text):
-            cure = "give machines a label (fleet_metadata), and write node.labels.KEY == VALUE"
-            report.refuse(f"{path}.constraints", f'"{text}" has no counterpart: {cure}')
+            cure = "label the machines (fleet_metadata), and write node.labels.KEY == VALUE"
+            report.refuse(f"{path}.constraints", f'"{text}" is unsupported: {cure}')
     spread = [str(entry.get("spread")) for entry in placement.get("preferences") or []][:1]
     if spread and not spread[0].startswith("node.labels."):
-        report.refuse(f"{path}.preferences", f'"{spread[0]}" has no counterpart: write node.labels.KEY')
+        report.refuse(f"{path}.preferences", f'"{spread[0]}" is unsupported: write node.labels.KEY')
     constraints = {
         "metadata": metadata,
         "spread_by": "".join(spread).removeprefix("node.labels."),

@@ -55,8 +55,8 @@ def with_services(model: t.Mapping[str, t.Any], report: Report) -> dict[str, t.A
         try:
             (event,) = [calendar(str(one["cron"]), one.get("timezone") or "") for one in times]
         except ValueError:
-            cure = "give one schedule whose days are of the month or of the week, or name the event below x-flotilla"
-            report.refuse(f"jobs.{name}.triggers", f"systemd has no counterpart: {cure}")
+            cure = "use one schedule with days of the month or of the week, not both, or set schedule under x-flotilla"
+            report.refuse(f"jobs.{name}.triggers", f"cannot be converted to a systemd timer: {cure}")
             continue
         services[name] = {**{key: value for key, value in job.items() if key != "triggers"}, SCHEDULE: event}
     return {**{key: value for key, value in model.items() if key != "jobs"}, "services": services}

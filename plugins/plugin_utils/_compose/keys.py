@@ -30,9 +30,9 @@ def _refused(cure: str) -> Key:
 
 
 _RESOLVED = Key("docker compose resolves it")
-_WINDOWS = _refused("it is for Windows: remove it")
-_HOOK = _refused("put the command into the image's entrypoint, or into a service of its own that others wait for")
-_BUILDKIT = _refused("build the image yourself and give `image` alone")
+_WINDOWS = _refused("remove it (Windows only)")
+_HOOK = _refused("move the command to the image's entrypoint, or to a separate service that others depend on")
+_BUILDKIT = _refused("build the image yourself and set only `image`")
 
 #: "*" stands for a name. A key that is not listed goes with the one above it.
 KEYS: dict[str, Key] = {
@@ -56,14 +56,14 @@ KEYS: dict[str, Key] = {
     ),
     "volumes.*.labels": Key("no effect"),
     "configs.*": Key("text of `files`: `content`, `file` or `environment`"),
-    "configs.*.external": _refused("give `file`, `content` or `environment`"),
+    "configs.*.external": _refused("use `file`, `content` or `environment`"),
     "configs.*.labels": Key("no effect"),
-    "configs.*.template_driver": _refused("write what the template would give"),
+    "configs.*.template_driver": _refused("provide the rendered content instead"),
     "secrets.*": Key("text of `files`: `file` or `environment`"),
-    "secrets.*.driver": _refused("give `file` or `environment`"),
-    "secrets.*.external": _refused("give `file` or `environment`"),
+    "secrets.*.driver": _refused("use `file` or `environment`"),
+    "secrets.*.external": _refused("use `file` or `environment`"),
     "secrets.*.labels": Key("no effect"),
-    "secrets.*.template_driver": _refused("write what the template would give"),
+    "secrets.*.template_driver": _refused("provide the rendered content instead"),
     "services.*.annotations": _option("--annotation", "with docker 25 or newer"),
     "services.*.attach": Key("no effect: `fleetctl journal` shows the output of containers"),
     "services.*.blkio_config.weight": _option("--blkio-weight"),
@@ -133,7 +133,7 @@ KEYS: dict[str, Key] = {
     "services.*.deploy.resources.reservations": Key("`resources`: fleet reserves it"),
     "services.*.deploy.resources.reservations.devices": Key("`docker run --gpus`"),
     "services.*.deploy.resources.reservations.generic_resources": _refused(
-        "give the machines that have it a label, and ask for that in `deploy.placement.constraints`"
+        "label the machines that have the resource, and require the label in `deploy.placement.constraints`"
     ),
     "services.*.deploy.restart_policy": Key("`condition` is `restart`. The rest has no effect: systemd never gives up"),
     "services.*.deploy.rollback_config": Key("no effect: a failed deployment is rolled back as a whole"),
@@ -151,7 +151,7 @@ KEYS: dict[str, Key] = {
     "services.*.environment": Key("`secret_environment`; what has several lines is `environment`"),
     "services.*.expose": Key("`announce`, where another service or a proxy needs it. Not for UDP, with a warning"),
     "services.*.extends": _RESOLVED,
-    "services.*.external_links": _refused("name the other deployment's service below `x-flotilla`, in `uses`"),
+    "services.*.external_links": _refused("list the other deployment's service in `uses` under `x-flotilla`"),
     "services.*.extra_hosts": _option("--add-host"),
     "services.*.gpus": _option("--gpus"),
     "services.*.group_add": _option("--group-add"),
@@ -180,12 +180,12 @@ KEYS: dict[str, Key] = {
     ),
     "services.*.networks": Key("`uses`: services of the same network that this one names, or depends on"),
     "services.*.networks.*.aliases": Key("further names for other services"),
-    "services.*.networks.*.driver_opts": _refused("remove it: no network is made"),
-    "services.*.networks.*.interface_name": _refused("remove it: no network is made"),
+    "services.*.networks.*.driver_opts": _refused("remove it, since no network is created"),
+    "services.*.networks.*.interface_name": _refused("remove it, since no network is created"),
     "services.*.networks.*.ipv4_address": _refused("remove it, and use the service's name in place of the address"),
     "services.*.networks.*.ipv6_address": _refused("remove it, and use the service's name in place of the address"),
     "services.*.networks.*.link_local_ips": _refused("remove it, and use the service's name in place of the address"),
-    "services.*.networks.*.mac_address": _refused("give `mac_address` to the service itself"),
+    "services.*.networks.*.mac_address": _refused("set `mac_address` on the service itself"),
     "services.*.oom_kill_disable": _option("--oom-kill-disable"),
     "services.*.oom_score_adj": _option("--oom-score-adj"),
     "services.*.pid": _option("--pid"),
@@ -198,7 +198,7 @@ KEYS: dict[str, Key] = {
     "services.*.pre_stop": _HOOK,
     "services.*.privileged": _option("--privileged"),
     "services.*.profiles": Key("docker compose resolves it; `COMPOSE_PROFILES` says which count"),
-    "services.*.provider": _refused("run what the provider gives as a service"),
+    "services.*.provider": _refused("run the provided resource as a service"),
     "services.*.pull_policy": Key("`pull`; what asks for a pull at times is `always`"),
     "services.*.pull_refresh_after": Key("no effect"),
     "services.*.read_only": _option("--read-only"),

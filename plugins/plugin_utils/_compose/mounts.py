@@ -61,11 +61,11 @@ def _text(path: str, cure: str = "") -> str:
     try:
         size = os.path.getsize(path)
         if size > FILE_MAX:
-            raise UnfitError(f"{path} has {size} bytes, and {FILE_MAX} is the most that a file may have")
+            raise UnfitError(f"{path} is {size} bytes, over the limit of {FILE_MAX}")
         with open(path, encoding="utf-8", newline="") as file:
             return file.read()
     except UnicodeDecodeError:
-        raise UnfitError(f"{path} is no text{cure}") from None
+        raise UnfitError(f"{path} is not a text file{cure}") from None
     except OSError as error:
         raise UnfitError(f"{path}: {error.strerror}") from None
 
@@ -100,7 +100,7 @@ def _brought(path: str, target: str) -> list[dict[str, str]]:
 
 def _entry(path: str, target: str) -> dict[str, str]:
     if not _service_problems.FILE.fullmatch(target):
-        raise UnfitError(f'"{target}" may have only letters, digits and _.@+- in its names')
+        raise UnfitError(f'"{target}" is invalid: file names may contain only letters, digits and _.@+-')
     return {"path": target, "content": _text(path), "mode": _mode(path)}
 
 
@@ -112,10 +112,10 @@ def _judge_missing(mount: Model, name: str, project: Project, report: Report) ->
         return
     source, place = str(mount["source"]), f"services.{name}.volumes"
     if source.startswith("/"):
-        cure = "keep the service to machines that have it, with deploy.placement.constraints"
-        report.warn(place, f"in spite of create_host_path, a machine that lacks {source} gets an empty folder: {cure}")
+        cure = "restrict the service to machines that have it, with deploy.placement.constraints"
+        report.warn(place, f"create_host_path is ignored, so a machine without {source} gets an empty folder: {cure}")
     elif not os.path.exists(project.path(source)) and not mount.get("read_only"):
-        report.refuse(place, f"{source} is not there, and create_host_path is false: make it")
+        report.refuse(place, f"{source} does not exist, and create_host_path is false: create it")
 
 
 def _absolute(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
@@ -129,8 +129,8 @@ def _absolute(mount: Model, place: str, project: Project, mounts: Mounts, report
             with contextlib.suppress(UnfitError):
                 mounts.files += _brought(source, target)
                 return
-        cure = f"write .{source.removeprefix(project.folder)} for the one here"
-        report.warn(place, f"{source} is a path of the machine that runs the service: {cure}")
+        cure = f"write .{source.removeprefix(project.folder)} to use the path on the controller"
+        report.warn(place, f"{source} is a path on the machine that runs the service: {cure}")
     mounts.volumes.append(f"{source}:{target}{':' if extra else ''}{extra}")
     if not read_only and not re.fullmatch(SYSTEM_FOLDERS, os.path.normpath(source)):
         mounts.data.add(source)
@@ -147,9 +147,9 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
     if read_only or os.path.isfile(path):
         if problem or not files:
             cure = "copy it into the service's image with build"
-            report.refuse(place, f"{source} cannot be brought to the machines: {problem or 'nothing is there'}; {cure}")
+            report.refuse(place, f"{source} cannot be copied to the machines: {problem or 'missing or empty'}; {cure}")
         elif not read_only:
-            report.warn(place, f"the container can read {source} and not write it: add :ro if that is right")
+            report.warn(place, f"{source} is mounted read-only: add :ro if that is intended")
         mounts.files += files
         return
     volume = f"{project.model['name']}_{_word(source)}"
@@ -157,12 +157,12 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
     files = [file for file in files if os.path.relpath(file["path"], target) not in _PLACEHOLDERS]
     mounts.files += files
     if problem:
-        report.warn(place, f"the service begins with an empty volume {volume}, and {source} stays here: {problem}")
+        report.warn(place, f"{source} is not copied, so the service starts with an empty volume {volume}: {problem}")
     elif files:
         report.warn(
             place,
-            f"files of {source} can be read and not written. What the container adds is in the volume {volume}, which"
-            " keeps it on one machine: add :ro if it adds nothing",
+            f"the files from {source} are read-only. New files go to the volume {volume}, which pins the service to"
+            " one machine: add :ro if it writes nothing there",
         )
 
 
@@ -174,14 +174,14 @@ def _nameless(target: str, name: str, project: Project, mounts: Mounts, report: 
     elif (service.get("scale") or (service.get("deploy") or {}).get("replicas") or 1) > 1:
         # with a name, replicas on one machine would write to the same
         mounts.arguments.append(f"--volume={target}")
-        report.warn(place, f"data in {target} go with each container: give the volume a name if they have to stay")
+        report.warn(place, f"data in {target} is lost when a container is replaced: name the volume to keep it")
     else:
         volume = f"{project.model['name']}_{name}_{_word(target)}"
         mounts.keep(volume, target, f"{target} of service {name}")
         report.warn(
             place,
-            f"{target} is kept in the volume {volume}, which begins without data of docker compose and keeps the"
-            " service on one machine: give it a name of your own, or remove it if it holds no data",
+            f"{target} is stored in the volume {volume}, which starts without docker compose's data and pins the"
+            " service to one machine: name the volume yourself, or remove it if it holds no data",
         )
 
 
@@ -192,8 +192,8 @@ def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report
         source, target = drive[1], drive[2]
         report.warn(
             f"services.{service}.volumes",
-            f'docker compose takes "{source}:" for a drive, and puts the data into a volume without a name. Here it is'
-            " the volume of that name: give it a longer one",
+            f'docker compose reads "{source}:" as a drive letter and uses an anonymous volume. Here it is a volume'
+            " name: use a longer name",
         )
     if not source:
         _nameless(target, service, project, mounts, report)
@@ -230,7 +230,7 @@ def _content(kind: str, name: str, project: Project) -> str:
     """The text of a config or a secret. Raises UnfitError."""
     known = (project.model.get(kind) or {}).get(name) or {}
     if known.get("file"):
-        return _text(project.path(known["file"]), ": encode it, as with base64, or mount a /path of the machines")
+        return _text(project.path(known["file"]), ": encode it (base64, for example), or mount a host /path")
     if known.get("environment"):
         variable = known["environment"]
         if variable not in project.variables:
@@ -239,7 +239,7 @@ def _content(kind: str, name: str, project: Project) -> str:
     else:
         text = str(known.get("content") or "")
     if len(text.encode()) > FILE_MAX:
-        raise UnfitError(f"it has {len(text.encode())} bytes, and {FILE_MAX} is the most that a file may have")
+        raise UnfitError(f"the content is {len(text.encode())} bytes, over the limit of {FILE_MAX}")
     return text
 
 
@@ -266,7 +266,7 @@ def read(name: str, project: Project, report: Report) -> Mounts:
     mounts, place = Mounts(), f"services.{name}.volumes"
     for mount in service.get("volumes") or []:
         if mount["type"] == "bind" and not mount.get("source"):
-            report.refuse(place, f"{mount['target']} has no source: give the file or folder that is mounted there")
+            report.refuse(place, f"{mount['target']} has no source: specify the file or folder to mount")
         elif mount["type"] == "bind":
             _judge_missing(mount, name, project, report)
             (_absolute if mount["source"].startswith("/") else _bind)(mount, place, project, mounts, report)
@@ -275,7 +275,7 @@ def read(name: str, project: Project, report: Report) -> Mounts:
         elif mount["type"] == "tmpfs":
             mounts.arguments.append(_memory(mount))
         else:
-            report.refuse(place, f"type {mount['type']} is none that machines have: use volume or bind")
+            report.refuse(place, f"type {mount['type']} is unsupported: use volume, bind or tmpfs")
     _given(service, project, mounts, report)
     return mounts
 

@@ -41,5 +41,5 @@ def warn(project: Project, report: Report) -> None:
             if value in _texts(inner(project.model, path)) and (
                 len(value) >= _LONG or named.search(json.dumps(report.source.values(*path)))
             ):
-                cure = "keep a password to environment and secrets, and set all else in .env"
-                report.warn(".".join(path), f"whoever may read units can read the value of {variable} here: {cure}")
+                cure = "use passwords only in environment and secrets, and set other variables in .env"
+                report.warn(".".join(path), f"the value of {variable} is visible to anyone who can read units: {cure}")

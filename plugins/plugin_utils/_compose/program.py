@@ -23,11 +23,11 @@ _SECONDS = 120
 #: What docker compose says, and what to do then.
 _CURES = {
     "invalid jsonType time.Time": "put the date in quotes",
-    "can't set distinct values": "give all limits below deploy.resources.limits, or none there",
-    "depends on undefined service": "if that one has a profile, name it in COMPOSE_PROFILES",
+    "can't set distinct values": "set either all limits or none under deploy.resources.limits",
+    "depends on undefined service": "if that service has a profile, add the profile to COMPOSE_PROFILES",
     "is missing a value": "set the variable in the environment or in .env",
     "dependency cycle detected": "remove one of these from depends_on or links",
-    "additional propert": "correct the key, or remove it; what begins with x- is left alone",
+    "additional propert": "correct or remove the key; keys that start with x- are ignored",
 }
 
 
@@ -53,8 +53,8 @@ def _program() -> list[str]:
                 return command
             old = old or version
     raise ComposeError(
-        f"this computer, on which Ansible runs, has {f'docker compose {old}' if old else 'no docker compose'}, and"
-        " compose files need 2 or later: run 'apt install docker-compose' on Debian 13, 'brew install docker-compose'"
+        f"the Ansible controller has {f'docker compose {old}' if old else 'no docker compose'}, but version 2 or"
+        " later is required: run 'apt install docker-compose' on Debian 13, 'brew install docker-compose'"
         " on a Mac, or install docker-compose-plugin from docker's own packages"
     )
 
@@ -65,7 +65,7 @@ def files_of(path: str) -> list[str]:
         return [path]
     present = [[name for name in names if os.path.exists(os.path.join(path, name))][:1] for names in (_NAMES, _MORE)]
     if not present[0]:
-        raise ComposeError(f"{path} has no {_NAMES[0]}: name the file")
+        raise ComposeError(f"{path} has no {_NAMES[0]}: specify the file's path")
     return [os.path.join(path, name) for names in present for name in names]
 
 
@@ -111,7 +111,7 @@ class Compose:
             place = _no_yaml(self._files) if re.search(r"(^|\s)(yaml: |go-yaml load error)", said) else ""
             said = f"{place} ({said})" if place else said
             cure = next((cure for words, cure in _CURES.items() if words.lower() in said.lower()), "correct the file")
-            raise ComposeError(f"docker compose refuses the file: {said}: {cure}")
+            raise ComposeError(f"docker compose rejects the file: {said}: {cure}")
         warnings = [str(json.loads(match[1])) if match[1][0] == '"' else match[1] for match in logged]
         return _single(json.loads(done.stdout)), warnings
 
@@ -157,7 +157,7 @@ def _no_yaml(paths: t.Iterable[str]) -> str:
             line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
             return f"{path}{line}: {error.problem}"
         except yaml.YAMLError:
-            return f"{path}: it is no text in UTF-8"
+            return f"{path}: not valid UTF-8 text"
     return ""
 
 

@@ -122,7 +122,7 @@ def unknown_keys(source: Source, said: str) -> list[str]:
     for content in source.contents():
         for place in keys.places(content):
             if not place.key and not told.issuperset(place.path.split(".")):
-                report.refuse(place.path, "this key is not known either: correct it, or remove it")
+                report.refuse(place.path, "this key is also unknown: correct or remove it")
     return report.problems
 
 
@@ -131,32 +131,32 @@ def _judge(project: Project, report: Report) -> None:
     model = project.model
     for place in keys.places(model):
         if not place.key:
-            report.refuse(place.path, "this collection does not know the key: remove it, or update the collection")
+            report.refuse(place.path, "unknown key: remove it, or update the collection")
         elif keys.KEYS[place.key].refused:
             cure = keys.KEYS[place.key].text.replace("`", "")
-            report.refuse(place.path, f"this has no counterpart in a cluster: {cure}")
+            report.refuse(place.path, f"unsupported in a cluster: {cure}")
         elif place.key == "networks.*.internal" and place.value:
-            report.warn(place.path, "its services reach other networks here: close them off with a firewall")
+            report.warn(place.path, "ignored, so its services can reach other networks: isolate them with a firewall")
         elif place.key == "networks.*.external" and place.value:
-            cure = f"name each that a service needs below {OURS}, in uses"
-            report.warn(place.path, f"containers of other deployments in this network are not reached by name: {cure}")
+            cure = f"list the ones a service needs in uses under {OURS}"
+            report.warn(place.path, f"other deployments' containers on this network cannot be reached by name: {cure}")
     for name, service in model["services"].items():
         for key, sentence in report.source.changes(name, service, project.filled):
             report.warn(f"services.{name}.{key}", sentence)
         ports = [("ports", port["published"]) for port in service.get("ports") or [] if port.get("published")]
         for key, text in [*ports, *(("expose", text) for text in service.get("expose") or [])]:
             if not names.PORTS.fullmatch(str(text)):
-                report.refuse(f"services.{name}.{key}", f'"{text}" is no port: give a number, or a span such as 80-82')
+                report.refuse(f"services.{name}.{key}", f'"{text}" is not a port: use a number or a range like 80-82')
 
 
 def _look_for(external: t.Mapping[str, str], known: Known, report: Report) -> list[str]:
     """Refuse external volumes that no machine has, as docker would make them anew; returns those to ask for."""
     for key, volume in external.items():
         if not known.may_ask:
-            sentence = f"nobody can look for {volume} from here, and it begins empty on a machine that lacks it"
+            sentence = f"cannot check from here whether {volume} exists, and it starts empty on a machine that lacks it"
             report.warn(f"volumes.{key}.external", f"{sentence}: deploy it with compose.yml first")
         elif known.volumes is not None and volume not in known.volumes:
-            cure = "correct its name, make it on one with docker volume create, or remove external"
+            cure = "correct its name, create it on a machine with docker volume create, or remove external"
             report.refuse(f"volumes.{key}.external", f"no machine has the volume {volume}: {cure}")
     return sorted(external.values()) if known.may_ask else []
 
@@ -189,8 +189,8 @@ def _connect(
         asked.setdefault(use.service, set()).add(use.port)
     for name, numbers in asked.items():
         for key, port in names.over_udp(services[name], numbers):
-            cure = "publish it in ports, and give others the address of its machine"
-            report.warn(f"services.{name}.{key}", f"others do not reach {name}:{port}, as names carry no UDP: {cure}")
+            cure = "publish it in ports, and give its clients the machine's address"
+            report.warn(f"services.{name}.{key}", f"{name}:{port} is UDP, which cannot be reached by name: {cure}")
     # To ask an image is to pull it. What others use and mounts nothing may be a database.
     unknown = [name for name in asked if not services[name].get("volumes")]
     for name in running:
@@ -203,7 +203,7 @@ def _connect(
         if served.get(name) == {0} and len(announced) > 1:
             own, listed = drafts[name]["name"], ", ".join(map(str, announced))
             sentence = f"a proxy reaches {own} at {announced[0]}, the first of its ports {listed}"
-            report.warn(f"services.{name}.expose", f"{sentence}: write {own}.PORT in listen for another one")
+            report.warn(f"services.{name}.expose", f"{sentence}: write {own}.PORT in listen to choose another")
         _tell_lost_data(name, services[name], image["volumes"] or (), report)
     for name, draft in drafts.items():
         # what has no port cannot be reached, as a worker that others only wait for
@@ -221,7 +221,7 @@ def _tell_lost_data(name: str, service: Model, folders: t.Iterable[str], report:
     mounted |= {text.partition(":")[0].rstrip("/") for text in service.get("tmpfs") or []}
     for folder in folders:
         if folder.rstrip("/") not in mounted:
-            sentence = f"the image keeps data in {folder}, which go with each container: mount a volume there"
+            sentence = f"the image's data in {folder} is lost when a container is replaced: mount a volume there"
             report.warn(f"services.{name}.volumes", sentence)
 
 
@@ -230,8 +230,8 @@ def _tell_split_data(name: str, draft: Model, data: t.Collection[str], report: R
     replicas, constraints = draft["replicas"], draft["constraints"]
     is_tied = isinstance(constraints, dict) and (constraints.get("machine_id") or constraints.get("machine_of"))
     if data and isinstance(replicas, int) and replicas > 1 and not is_tied:
-        sentence = f"its {replicas} replicas have other data in {', '.join(sorted(data))} on each machine"
-        report.warn(f"services.{name}.volumes", f"{sentence}: run one, or use a volume of type nfs if they share data")
+        sentence = f"its {replicas} replicas have separate data in {', '.join(sorted(data))} on each machine"
+        report.warn(f"services.{name}.volumes", f"{sentence}: run one replica, or use an nfs volume to share data")
 
 
 def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Collection[str]) -> None:
@@ -263,11 +263,11 @@ def _ours(model: Model, report: Report) -> Model:
     """What the compose file says in this collection's own words, by the names of services."""
     ours = model.get(OURS) or {}
     if not isinstance(ours, dict):
-        report.refuse(OURS, "give names of services, and below each keys of service_list, such as web: {replicas: 2}")
+        report.refuse(OURS, "must map service names to service_list keys, such as web: {replicas: 2}")
         return {}
     wrong = [name for name, more in ours.items() if name not in model["services"] or not isinstance(more, dict)]
     for name in wrong:
-        report.refuse(f"{OURS}.{name}", "give the name of a service, and below it keys of service_list")
+        report.refuse(f"{OURS}.{name}", "must be the name of a service, with service_list keys under it")
     return {name: more for name, more in ours.items() if name not in wrong}
 
 

@@ -156,9 +156,9 @@ class Source:
         """
         for key, command in self.commands(name).items():
             if _ENDS.search(_QUOTED.sub("", (filled or {}).get(command, command))):
-                sentence = f"service {name} gets only what stands before the first unquoted &, ;, |, < or >"
+                sentence = f"service {name} gets only the text before the first unquoted &, ;, |, < or >"
                 cure = "put it in quotes, or write the command as a list of words"
-                yield key, f"{sentence}, also one from a variable: {cure}"
+                yield key, f"{sentence}, even one from a variable: {cure}"
         for key in _TEXTS:
             layers = self.values("services", name, *key.split("."))
             written = {variable: text for layer in layers for variable, text in _pairs(layer).items()}
@@ -171,7 +171,7 @@ class Source:
             modes = {inner(entry, ["mode"]) for entry in self.entries(name, key)}
             for entry in service.get(key) or ():
                 if isinstance(mode := entry.get("mode"), int) and f"0{mode}" in modes:  # docker compose 2.26
-                    yield key, f'mode "0{mode}" is read as a decimal number, which is {mode:04o}: leave out the quotes'
+                    yield key, f'mode "0{mode}" is read as a decimal number, which is {mode:04o}: remove the quotes'
 
 
 def _pairs(value: t.Any) -> dict[str, t.Any]:

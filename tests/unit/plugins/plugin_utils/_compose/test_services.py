@@ -214,9 +214,7 @@ def test_files_beside_the_compose_file_are_brought_along(tmp_path: pathlib.Path)
     }
 
 
-@pytest.mark.parametrize(
-    ("content", "told"), [(None, ""), (b"text", "can be read and not written"), (b"\xff", "is no text")]
-)
+@pytest.mark.parametrize(("content", "told"), [(None, ""), (b"text", "are read-only"), (b"\xff", "is not a text file")])
 def test_a_folder_that_is_written_to_is_a_volume(tmp_path: pathlib.Path, content: bytes | None, told: str) -> None:
     if content is not None:
         (tmp_path / "data").mkdir()
@@ -235,7 +233,7 @@ def test_what_cannot_be_brought_along_is_refused(tmp_path: pathlib.Path) -> None
         {"type": "bind", "source": f"./{name}", "target": "/x", "read_only": True} for name in ("logo.png", "none")
     ]
     problems = read({"a": {"volumes": mounts}}, str(tmp_path)).problems
-    assert ["logo.png is no text" in problems[0], "./none cannot be brought" in problems[1]] == [True, True]
+    assert ["logo.png is not a text file" in problems[0], "./none cannot be copied" in problems[1]] == [True, True]
 
 
 @pytest.mark.parametrize("mode", ["0440", 0o440])
@@ -329,7 +327,7 @@ def test_images_tell_ports_that_the_file_does_not() -> None:
     assert again.unknown == []
     assert again.services[1]["announce"] == [80, 5432]
     assert again.services[1]["restart"] == "always"
-    assert "the image keeps data in /data, which go with each container" in again.warnings[0]
+    assert "the image's data in /data is lost when a container is replaced" in again.warnings[0]
 
 
 def test_a_port_that_somebody_has_already_is_refused() -> None:
@@ -360,7 +358,7 @@ def test_the_file_has_words_of_this_collection() -> None:
         "constraints": {"metadata": ["disk=ssd"], "max_per_machine": 1},
         "uses": ["mail:25"],
     }
-    assert "x-flotilla.b: give the name of a service" in read({"a": {}}, **{services.OURS: {"b": {}}}).problems[0]
+    assert "x-flotilla.b: must be the name of a service" in read({"a": {}}, **{services.OURS: {"b": {}}}).problems[0]
 
 
 def test_keys_of_later_versions_are_refused() -> None:
@@ -397,7 +395,7 @@ def test_jobs_are_services_that_run_at_times() -> None:
     assert imported.services[1]["uses"] == ["db=shop-db"]
     for schedule in ([], [{"cron": "0 3 1 * 1"}], [{"cron": "0 3 L * *"}], [{"cron": "@hourly"}, {"cron": "@daily"}]):
         (problem,) = read({}, jobs={"night": {**night, "triggers": {"schedule": schedule}}}).problems
-        assert "jobs.night.triggers: systemd has no counterpart: give one schedule" in problem
+        assert "jobs.night.triggers: cannot be converted to a systemd timer: use one schedule" in problem
 
 
 def test_services_that_are_built_from_the_same_have_one_image(tmp_path: pathlib.Path) -> None:
