@@ -106,7 +106,7 @@ def suited(images: t.Iterable[Image], machine: str) -> list[Image]:
         if not fit:
             others = ", ".join(image.architecture for image in several)
             raise ArchiveError(
-                f"the archive has an image for {others}, and this host is {architecture}: add one for it"
+                f"the archive has an image for {others}, but this host is {architecture}: add one for {architecture}"
             )
         chosen.append(fit[0])
     return chosen
@@ -142,9 +142,9 @@ class _Members:
         member = self._known.get(name)
         stream = self._archive.extractfile(member) if member is not None and member.isfile() else None
         if member is None or stream is None:
-            raise ArchiveError(f"it names {name!r}, which is not in it")
+            raise ArchiveError(f"it refers to {name!r}, which is missing")
         if member.size > LIMIT:
-            raise ArchiveError(f"its {name} has {member.size} bytes, and at most {LIMIT} are read")
+            raise ArchiveError(f"its {name} is {member.size} bytes, over the limit of {LIMIT}")
         return stream.read()
 
     def size(self, name: str) -> int:
@@ -158,12 +158,12 @@ class _Members:
         try:
             return json.loads(self.read(name).decode())
         except ValueError as error:
-            raise ArchiveError(f"its {name} is no JSON ({error})") from None
+            raise ArchiveError(f"its {name} is not valid JSON ({error})") from None
 
     def blob(self, digest: t.Any) -> str:
         """The name of a blob. Raises ArchiveError for what is no digest."""
         if not isinstance(digest, str) or not DIGEST.match(digest):
-            raise ArchiveError(f"it names the digest {digest!r}, and only sha256 is known")
+            raise ArchiveError(f"it refers to the digest {digest!r}, but only sha256 is supported")
         return f"blobs/sha256/{digest[7:]}"
 
 
@@ -259,20 +259,18 @@ def read_archive(path: str) -> Archive:
             elif members.has("index.json"):
                 content = _read_oci(members)
             else:
-                raise ArchiveError("it has neither manifest.json, as docker save writes it, nor OCI's index.json")
+                raise ArchiveError("it has neither manifest.json (docker save) nor index.json (OCI)")
     except ArchiveError as error:
-        raise ArchiveError(f"{path} is no archive of images: {error}") from None
+        raise ArchiveError(f"{path} is not a valid image archive: {error}") from None
     except (tarfile.TarError, EOFError, zlib.error, lzma.LZMAError) as error:
         raise ArchiveError(
-            f"{path} is no archive of images: it cannot be read as tar, plain or compressed with gzip, bzip2 or xz"
+            f"{path} is not a valid image archive: it cannot be read as tar, plain or compressed with gzip, bzip2 or xz"
             f" ({error})"
         ) from None
     except (KeyError, TypeError, AttributeError) as error:
-        raise ArchiveError(
-            f"{path} is no archive of images: its manifest has not the form of one ({error!r})"
-        ) from None
+        raise ArchiveError(f"{path} is not a valid image archive: its manifest is malformed ({error!r})") from None
     if not content.images:
-        raise ArchiveError(f"{path} is no archive of images: it holds none")
+        raise ArchiveError(f"{path} is not a valid image archive: it contains no images")
     return content
 
 

@@ -175,5 +175,5 @@ def test_what_cannot_be_is_told_before_anything_is_changed(lab: Lab, applied: st
     config = {"packages": ["jq"], "write_files": [{"path": "/etc/motd2", "content": "$public_ipv6"}]}
     output = lab.play(play(config), check=False)
     assert "packages: is for a first boot" in output
-    assert "holds $public_ipv6, and that address is not known" in output
+    assert "contains $public_ipv6, but that address is unknown" in output
     assert lab.run(HOST, "ls /etc/motd2 2>&1 || true").count("No such file") == 1

@@ -214,8 +214,7 @@ def _owners(desired: Desired, observed: Observed) -> t.Iterator[str]:
     users = {*observed.users, *(user.name for user in desired.users)}
     groups = {*observed.groups, *desired.groups, *(user.name for user in desired.users)}
     for path, kind, name in unknown_owners([*desired.files, *desired.directories], users, groups):
-        whom = "whom" if kind == "user" else "which"
-        yield f"{path} should belong to the {kind} {name}, {whom} the host does not have; add it to {kind}s"
+        yield f"{path} should belong to the {kind} {name}, which does not exist on the host; add it to {kind}s"
 
 
 def _plan_host(desired: Desired, observed: Observed) -> hosts.Plan:

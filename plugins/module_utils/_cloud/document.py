@@ -46,7 +46,7 @@ def address_problems(addresses: t.Mapping[str, t.Any]) -> list[Finding]:
         path = f"addresses.{name}"
         if name not in schema.VARIABLES:
             allowed = ", ".join(schema.VARIABLES)
-            findings.append(_error("address", path, f"is no variable of a cloud-config; allowed are {allowed}"))
+            findings.append(_error("address", path, f"is not a cloud-config variable; allowed: {allowed}"))
         elif value and models.ip_version(str(value)) != int(name[-1]):
             findings.append(_error("address", path, f"is {shown(value)}; give an IPv{name[-1]} address"))
     return findings
@@ -59,44 +59,44 @@ def not_expressible(model: Model, data: t.Mapping[str, t.Any], format_: str) -> 
 
 
 _Rest = tuple[str, str, str]  # severity, key and message
-_EMPTY_RUN = "holds a path below /run, which is empty again after"
+_EMPTY_RUN = "contains a path under /run, which is cleared after"
 
 
 def _not_coreos(model: Model, data: t.Mapping[str, t.Any]) -> t.Iterator[_Rest]:
     for key in ("links", "directories", "filesystems", "groups", "packages"):
         if data.get(key):
-            yield ERROR, key, "has no place in a CoreOS cloud-config; render another format, or leave it out"
+            yield ERROR, key, "is unsupported in a CoreOS cloud-config; render another format, or remove it"
     for number, file in enumerate(model.files):
         if file.path.startswith("/usr/"):
             where = f"write_files[{number}].path"
-            yield ERROR, where, f"is {file.path}; /usr cannot be written on CoreOS and Flatcar; use /etc or /opt"
+            yield ERROR, where, f"is {file.path}; /usr is read-only on CoreOS and Flatcar; use /etc or /opt"
 
 
 def _runtime_units(model: Model, format_: str) -> t.Iterator[_Rest]:
     for number, unit in enumerate(model.units):
         if unit.runtime:
-            yield INFO, f"coreos.units[{number}].runtime", f"is not known to {format_}; the unit stays after a reboot"
+            yield INFO, f"coreos.units[{number}].runtime", f"is ignored by {format_}; the unit persists across reboots"
 
 
 def _not_ignition(model: Model, data: t.Mapping[str, t.Any]) -> t.Iterator[_Rest]:
     yield from _runtime_units(model, "ignition")
     if data.get("packages"):
-        yield ERROR, "packages", "has no place in Ignition, whose systems bring no package manager"
+        yield ERROR, "packages", "is unsupported in Ignition, whose systems have no package manager; remove it"
     for number, unit in enumerate(model.units):
         if unit.command and unit.command not in ("start", "restart"):
             where = f"coreos.units[{number}].command"
-            yield WARNING, where, f"is {unit.command}, and Ignition runs before any unit does"
+            yield WARNING, where, f"is {unit.command}, which is ignored: Ignition runs before any unit starts"
     if any(file.path.startswith("/run/") for file in model.files):
         yield ERROR, "write_files", f"{_EMPTY_RUN} Ignition has run"
     if any(file.path.startswith("/usr/") for file in model.files):
-        yield WARNING, "write_files", "holds a path below /usr, which is read-only on Flatcar; it is for other systems"
+        yield WARNING, "write_files", "contains a path under /usr, which is read-only on Flatcar; use /etc or /opt"
 
 
 def _not_cloud_init(model: Model, data: t.Mapping[str, t.Any]) -> t.Iterator[_Rest]:
     yield from _runtime_units(model, "cloud-init")
     for number, unit in enumerate(data.get("coreos", {}).get("units", ())):
         if unit["name"] in schema.FLATCAR_UNITS and lint.is_missing(data, unit):
-            message = f"starts {unit['name']}, which only Flatcar brings; leave it out, or give its content"
+            message = f"starts {unit['name']}, which only Flatcar ships; remove it, or provide its content"
             yield WARNING, f"coreos.units[{number}]", message
     if any(file.path.startswith("/run/") for file in model.files):
         yield ERROR, "write_files", f"{_EMPTY_RUN} the first boot, and cloud-init writes it only then"
@@ -117,27 +117,27 @@ def _address_problems(one: models.Interface, seen: dict[str, str]) -> t.Iterator
         try:
             ip = str(ipaddress.ip_interface(address).ip)
         except ValueError:
-            yield "addresses", f"holds {shown(address)}; give addresses such as 192.0.2.11/24"
+            yield "addresses", f"contains the invalid address {shown(address)}; use the form 192.0.2.11/24"
             continue
         if "/" not in address:
-            yield "addresses", f"holds {address} without its prefix length; give {address}/24 or what it is"
+            yield "addresses", f"contains {address} without a prefix length; add one, such as {address}/24"
         if ip in seen:
-            yield "addresses", f"holds {ip}, which {seen[ip]} has already"
+            yield "addresses", f"contains {ip}, which {seen[ip]} already uses"
         seen[ip] = one.key
     for key, value in (("gateway", one.gateway), *(("dns", server) for server in one.dns)):
         if value and not models.ip_version(value):
             yield key, f"is {shown(value)}; give an IP address"
     if one.dhcp and one.addresses:
-        yield "dhcp", "excludes addresses; keep one of them"
+        yield "dhcp", "cannot be combined with addresses; keep one of them"
 
 
 def _layer_problems(one: models.Interface, networks: t.Sequence[models.Interface]) -> t.Iterator[tuple[str, str]]:
     if one.bond and one.bond not in {other.name for other in networks if other.bond_mode}:
-        yield "bond", f"is {one.bond!r}, and no interface of that name has a bond_mode"
+        yield "bond", f"is {one.bond!r}, but no interface of that name has a bond_mode"
     if one.bond_mode and not any(other.bond == one.name for other in networks):
-        yield "bond_mode", f"makes {one.name} a bond of nothing; let other interfaces name it as their bond"
+        yield "bond_mode", f"makes {one.name} a bond without members; set bond: {one.name} on its member interfaces"
     if one.vlan_id and not 1 <= one.vlan_id <= 4094:
-        yield "vlan_id", f"is {one.vlan_id}; give 1 to 4094"
+        yield "vlan_id", f"is {one.vlan_id}; allowed: 1 to 4094"
     if one.vlan_id and one.vlan_link not in {other.name for other in networks if other.name}:
         yield "vlan_link", f"is {one.vlan_link!r}; name the interface that the VLAN is on"
 
@@ -149,13 +149,13 @@ def network_place_problems(model: Model, request: Request) -> list[Finding]:
     target = targets.TARGETS[request.target]
     if not target.networks:
         message = (
-            f"has no place in what {target.title} hands over, and cloud-init would set the network up without it;"
-            " take target nocloud, iso or config-drive, or format coreos or ignition, or leave it to DHCP"
+            f"cannot be passed through {target.title}, so cloud-init would configure the network without it;"
+            " use target nocloud, iso or config-drive, or format coreos or ignition, or rely on DHCP"
         )
         return [_error("not-expressible", "networks", message)]
     if request.target != "config-drive":
         return []
-    message = "cannot be told by a config drive, from which cloud-init makes names of its own; take target iso"
+    message = "is unsupported on a config drive, where cloud-init picks its own interface names; use target iso"
     return [
         _error("not-expressible", f"networks[{number}].{key}", message)
         for number, one in enumerate(model.networks)
@@ -171,10 +171,10 @@ def filesystem_problems(model: Model) -> list[Finding]:
     for number, one in enumerate(model.filesystems):
         path = f"filesystems[{number}]"
         if not one.device.startswith("/dev/"):
-            findings.append(_error("filesystem", f"{path}.device", f"is {one.device!r}; give a device below /dev"))
+            findings.append(_error("filesystem", f"{path}.device", f"is {one.device!r}; give a device under /dev"))
         first = devices.setdefault(one.device, number)
         if first != number:
-            message = f"is {one.device}, which filesystems[{first}] is on already; keep one of them"
+            message = f"is {one.device}, which filesystems[{first}] already uses; keep one of them"
             findings.append(_error("filesystem", f"{path}.device", message))
     return findings
 
@@ -189,13 +189,13 @@ def path_problems(model: Model) -> list[Finding]:
     seen: dict[str, str] = {}
     for path, key in named:
         if path in seen:
-            message = f"is {path}, which {seen[path]} is already; keep one of them"
+            message = f"is {path}, which {seen[path]} already uses; keep one of them"
             findings.append(_error("path-twice", f"{key}.path", message))
         seen.setdefault(path, key)
         # links are made last, where there is a directory by then
         above = next((str(one) for one in PurePosixPath(path).parents if str(one) in links), "")
         if above:
-            message = f"is {path}, and {links[above]} makes a link of {above}; name the path that the link leads to"
+            message = f"is {path}, but {links[above]} makes {above} a symlink; use the link's target path"
             findings.append(_error("path-twice", f"{key}.path", message))
     return findings
 
@@ -223,7 +223,7 @@ def cluster_problems(data: t.Mapping[str, t.Any], units: t.Collection[str]) -> l
     return [
         Finding(
             "cluster-unit", ERROR, 0, path,
-            f"changes {unit} ({keys}), which is the cluster's on this machine; leave that out, and use the variables of"
+            f"changes {unit} ({keys}), which the cluster manages on this machine; remove that, and use the variables of"
             f" role {unit.partition('.')[0].rstrip('2')}",
         )
         for path, keys, unit in places
@@ -288,7 +288,7 @@ def render_checked(
     try:
         model = models.build(data, addresses)
     except (TypeError, KeyError) as error:
-        raise CloudConfigError([*findings, _error("missing-key", "", f"lacks a key: {error}")]) from error
+        raise CloudConfigError([*findings, _error("missing-key", "", f"lacks the required key {error}")]) from error
     findings += not_expressible(model, data, request.format) + network_place_problems(model, request)
     findings += network_problems(model) + filesystem_problems(model) + path_problems(model)
     _stop(findings)
@@ -354,7 +354,7 @@ def migrate(document: bytes) -> Migrated:
     fatal = [one for one in checked.errors if not one.key and one.rule != "header"]
     if fatal or checked.kind in ("script", "ignition"):
         raise CloudConfigError(
-            fatal or [Finding("kind", ERROR, 1, "", "is no cloud-config; there is nothing to migrate")]
+            fatal or [Finding("kind", ERROR, 1, "", "is not a cloud-config; there is nothing to migrate")]
         )
     text = trees.unwrap(document).text
     data = _repaired(checked)
@@ -366,7 +366,7 @@ def migrate(document: bytes) -> Migrated:
     ]
     if checked.wrapping:
         changes.insert(
-            0, {"rule": "wrapping", "line": 0, "key": "", "message": f"was opened: {', '.join(checked.wrapping)}"}
+            0, {"rule": "wrapping", "line": 0, "key": "", "message": f"was unpacked: {', '.join(checked.wrapping)}"}
         )
     if not _same(lint.check_text(edited.encode("utf-8", "surrogatepass")), data):
         edited = renderers.coreos(data, models.build({}), resolved=False)
@@ -391,8 +391,8 @@ def _without_false(value: t.Any) -> t.Any:
 def _rewritten(text: str) -> Finding:
     """What is told when a document was written anew."""
     lines = ", ".join(map(str, trees.comments(text)))
-    lost = f"; lost are the comments of line {lines}" if lines else ""
-    return Finding("rewritten", WARNING, 0, "", f"was written anew{lost}")
+    lost = f"; comments were lost on line {lines}" if lines else ""
+    return Finding("rewritten", WARNING, 0, "", f"was rewritten from scratch{lost}")
 
 
 def _repaired(checked: Checked) -> dict[str, t.Any]:

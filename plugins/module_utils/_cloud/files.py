@@ -16,7 +16,7 @@ from .._host.diff import difference
 from .._host.model import PathState
 
 HIDDEN = "(not shown: it holds secrets)\n"
-BINARY = "(not shown: it is packed)\n"
+BINARY = "(not shown: it is compressed)\n"
 
 
 class Plan(t.NamedTuple):
@@ -60,7 +60,7 @@ class Writer:
         for name, content in files.items():
             present = self._look(name, True)
             if present.kind not in ("file", "absent"):
-                raise HostError(f"{name} is a {present.kind} there; move it away")
+                raise HostError(f"{name} already exists as a {present.kind}; move it out of the way")
             before = present.content
             if before != content:
                 write[name] = content

@@ -93,13 +93,13 @@ class _Rules:
             if not name:
                 if entry.get("mac") or entry.get("format") == "swap":
                     continue
-                self.say("missing-name", ERROR, path, f"has no {key}, so it would be passed over; give one")
+                self.say("missing-name", ERROR, path, f"has no {key}, so it would be ignored; add one")
                 continue
             if name in seen and entry.get("format") != "swap":
                 rule = f"duplicate-{what}"
                 line = self.walker.lines.get(seen[name], 0)
                 before = f" on line {line}" if line else ""
-                self.say(rule, ERROR, path, f"is {name} a second time, after {seen[name]}{before}; keep one")
+                self.say(rule, ERROR, path, f"repeats {name} from {seen[name]}{before}; keep one")
             seen.setdefault(name, path)
 
     def sections(self) -> None:
@@ -114,7 +114,7 @@ class _Rules:
         if len(ways) > 1:
             self.say(
                 "exclusive-keys", ERROR, f"{path}.{ways[1]}",
-                f"excludes {ways[0]}: a member finds the others one way; keep one of {', '.join(ways)}",
+                f"cannot be combined with {ways[0]}: etcd uses one bootstrap method; keep one of {', '.join(ways)}",
             )  # fmt: skip
         state = etcd.get("initial_cluster_state")
         if state not in (None, "", "new", "existing"):
@@ -124,13 +124,13 @@ class _Rules:
         if state == "existing" and etcd.get("discovery"):
             self.say(
                 "exclusive-keys", ERROR, f"{path}.initial_cluster_state",
-                "is existing, and discovery is for new clusters only; remove one of them",
+                "is existing, but discovery is for new clusters only; remove one of them",
             )  # fmt: skip
         for one, other in (("cert_file", "key_file"), ("peer_cert_file", "peer_key_file")):
             if bool(etcd.get(one)) != bool(etcd.get(other)):
                 there, missing = (one, other) if etcd.get(one) else (other, one)
                 line = self.walker.lines.get(f"{path}.{there}", 0)
-                message = f"is missing; {one} and {other} need each other"
+                message = f"is missing; {one} and {other} must be set together"
                 self.say("missing-key", ERROR, f"{path}.{missing}", message, line)
         for key in etcd:
             if key.endswith(("_urls", "_cluster")) and re.search(r"https?://(?:[:/,]|$)", str(etcd[key])):
@@ -143,11 +143,11 @@ class _Rules:
             if not url:
                 continue
             if "<token>" in url:
-                self.say("discovery-url", ERROR, path, f"is {shown(url)}: put a token in place of <token>")
+                self.say("discovery-url", ERROR, path, f"is {shown(url)}: replace <token> with a real token")
             elif not _is_url(url):
                 self.say(
                     "discovery-url", ERROR, path,
-                    "is no URL; give what the discovery service returned, such as"
+                    "is not a valid URL; use the one that the discovery service returned, such as"
                     " https://discovery.example.org/0123456789abcdef0123456789abcdef",
                 )  # fmt: skip
 
@@ -158,13 +158,13 @@ class _Rules:
             if name and (not dot or suffix not in schema.UNIT_SUFFIXES or not stem):
                 self.say(
                     "unit-suffix", ERROR, f"{path}.name",
-                    f"is {shown(name)}, which systemd does not take; end it in one of ."
+                    f"is {shown(name)}, which is not a valid unit name; it must end in one of ."
                     + ", .".join(schema.UNIT_SUFFIXES),
                 )  # fmt: skip
             elif name and not re.fullmatch(r"[A-Za-z0-9:_.\\@-]+", name):
                 self.say(
                     "unit-suffix", ERROR, f"{path}.name",
-                    f"is {shown(name)}; names of units have letters, digits and :-_.\\@ only",
+                    f"is {shown(name)}; unit names may contain only letters, digits and :-_.\\@",
                 )  # fmt: skip
             self._unit(path, name, unit)
 
@@ -173,14 +173,15 @@ class _Rules:
         for inner, drop_in in _drop_ins(path, unit):
             self._unit_text(f"{inner}.content", drop_in.get("content"), name)
             if not drop_in.get("content"):
-                self.say("missing-content", ERROR, inner, "has no content; give it, or leave the drop-in out")
+                self.say("missing-content", ERROR, inner, "has no content; add some, or remove the drop-in")
             if drop_in.get("name") and not re.fullmatch(r"[A-Za-z0-9:_.@-]+\.conf", drop_in["name"]):
                 self.say(
                     "drop-in-name", ERROR, f"{inner}.name",
-                    f"is {shown(drop_in['name'])}; systemd reads names that end in .conf only",
+                    f"is {shown(drop_in['name'])}; drop-in names must end in .conf and contain only letters, digits"
+                    " and :-_.@",
                 )  # fmt: skip
         if unit.get("mask") and (unit.get("content") or unit.get("command") in ("start", "restart")):
-            self.say("mask", WARNING, path, "is masked: its content is lost and nothing can start it")
+            self.say("mask", WARNING, path, "is masked: its content is ignored and it cannot be started")
         if unit.get("enable") and suffix in schema.NETWORK_SUFFIXES:
             self.say("enable-network", WARNING, path, "is not a unit that can be enabled; networkd reads it anyway")
         owner = {
@@ -191,13 +192,13 @@ class _Rules:
         if unit.get("enable") and name in owner and not self.neutral:
             self.say(
                 "enable-race", ERROR, f"{path}.enable",
-                f"starts {name} at boot before cloud-config has written what coreos.{owner[name]} says; remove it and"
-                " let command: start do it",
+                f"starts {name} at boot before cloud-config has applied coreos.{owner[name]}; remove it and use"
+                " command: start instead",
             )  # fmt: skip
         if name in schema.GONE_UNITS and is_missing(self.data, unit):
             self.say(
                 "missing-unit", WARNING, path,
-                f"starts {name}, which neither this document nor any system of today brings; leave it out, or give its"
+                f"starts {name}, which neither this document nor any current system provides; remove it, or add its"
                 " content",
             )  # fmt: skip
         self._unit_text(f"{path}.content", unit.get("content"), name)
@@ -210,7 +211,7 @@ class _Rules:
                         "unit-text",
                         ERROR,
                         path,
-                        f"of {name} begins with {shown(line)} before any [Section]; begin with one",
+                        f"{name} has {shown(line)} before any [Section]; start with a section header",
                     )
                 return
 
@@ -222,7 +223,7 @@ class _Rules:
             if where.startswith("/usr/") and not self.neutral:
                 # a description may be for other systems; its renderer knows
                 self.say("path-under-usr", ERROR, f"{path}.path",
-                         f"is {where}; /usr cannot be written on CoreOS and Flatcar; use /etc or /opt")  # fmt: skip
+                         f"is {where}; /usr is read-only on CoreOS and Flatcar; use /etc or /opt")  # fmt: skip
             if "content" not in entry and not self.neutral:
                 self.say("missing-content", WARNING, path, "has no content, so an empty file is written")
             try:
@@ -234,7 +235,7 @@ class _Rules:
                 self._path(f"{path}.path", entry.get("path") or "/")
         for path, entry in self.entries("links"):
             if not entry.get("target"):
-                self.say("missing-content", ERROR, path, "has no target; give what the link points at")
+                self.say("missing-content", ERROR, path, "has no target; set the path that the link points to")
 
     def _path(self, path: str, where: str) -> None:
         if not where.startswith("/") or ".." in where.split("/") or "\0" in where or "\n" in where:
@@ -251,7 +252,7 @@ class _Rules:
             if user.get("passwd") and not user["passwd"].startswith(("$", "!", "*")):
                 self.say(
                     "plain-password", ERROR, f"{path}.passwd",
-                    "is no hash; give one made with 'openssl passwd -6', or leave it out and use a key",
+                    "is not a password hash; create one with 'openssl passwd -6', or remove it and use an SSH key",
                 )  # fmt: skip
             self._ssh_keys(f"{path}.ssh_authorized_keys", user.get("ssh_authorized_keys") or [])
         self._ssh_keys("ssh_authorized_keys", self.data.get("ssh_authorized_keys") or [])
@@ -265,10 +266,10 @@ class _Rules:
             if not body or "\n" in key.strip():
                 self.say(
                     "ssh-key", ERROR, inner,
-                    f"is {shown(key, 30)}; give one public key a line, such as 'ssh-ed25519 AAAA… name'",
+                    f"is {shown(key, 30)}; give one public key per entry, such as 'ssh-ed25519 AAAA… name'",
                 )  # fmt: skip
             elif body in seen:
-                self.say("duplicate-ssh-key", ERROR, inner, "is a key that is there already; Ignition refuses that")
+                self.say("duplicate-ssh-key", ERROR, inner, "is a duplicate key, which Ignition rejects; remove it")
             seen.add(body)
 
     def host(self) -> None:
@@ -284,12 +285,12 @@ class _Rules:
                 f"is {shown(name)}; give letters, digits and '-', at most 63 between dots",
             )
         elif "." in name:
-            self.say("hostname", WARNING, "hostname", f"is {shown(name)}; Flatcar cuts it at the first dot")
+            self.say("hostname", WARNING, "hostname", f"is {shown(name)}; Flatcar truncates it at the first dot")
 
     def secrets(self) -> None:
         for path, key, value in _leaves(self.data, schema.DOCUMENT):
             if key is not None and key.secret and value:
-                what = "a password's hash" if path.endswith(".passwd") else "a password"
+                what = "a password hash" if path.endswith(".passwd") else "a password"
                 severity = WARNING if path.endswith(".passwd") else ERROR
                 self.say("secret", severity, path, _exposed(what))
                 continue
@@ -338,9 +339,9 @@ def secret_texts(data: t.Mapping[str, t.Any]) -> set[str]:
 
 def _exposed(what: str) -> str:
     return (
-        f"holds {what}: user-data is kept by the cloud, readable from every process of the machine in many of them, and"
-        " by whoever may see the machine's description; bring it after the boot, or set allow_secrets where only root"
-        " of the machine can read the document"
+        f"contains {what}: the cloud provider stores user-data, and anyone who can view the instance can read it, as"
+        " can every process on the machine in many clouds; deliver the secret after boot, or set allow_secrets if only"
+        " root on the machine can read the document"
     )
 
 
@@ -377,10 +378,10 @@ def _check_variables(walker: Walker, data: t.Any, known: t.Mapping[str, str] | N
                 continue
             if open_ and close:
                 walker.say(
-                    "braced-variable", WARNING, path, f"holds ${{{name}}}, which nothing replaces; write ${name}"
+                    "braced-variable", WARNING, path, f"contains ${{{name}}}, which is not expanded; write ${name}"
                 )
             elif known is not None and not known.get(name):
-                message = f"holds ${name}, and that address is not known; give it, as an empty one would be put there"
+                message = f"contains ${name}, but that address is unknown and would be left empty; set it in addresses"
                 walker.say("unresolved-variable", ERROR, path, message)
 
 
@@ -427,8 +428,8 @@ def check_text(
         return Checked([_fatal(error)], {}, {}, "unknown")
     if unwrapped.kind in ("script", "ignition"):
         what = {
-            "script": "a script, which is run as it is",
-            "ignition": "an Ignition configuration, which has no keys of CoreOS",
+            "script": "a script, which runs as is",
+            "ignition": "an Ignition configuration, which has no CoreOS keys",
         }
         note = Finding("kind", INFO, 1, "", f"is {what[unwrapped.kind]}; there is nothing to check")
         return Checked([note], {}, {}, unwrapped.kind, unwrapped.wrapping)

@@ -158,7 +158,7 @@ def _machine_problems(one: Machine) -> t.Iterator[str]:
     if not as_mac(one.mac):
         yield (
             f"netboot_mac of {one.name} is {one.mac!r}: give six pairs of hexadecimal digits with colons, such as"
-            " '52:54:00:12:34:56', in quotes, because YAML takes some of them for a number"
+            " '52:54:00:12:34:56', in quotes, because YAML reads some MAC addresses as numbers"
         )
     if not one.disk.startswith("/dev/") or not _WORD.fullmatch(one.disk):
         yield (
@@ -167,21 +167,21 @@ def _machine_problems(one: Machine) -> t.Iterator[str]:
         )
     if one.wipe not in ("", one.name):
         yield (
-            f"netboot_wipe of {one.name} is {one.wipe!r}: to have all data on {one.disk} destroyed give the host's own"
-            f" name, {one.name}, else leave it out"
+            f"netboot_wipe of {one.name} is {one.wipe!r}: to erase all data on {one.disk}, set it to the host's own"
+            f" name, {one.name}; otherwise remove it"
         )
     if not re.fullmatch(r"[1-9][0-9]{0,8}", one.generation):
-        yield f"netboot_generation of {one.name} is {one.generation!r}: give a number from 1 on"
+        yield f"netboot_generation of {one.name} is {one.generation!r}: give a positive integer"
     if not ({"user-data", "config.ign"} & set(one.documents)):
         yield (
-            f"there are no documents of {one.name} in netboot_documents: run role cloud_config for it first, with the"
+            f"netboot_documents has no documents for {one.name}: run role cloud_config for it first, with the"
             " same folder"
         )
     for interface in one.networks:
         if interface.name and not _DEVICE.fullmatch(interface.name):
             yield (
-                f"an interface of {one.name} is named {interface.name!r}: the kernel takes at most 15 letters, digits"
-                " and any of _.-"
+                f"an interface of {one.name} is named {interface.name!r}: the kernel allows at most 15 characters"
+                " (letters, digits and _.-)"
             )
 
 
@@ -225,9 +225,9 @@ def _subnet_problems(server: Server) -> t.Iterator[str]:
         yield f"netboot_range has {len(server.range)} entries: give the first and the last address, or none"
     for address in server.range:
         if models.ip_version(address) != 4 or ipaddress.IPv4Address(address) not in subnet:
-            yield f"netboot_range holds {address!r}: give addresses of netboot_subnet, {subnet}"
+            yield f"netboot_range contains {address!r}: give addresses in netboot_subnet, {subnet}"
     if server.range and server.proxy:
-        yield "netboot_range is given and netboot_dhcp is proxy: addresses are then another server's, so leave it out"
+        yield "netboot_range is set, but with netboot_dhcp: proxy another server assigns addresses: remove the range"
 
 
 def _asset_problems(server: Server) -> t.Iterator[str]:
@@ -250,9 +250,9 @@ def _secret_problems(server: Server) -> t.Iterator[str]:
     folder = os.path.dirname(own)
     if any(os.path.dirname(path) == folder and path != own for path in server.present):
         yield (
-            "netboot_secret_file holds another secret than the one that this server was set up with, by which it knows"
-            " which machines are installed: bring the file from the controller that made it; only when all machines are"
-            f" to install themselves anew, remove {folder} on the server"
+            "netboot_secret_file does not match the secret that this server was set up with and uses to track"
+            " installed machines: copy the file from the controller that created it; or, only if you want to reinstall"
+            f" all machines, remove {folder} on the server"
         )
 
 
@@ -286,19 +286,19 @@ def _place_problems(one: Machine, server: Server) -> t.Iterator[str]:
     if address and ipaddress.IPv4Address(address) not in subnet:
         yield f"the address of {one.name} is {address}, which is not in netboot_subnet, {subnet}: correct one of them"
     elif address == server.address:
-        yield f"the address of {one.name} is {address}, which is the server's: give it another"
+        yield f"the address of {one.name} is {address}, which the server uses: choose another"
     elif address in server.taken:
-        yield f"the address of {one.name} is {address}, which {server.taken[address]} has already: give it another"
+        yield f"the address of {one.name} is {address}, which {server.taken[address]} already uses: choose another"
     elif not address and not server.proxy and not server.range:
         yield (
-            f"the address of {one.name} while it boots from the network is not known: give its interface an IPv4"
-            " address in cloud_config_description.networks, make ansible_host one, or set netboot_range"
+            f"{one.name} has no known address for network boot: give its interface an IPv4 address in"
+            " cloud_config_description.networks, set ansible_host to an IPv4 address, or set netboot_range"
         )
     length = len(" ".join(command_line(one, server)))
     if length > COMMAND_LINE:
         yield (
-            f"the kernel's command line of {one.name} has {length} bytes, and the kernel takes {COMMAND_LINE}: describe"
-            " fewer interfaces or give fewer netboot_kernel_arguments"
+            f"the kernel command line of {one.name} is {length} bytes, over the limit of {COMMAND_LINE}: use"
+            " fewer interfaces or fewer netboot_kernel_arguments"
         )
 
 
@@ -309,7 +309,7 @@ def common_problems(machines: t.Sequence[Machine], server: Server) -> Problems:
         problems = [problem for one in machines for problem in _place_problems(one, server)]
     problems += [*_secret_problems(server), *_asset_problems(server), *_word_problems(server), *_shared(machines)]
     if not machines:
-        problems.append("the group that netboot_group names has no hosts: put the machines that are to boot into it")
+        problems.append("the group named by netboot_group has no hosts: add the machines you want to install")
     return problems
 
 

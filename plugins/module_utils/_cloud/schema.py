@@ -47,7 +47,7 @@ def _keys(prefix: str, words: str, **special: Key) -> dict[str, Key]:
     return keys
 
 
-_TWO = "is a key of etcd 2, which etcd 0.4 does not know"
+_TWO = "is an etcd 2 key, which etcd 0.4 does not support"
 _NEWER = """advertise_client_urls discovery_fallback discovery_srv discovery_proxy election_timeout force_new_cluster
     heartbeat_interval initial_advertise_peer_urls initial_cluster initial_cluster_state initial_cluster_token
     listen_client_urls listen_peer_urls max_snapshots max_wals proxy"""
@@ -76,8 +76,8 @@ ETCD2 = _keys(
     " peer_ca_file peer_cert_file peer_key_file peer_client_cert_auth:bool peer_trusted_ca_file proxy"
     " proxy_dial_timeout:int proxy_failure_wait:int proxy_read_timeout:int proxy_refresh_interval:int"
     " proxy_write_timeout:int snapshot_count:int strict_reconfig_check:bool trusted_ca_file wal_dir",
-    ca_file=Key(deprecated="has given way to trusted_ca_file"),
-    peer_ca_file=Key(deprecated="has given way to peer_trusted_ca_file"),
+    ca_file=Key(deprecated="is deprecated; use trusted_ca_file"),
+    peer_ca_file=Key(deprecated="is deprecated; use peer_trusted_ca_file"),
     proxy=Key(pattern="on|off|readonly", allowed="on, off or readonly"),
 )
 
@@ -120,7 +120,7 @@ SECTIONS: dict[str, Section] = {
         ETCD, "etcd.service", "is etcd 0.4, which no system ships any more; use etcd2 or units of your own"
     ),
     "etcd2": Section(ETCD2, "etcd2.service", "is etcd 2, which no system ships any more; its drop-in does no harm"),
-    "fleet": Section(FLEET, "fleet.service", "is for a fleet.service that the image or a unit of yours must bring"),
+    "fleet": Section(FLEET, "fleet.service", "requires a fleet.service from the image or from your own units"),
     "locksmith": Section(LOCKSMITH, "locksmithd.service"),
     "flannel": Section(FLANNEL, "flanneld.service", file="/run/flannel/options.env"),
 }
@@ -160,7 +160,7 @@ FILE = {
     "encoding": Key(pattern="|".join(re.escape(one) for one in ENCODINGS), allowed=", ".join(ENCODINGS)),
 }
 
-_IMPORT = "fetches keys over the network at boot; give them as ssh_authorized_keys"
+_IMPORT = "fetches keys over the network at boot; list them in ssh_authorized_keys instead"
 USER = {
     "name": Key(),
     "passwd": Key(secret=True),

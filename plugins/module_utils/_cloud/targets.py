@@ -117,12 +117,12 @@ def payload(name: str, document: str, target: Target, packable: bool) -> tuple[P
         plain = _encoded(f"{name}.gz", gzip.compress(raw, 9, mtime=0), target, "gzip+")
         if plain.size <= target.limit:
             return plain, None
-    what = "in base64" if target.counted == "base64" else "long"
-    packed = ", packed," if plain.encoding.startswith("gzip") else ""
+    counted = " in base64" if target.counted == "base64" else ""
+    packed = " after compression" if plain.encoding.startswith("gzip") else ""
     return plain, Finding(
         "size-limit", ERROR, 0, "",
-        f"is{packed} {plain.size} bytes {what}, and {target.title} takes {target.limit}; bring large files after the"
-        " boot, or hand over a stub that fetches the document (stub_url)",
+        f"is {plain.size} bytes{counted}{packed}, but {target.title} allows {target.limit}; copy large files after"
+        " boot, or use a stub that fetches the document (stub_url)",
     )  # fmt: skip
 
 
@@ -152,4 +152,4 @@ def stub(format_: str, url: str, document: str) -> str:
         return json.dumps(content, separators=(",", ":")) + "\n"
     if format_ == "cloud-init":
         return f"#include\n{url}\n"
-    raise ValueError("stub_url is not for the format coreos, which cannot fetch another document; use ignition")
+    raise ValueError("stub_url is unsupported in format coreos, which cannot fetch another document; use ignition")

@@ -65,13 +65,13 @@ def parse(text: str) -> Node:
         mark = error.problem_mark or error.context_mark
         lines = text.splitlines()
         if mark and mark.line < len(lines) and "\t" in lines[mark.line][: mark.column + 1]:
-            raise DocumentError("is indented with a tab; YAML takes spaces only", "tab", mark.line + 1) from None
+            raise DocumentError("is indented with a tab; YAML allows only spaces", "tab", mark.line + 1) from None
         said = " ".join(part for part in (error.context, error.problem) if part)
-        raise DocumentError(f"is not YAML: {said}", "yaml", mark.line + 1 if mark else 0) from None
+        raise DocumentError(f"is not valid YAML: {said}", "yaml", mark.line + 1 if mark else 0) from None
     except RecursionError:
         raise DocumentError(f"is nested too deeply; {MAX_DEPTH} levels are allowed", "limit") from None
     except (yaml.YAMLError, ValueError, OverflowError) as error:
-        raise DocumentError(f"is not YAML: {' '.join(str(error).split())[:200]}") from None
+        raise DocumentError(f"is not valid YAML: {' '.join(str(error).split())[:200]}") from None
     return Node("map", []) if root is None else _Reader().node(root, 0)
 
 
@@ -92,7 +92,7 @@ class _Reader:
         if depth > MAX_DEPTH:
             raise DocumentError(f"is nested too deeply; {MAX_DEPTH} levels are allowed", "limit", line)
         if self.count > MAX_NODES:
-            raise DocumentError(f"has more than {MAX_NODES} values, aliases counted as often as used", "limit", line)
+            raise DocumentError(f"has more than {MAX_NODES} values after expanding aliases", "limit", line)
         return line
 
     def node(self, seen: t.Any, depth: int, flow: bool = False) -> Node:
@@ -115,7 +115,7 @@ class _Reader:
             for source in value.value if isinstance(value, yaml.SequenceNode) else [value]:
                 line = self._enter(source, depth + 1)
                 if not isinstance(source, yaml.MappingNode):
-                    raise DocumentError("merges (<<) what is no mapping; give mappings there", "yaml", line)
+                    raise DocumentError("merges (<<) a value that is not a mapping; merge only mappings", "yaml", line)
                 taken = [pair for pair in self._merged(source, depth + 1) if str(pair[0].value) not in names]
                 names.update(str(key.value) for key, _value in taken)
                 own += taken
@@ -124,7 +124,7 @@ class _Reader:
     def _pair(self, key: t.Any, value: t.Any, depth: int, flow: bool) -> tuple[str, int, Node]:
         line = key.start_mark.line + 1
         if not isinstance(key, yaml.ScalarNode):
-            raise DocumentError("has a key that is not a word; give keys without brackets", "yaml", line)
+            raise DocumentError("has a list or mapping as a key; write keys without brackets", "yaml", line)
         return key.value, line, self.node(value, depth + 1, flow)._replace(key=_span(key))
 
     def _scalar(self, seen: t.Any, line: int) -> Node:
@@ -163,7 +163,7 @@ def _unpacked(text: str, line: int) -> str:
     try:
         return base64.b64decode("".join(text.split()), validate=True).decode("utf-8")
     except ValueError:
-        message = "is !!binary, and no base64 of a text; give other contents as base64 with encoding: b64"
+        message = "is !!binary, but not base64-encoded text; for binary content, use base64 with encoding: b64"
         raise DocumentError(message, "undecodable-content", line) from None
 
 
@@ -204,7 +204,7 @@ def from_data(value: t.Any, depth: int = 0) -> Node:
         return Node("map", [(str(key), 0, from_data(item, depth + 1)) for key, item in value.items()])
     if isinstance(value, (list, tuple)):
         return Node("list", [from_data(item, depth + 1) for item in value])
-    raise DocumentError(f"holds {value}; mappings, lists, text in quotes, numbers and truth values are allowed")
+    raise DocumentError(f"contains {value}; allowed: mappings, lists, quoted strings, numbers and booleans")
 
 
 def replaced(value: t.Any, pattern: t.Pattern[str], new: str | t.Callable[[t.Match[str]], str]) -> t.Any:
@@ -241,7 +241,7 @@ def inflate(data: bytes, what: str) -> bytes:
     if engine.unconsumed_tail:
         raise DocumentError(f"{what} is larger than {MAX_BYTES} bytes when unpacked", "limit")
     if not engine.eof:
-        raise DocumentError(f"{what} is gzip data that was cut off", "encoding")
+        raise DocumentError(f"{what} is truncated gzip data", "encoding")
     return inflated
 
 

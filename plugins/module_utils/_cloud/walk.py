@@ -51,8 +51,8 @@ def shown(value: t.Any, limit: int = 60) -> str:
 
 
 _WORDS = {
-    "map": "a mapping", "list": "a list", "str": "text", "int": "a whole number", "float": "a number",
-    "bool": "true or false", "null": "nothing",
+    "map": "a mapping", "list": "a list", "str": "a string", "int": "an integer", "float": "a number",
+    "bool": "true or false", "null": "null",
 }  # fmt: skip
 _SCALARS = ("str", "int", "float", "bool")
 
@@ -81,13 +81,13 @@ class Walker:
     def _wrong(self, node: Node, path: str, wanted: str) -> None:
         seen = f"{_WORDS[node.kind]}" + (f" ({shown(node.text)})" if node.kind in _SCALARS else "")
         # where its key is, as the original has it
-        self.say("wrong-type", ERROR, path, f"is {seen}; give {wanted}", self.lines.get(path) or node.line)
+        self.say("wrong-type", ERROR, path, f"is {seen}; expected {wanted}", self.lines.get(path) or node.line)
 
     def _colon(self, node: Node, path: str) -> None:
         if node.colon:
             self.say(
                 "bare-colon", ERROR, path,
-                f"is {shown(node.text)}, and for a colon without quotes inside of brackets CoreOS's parser refuses the"
+                f"is {shown(node.text)}; an unquoted colon inside brackets makes CoreOS's parser reject the"
                 " whole document; put the value in quotes", node.line,
             )  # fmt: skip
 
@@ -105,10 +105,10 @@ class Walker:
             if name != key:
                 self.say(
                     "hyphenated-key", ERROR, inner,
-                    f"is spelled {key!r}, which Flatcar since 2024 drops without a word; spell it {name!r}", line,
+                    f"is spelled {key!r}, which Flatcar since 2024 silently ignores; spell it {name!r}", line,
                 )  # fmt: skip
             if name in items or inner in self.lines:
-                self.say("duplicate-key", ERROR, inner, f"stands here again after line {self.lines[inner]}", line)
+                self.say("duplicate-key", ERROR, inner, f"is already set on line {self.lines[inner]}", line)
             self.lines[inner] = line
             self.nodes[inner] = child
             value = self.read(child, wanted[name], inner)
@@ -119,20 +119,20 @@ class Walker:
     def _unknown(self, key: str, name: str, wanted: t.Mapping[str, t.Any], path: str, line: int) -> None:
         inner = f"{path}.{key}" if path else key
         if path.startswith("users[") and name in schema.USER_NEVER:
-            self.say("unknown-key", WARNING, inner, "was documented once, but no version has ever read it", line)
+            self.say("unknown-key", WARNING, inner, "was once documented, but every version ignores it", line)
             return
         if inner == "coreos.write_files":
-            self.say("misplaced-key", ERROR, inner, "belongs to the top of the document, not below coreos", line)
+            self.say("misplaced-key", ERROR, inner, "belongs at the top level, not under coreos", line)
             return
         if not path and name in t.cast("dict[str, t.Any]", schema.DOCUMENT["coreos"]):
-            self.say("misplaced-key", ERROR, inner, "belongs below coreos, not to the top of the document", line)
+            self.say("misplaced-key", ERROR, inner, "belongs under coreos, not at the top level", line)
             return
         near = difflib.get_close_matches(name, wanted, 1, 0.6) or [
             one for one in wanted if one.replace("_", "") == name.replace("_", "")
         ]
         guess = f"; did you mean {near[0]}?" if near else ""
-        allowed = "" if len(wanted) > 12 else f"; allowed are {', '.join(wanted)}"
-        self.say("unknown-key", ERROR, inner, f"is no key that anything reads{guess or allowed}", line)
+        allowed = "" if len(wanted) > 12 else f"; allowed: {', '.join(wanted)}"
+        self.say("unknown-key", ERROR, inner, f"is an unknown key{guess or allowed}", line)
 
     def _list(self, node: Node, wanted: t.Any, path: str) -> list[t.Any] | None:
         if node.kind != "list":
@@ -181,27 +181,27 @@ class Walker:
             if node.text.startswith("0"):
                 self.say(
                     "unquoted-octal", ERROR, path,
-                    f"is not in quotes: whatever rewrites the document makes {node.value} of it; write '{node.text}'",
+                    f"is not quoted, so tools that rewrite YAML turn it into {node.value}; write '{node.text}'",
                 )  # fmt: skip
             else:
                 octal = f"0{node.value:o}"
                 self.say(
                     "unquoted-octal", ERROR, path,
                     f"is {node.text} without quotes, read as octal here and as a decimal number elsewhere (it may have"
-                    f" been {octal} once); write '0{node.text}', or '{octal}' if that is what it was",
+                    f" been {octal} originally); write '0{node.text}', or '{octal}' if that was intended",
                 )  # fmt: skip
         elif node.kind == "bool" and key.pattern and node.text.lower() in ("off", "on"):
             # off without quotes: the original reads the word, everything that rewrites it makes false of it
             self.say(
                 "unquoted-boolean", ERROR, path,
-                f"is {node.text} without quotes, which whatever rewrites the document makes"
-                f" {str(node.value).lower()} of; write '{node.text}'",
+                f"is {node.text} without quotes, so tools that rewrite YAML turn it into"
+                f" {str(node.value).lower()}; write '{node.text}'",
             )  # fmt: skip
         return node.text
 
     def _words(self, node: Node, path: str) -> list[str] | None:
         if node.kind != "list":
-            self._wrong(node, path, "a list of texts")
+            self._wrong(node, path, "a list of strings")
             return None
         words = []
         for number, child in enumerate(node.value):
@@ -211,5 +211,5 @@ class Walker:
                 self.nodes[f"{path}[{number}]"] = child
                 self._colon(child, f"{path}[{number}]")
             elif child.kind != "null":
-                self._wrong(child, f"{path}[{number}]", "text")
+                self._wrong(child, f"{path}[{number}]", "a string")
         return words

@@ -124,7 +124,7 @@ def test_a_host_takes_the_image_for_its_own_architecture(tmp_path: Path) -> None
         # docker has loaded both, and given the name to the last one
         present = images.parse_listing(f"{ID} <none>:<none>\n{digest(config)} a:1\n")
         assert images.decide([image], present).tags == (((ID, "a:1"),) if machine == "x86_64" else ())
-    with pytest.raises(images.ArchiveError, match=r"an image for amd64, arm64, and this host is s390x"):
+    with pytest.raises(images.ArchiveError, match=r"an image for amd64, arm64, but this host is s390x"):
         images.suited(found, "s390x")
 
 
@@ -153,18 +153,18 @@ BAD_DIGEST = {"index.json": json.dumps({"manifests": [{"digest": "md5:../../etc/
     ("members", "wrong"),
     [
         ({"a": b""}, "neither manifest.json"),
-        ({"manifest.json": b"{"}, "its manifest.json is no JSON"),
-        ({"manifest.json": b"[]"}, "it holds none"),
-        ({"manifest.json": b"[1]"}, "has not the form of one"),
-        ({"manifest.json": b'[{"Config": "x"}]'}, "it names 'x', which is not in it"),
-        ({"manifest.json": b" " * (images.LIMIT + 1)}, "and at most"),
-        (BAD_DIGEST, "it names the digest 'md5:../../etc/passwd'"),
-        ({"index.json": b"{}"}, "it holds none"),
-        ({"index.json": b"[]"}, "has not the form of one"),
+        ({"manifest.json": b"{"}, "its manifest.json is not valid JSON"),
+        ({"manifest.json": b"[]"}, "it contains no images"),
+        ({"manifest.json": b"[1]"}, "its manifest is malformed"),
+        ({"manifest.json": b'[{"Config": "x"}]'}, "it refers to 'x', which is missing"),
+        ({"manifest.json": b" " * (images.LIMIT + 1)}, "over the limit of"),
+        (BAD_DIGEST, "it refers to the digest 'md5:../../etc/passwd'"),
+        ({"index.json": b"{}"}, "it contains no images"),
+        ({"index.json": b"[]"}, "its manifest is malformed"),
     ],
 )
 def test_archives_of_a_wrong_form(tmp_path: Path, members: dict[str, bytes], wrong: str) -> None:
-    with pytest.raises(images.ArchiveError, match="is no archive of images: ") as caught:
+    with pytest.raises(images.ArchiveError, match="is not a valid image archive: ") as caught:
         images.read_archive(write(tmp_path / "a", members))
     assert wrong in str(caught.value)
 

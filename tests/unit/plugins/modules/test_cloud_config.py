@@ -106,9 +106,9 @@ def test_secrets_are_written_and_not_shown(run_module, tmp_path):
         ({}, "one of the following is required: config, document, src"),
         ({"config": {}, "dest": "/x"}, "missing parameter(s) required by 'dest': format"),
         ({"config": {"write_files": [{"content": "a"}]}, "format": "ignition"}, "has no path"),
-        ({"config": CONFIG, "format": "ignition"}, "holds $private_ipv4, and that address is not known"),
-        ({"config": CONFIG, "format": "ignition", "addresses": {"private_ipv4": ""}}, "that address is not known"),
-        ({"config": {"write_files": 3}, "format": "ignition"}, "is a whole number ('3'); give a list"),
+        ({"config": CONFIG, "format": "ignition"}, "contains $private_ipv4, but that address is unknown"),
+        ({"config": CONFIG, "format": "ignition", "addresses": {"private_ipv4": ""}}, "that address is unknown"),
+        ({"config": {"write_files": 3}, "format": "ignition"}, "is an integer ('3'); expected a list"),
         ({"config": {}, "format": "coreos", "dest": "/tmp/x", "mode": "rw"}, "mode is 'rw'"),
         ({"config": {}, "format": "coreos", "dest": "/dev/null"}, "dest /dev/null: "),
     ],
@@ -155,7 +155,7 @@ def test_one_of_many_that_is_wrong_keeps_all_from_being_written(run_module, tmp_
     result = run_module("cloud_config", machines=many(tmp_path), format="cloud-init")
     assert result["failed"]
     assert result["msg"].startswith(
-        "core-02: write_files[0].content: holds $private_ipv4, and that address is not known"
+        "core-02: write_files[0].content: contains $private_ipv4, but that address is unknown"
     )
     assert "core-01" not in result["msg"]
     assert list(tmp_path.iterdir()) == []

@@ -357,7 +357,9 @@ def test_an_owner_whom_nobody_knows_is_told_before_anything_is_changed():
         "write_files": [{"path": "/a", "owner": "elroy:elroy"}, {"path": "/b", "owner": "nobody-knows:staff"}],
     }
     plan = apply.make_plan(wanted(config), apply.Observed(groups=("root", "staff")))
-    assert plan.problems == ("/b should belong to the user nobody-knows, whom the host does not have; add it to users",)
+    assert plan.problems == (
+        "/b should belong to the user nobody-knows, which does not exist on the host; add it to users",
+    )
 
 
 def test_a_unit_that_gets_or_loses_its_install_section_still_starts_at_boot():

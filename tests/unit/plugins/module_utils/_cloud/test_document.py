@@ -162,8 +162,10 @@ def test_a_unit_that_the_system_lacks_keeps_no_other_from_being_enabled():
     assert [command[-1] for command in found if "enable" in command] == names
     said = {one.key: one.message for one in render(config, "cloud-init").findings}
     assert said.keys() == {"coreos.units[0]", "coreos.units[1]"}
-    assert "starts etcd2.service, which neither this document nor any system of today brings" in said["coreos.units[0]"]
-    assert "starts flanneld.service, which only Flatcar brings" in said["coreos.units[1]"]
+    assert (
+        "starts etcd2.service, which neither this document nor any current system provides" in said["coreos.units[0]"]
+    )
+    assert "starts flanneld.service, which only Flatcar ships" in said["coreos.units[1]"]
     del config["packages"]
     units = json.loads(render(config, "ignition").documents["config.ign"])["systemd"]["units"]
     assert units == [{"name": name, "enabled": True} for name in names]
@@ -272,7 +274,7 @@ def test_what_goes_beyond_coreos_in_ignition():
     assert "What=/dev/vdb\nType=ext4" in mount["contents"]
     assert ignition_file(document, "/etc/systemd/network/10-bond0.netdev").endswith("[Bond]\nMode=active-backup\n")
     assert "VLAN=vlan7\n" in ignition_file(document, "/etc/systemd/network/10-bond0.network")
-    assert "packages: has no place in Ignition" in problems(EVERYTHING, "ignition")
+    assert "packages: is unsupported in Ignition" in problems(EVERYTHING, "ignition")
 
 
 # What the settings come to, and the user's own files of the same paths.
@@ -311,19 +313,19 @@ def test_the_users_own_files_win_over_those_of_settings():
     [
         (
             {"links": [{"path": "/a", "target": "b"}], "directories": [{"path": "/a"}]},
-            "directories[0].path: is /a, which links[0] is already; keep one of them",
+            "directories[0].path: is /a, which links[0] already uses; keep one of them",
         ),
         (
             {"write_files": [{"path": "/a"}], "directories": [{"path": "//a/"}]},
-            "directories[0].path: is /a, which write_files[0] is already",
+            "directories[0].path: is /a, which write_files[0] already uses",
         ),
         (
             {"links": [{"path": "/a", "target": "b"}], "write_files": [{"path": "/a/c/d"}]},
-            "write_files[0].path: is /a/c/d, and links[0] makes a link of /a; name the path that the link leads to",
+            "write_files[0].path: is /a/c/d, but links[0] makes /a a symlink; use the link's target path",
         ),
         (
             {"filesystems": [{"device": "/dev/vdb", "path": path} for path in ("/a", "/b")]},
-            "filesystems[1].device: is /dev/vdb, which filesystems[0] is on already",
+            "filesystems[1].device: is /dev/vdb, which filesystems[0] already uses",
         ),
     ],
 )
@@ -365,7 +367,7 @@ def test_nothing_that_the_original_has_below_run_is_lost_elsewhere():
 
 def test_what_goes_beyond_coreos_is_refused_there_but_for_the_network():
     for key in ("links", "directories", "filesystems", "packages"):
-        assert f"{key}: has no place in a CoreOS cloud-config" in problems({key: EVERYTHING[key]}, "coreos")
+        assert f"{key}: is unsupported in a CoreOS cloud-config" in problems({key: EVERYTHING[key]}, "coreos")
     found = user_data({"networks": EVERYTHING["networks"]}, "coreos")
     assert [unit["name"] for unit in found["coreos"]["units"]][:2] == ["10-bond0.netdev", "10-vlan7.netdev"]
 
@@ -394,7 +396,7 @@ def test_a_network_reaches_the_machine_or_is_refused(target):
     config = {"networks": [{"name": "eth0", "addresses": ["192.0.2.11/24"]}]}
     request = cloud.Request("cloud-init", ADDRESSES, target)
     if target not in ("none", "qemu", "iso", "nocloud", "config-drive"):
-        assert "networks: has no place in what" in problems(config, target=target)
+        assert "networks: cannot be passed through" in problems(config, target=target)
         return
     files = cloud.layout(cloud.render(config, request), request)
     name = "openstack/latest/network_data.json" if target == "config-drive" else "network-config"
@@ -406,8 +408,8 @@ def test_a_network_reaches_the_machine_or_is_refused(target):
 
 def test_a_config_drive_cannot_name_bonds_and_vlans():
     said = problems({"networks": EVERYTHING["networks"]}, target="config-drive")
-    assert "networks[2].bond_mode: cannot be told by a config drive" in said
-    assert "networks[3].vlan_id: cannot be told by a config drive" in said
+    assert "networks[2].bond_mode: is unsupported on a config drive" in said
+    assert "networks[3].vlan_id: is unsupported on a config drive" in said
 
 
 def test_the_first_boot_has_the_same_addresses():
@@ -426,13 +428,13 @@ def test_the_first_boot_has_the_same_addresses():
 @pytest.mark.parametrize(
     ("network", "words"),
     [
-        ({"name": "a", "addresses": ["192.0.2.1"]}, "without its prefix length"),
-        ({"name": "a", "addresses": ["192.0.2.300/24"]}, "give addresses such as 192.0.2.11/24"),
+        ({"name": "a", "addresses": ["192.0.2.1"]}, "without a prefix length"),
+        ({"name": "a", "addresses": ["192.0.2.300/24"]}, "use the form 192.0.2.11/24"),
         ({"name": "a", "gateway": "here"}, "give an IP address"),
-        ({"name": "a", "dhcp": True, "addresses": ["192.0.2.1/24"]}, "excludes addresses"),
+        ({"name": "a", "dhcp": True, "addresses": ["192.0.2.1/24"]}, "cannot be combined with addresses"),
         ({"name": "a", "bond": "b"}, "no interface of that name has a bond_mode"),
-        ({"name": "a", "bond_mode": "802.3ad"}, "a bond of nothing"),
-        ({"name": "a", "vlan_id": 5000, "vlan_link": "a"}, "give 1 to 4094"),
+        ({"name": "a", "bond_mode": "802.3ad"}, "a bond without members"),
+        ({"name": "a", "vlan_id": 5000, "vlan_link": "a"}, "allowed: 1 to 4094"),
         ({"name": "a", "vlan_id": 5, "vlan_link": "b"}, "name the interface that the VLAN is on"),
         ({"mac": "aa:bb"}, "six pairs of hexadecimal digits"),
         ({"addresses": []}, "has no name"),
@@ -444,16 +446,16 @@ def test_interfaces_that_cannot_be(network, words):
 
 def test_two_interfaces_with_one_address():
     two = [{"name": name, "addresses": ["192.0.2.1/24"]} for name in ("eth0", "eth1")]
-    assert "holds 192.0.2.1, which eth0 has already" in problems({"networks": two})
+    assert "contains 192.0.2.1, which eth0 already uses" in problems({"networks": two})
 
 
 def test_an_unknown_address_is_an_error_where_nothing_would_put_it_in():
     for format_ in ("ignition", "cloud-init"):
-        assert "holds $public_ipv4, and that address is not known" in problems(CONFIG, format_, addresses=None)
+        assert "contains $public_ipv4, but that address is unknown" in problems(CONFIG, format_, addresses=None)
     assert "give an IPv4 address" in problems(
         CONFIG, addresses={"public_ipv4": "2001:db8::1", "private_ipv4": "10.0.0.1"}
     )
-    assert "is no variable of a cloud-config" in problems({}, addresses={"ipv4": "192.0.2.1"})
+    assert "is not a cloud-config variable" in problems({}, addresses={"ipv4": "192.0.2.1"})
 
 
 def test_every_section_has_the_originals_variables():
@@ -501,7 +503,7 @@ def test_a_document_that_is_too_large_is_refused(target, limit):
     random.seed(1)
     noise = "".join(random.choices(string.ascii_letters, k=limit * 2))
     config = {"write_files": [{"path": "/x", "content": noise}]}
-    assert f"takes {limit}" in problems(config, "coreos", target=target)
+    assert f"allows {limit}" in problems(config, "coreos", target=target)
     assert render({}, "coreos", target=target).payload.size < limit
 
 
@@ -510,7 +512,7 @@ def test_what_can_be_packed_is_packed_where_that_is_understood():
     rendered = render(config, "coreos", target="ec2")
     assert rendered.payload.encoding == "gzip+base64"
     assert gzip.decompress(base64.b64decode(rendered.payload.text)).decode() == rendered.documents["user-data"]
-    assert "DigitalOcean takes 65536" in problems(
+    assert "DigitalOcean allows 65536" in problems(
         {"write_files": [{"path": "/x", "content": "x" * 70000}]}, "coreos", target="digitalocean"
     )
 
@@ -559,13 +561,13 @@ def test_every_cloud_of_the_walkthrough_has_a_way():
 def test_a_stub_fetches_what_is_too_large():
     random.seed(2)
     config = {"write_files": [{"path": "/x", "content": "".join(random.choices(string.ascii_letters, k=9000))}]}
-    assert "takes 1024" in problems(config, "ignition", target="virtualbox")
+    assert "allows 1024" in problems(config, "ignition", target="virtualbox")
     rendered = render(config, "ignition", target="virtualbox", stub_url="https://config.example.org/a.ign")
     replace = json.loads(rendered.payload.text)["ignition"]["config"]["replace"]
     assert replace["source"] == "https://config.example.org/a.ign"
     assert replace["verification"]["hash"].startswith("sha512-")
     assert render(config, "cloud-init", stub_url="https://a/b").payload.text == "#include\nhttps://a/b\n"
-    assert "not for the format coreos" in problems(config, "coreos", stub_url="https://a/b")
+    assert "unsupported in format coreos" in problems(config, "coreos", stub_url="https://a/b")
     assert "stub_url is 'x'" in problems(config, "ignition", stub_url="x")
 
 
@@ -680,7 +682,7 @@ def test_comments_outlive_a_migration():
 def test_what_cannot_be_mended_in_place_is_written_anew_and_told():
     twice = "    reboot-strategy: reboot # why\n"
     found = cloud.migrate(f"#cloud-config\ncoreos:\n  update:\n{twice}{twice}".encode())
-    message = "was written anew; lost are the comments of line 4, 5"
+    message = "was rewritten from scratch; comments were lost on line 4, 5"
     assert found.changes[-1] == {"rule": "rewritten", "line": 0, "key": "", "message": message}
     assert yaml.safe_load(found.document)["coreos"]["update"] == {"reboot_strategy": "reboot"}
 
@@ -697,7 +699,7 @@ def test_a_document_that_is_rendered_for_coreos_keeps_its_comments():
     # the agent would put the % into the unit as it is
     found = again("coreos: {flannel: {etcd_prefix: /a}, locksmith: {group: 50%}}\n")
     assert "group: 50%%" in found.documents["user-data"]
-    assert found.findings[-1].message == "was written anew; lost are the comments of line 2"
+    assert found.findings[-1].message == "was rewritten from scratch; comments were lost on line 2"
 
 
 def test_a_migrated_document_needs_no_migration():

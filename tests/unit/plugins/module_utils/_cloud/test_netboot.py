@@ -104,7 +104,7 @@ def test_another_secret_is_refused_before_every_machine_installs_itself_again():
     again = planned({"core-01": machine(netboot_wipe="core-01")}, present=present)
     assert (again["problems"], again["absent"]) == ([], [])
     other = planned({"core-01": machine(netboot_wipe="core-01")}, present=present, secret="other")
-    assert "netboot_secret_file holds another secret" in other["problems"][0]
+    assert "netboot_secret_file does not match the secret" in other["problems"][0]
     assert "remove /srv/netboot/state/secret on the server" in other["problems"][0]
     assert other["files"] == []
 
@@ -143,8 +143,8 @@ def test_a_disk_is_wiped_for_its_own_host_alone():
     assert "wipe yes" in contents(wiped)[f"keys/{key_of(wiped)}/orders"]
     found = planned({"core-01": machine(netboot_wipe=True)})["problems"]
     assert found == [
-        "netboot_wipe of core-01 is 'True': to have all data on /dev/sda destroyed give the host's own name, core-01,"
-        " else leave it out"
+        "netboot_wipe of core-01 is 'True': to erase all data on /dev/sda, set it to the host's own name, core-01;"
+        " otherwise remove it"
     ]
 
 
@@ -249,21 +249,21 @@ BAD = [
     ({"netboot_mac": None}, {}, "netboot_mac of core-01 is ''"),
     ({"netboot_disk": "sda"}, {}, "netboot_disk of core-01 is 'sda': give the whole disk"),
     ({"netboot_disk": "/dev/sda; reboot"}, {}, "netboot_disk of core-01"),
-    ({"netboot_generation": "new"}, {}, "netboot_generation of core-01 is 'new': give a number"),
+    ({"netboot_generation": "new"}, {}, "netboot_generation of core-01 is 'new': give a positive integer"),
     ({"ansible_host": "198.51.100.7"}, {}, "198.51.100.7, which is not in netboot_subnet, 192.0.2.0/24"),
-    ({"ansible_host": "192.0.2.2"}, {}, "which is the server's"),
-    ({"ansible_host": "core-01.example.org"}, {}, "while it boots from the network is not known"),
+    ({"ansible_host": "192.0.2.2"}, {}, "which the server uses"),
+    ({"ansible_host": "core-01.example.org"}, {}, "has no known address for network boot"),
     ({}, {"subnet": "192.0.2.1/24"}, "netboot_subnet is '192.0.2.1/24'"),
     ({}, {"subnet": ""}, "netboot_subnet is ''"),
     ({}, {"address": "198.51.100.2"}, "netboot_address is '198.51.100.2': give the server's own address"),
     ({}, {"range": ["192.0.2.9"]}, "netboot_range has 1 entries"),
-    ({}, {"range": ["192.0.2.9", "192.0.3.9"]}, "netboot_range holds '192.0.3.9'"),
-    ({}, {"range": ["192.0.2.9", "192.0.2.19"], "proxy": True}, "netboot_dhcp is proxy"),
+    ({}, {"range": ["192.0.2.9", "192.0.3.9"]}, "netboot_range contains '192.0.3.9'"),
+    ({}, {"range": ["192.0.2.9", "192.0.2.19"], "proxy": True}, "with netboot_dhcp: proxy"),
     ({}, {"image_sha256": ""}, "netboot_image_sha256 is '': give the SHA-256 of https://images"),
     ({}, {"kernel": "vmlinuz"}, "netboot_kernel_url is 'vmlinuz': give an absolute path"),
     ({}, {"initrd": "https://images.example.org/"}, "netboot_initrd_url is"),
     ({}, {"arguments": ["a b"]}, "'a b' in netboot_kernel_arguments"),
-    ({}, {"arguments": ["x" * 2000]}, "and the kernel takes 2047"),
+    ({}, {"arguments": ["x" * 2000]}, "over the limit of 2047"),
     ({}, {"seed": "seed"}, "netboot_seed_directory is 'seed': give an absolute path"),
 ]  # fmt: skip
 
@@ -292,13 +292,13 @@ def test_two_machines_that_share_what_they_must_not():
 
 def test_a_machine_does_not_get_the_address_of_a_member_that_runs():
     found = planned({"core-01": machine()}, taken={"192.0.2.11": "core-02"})
-    assert found["problems"] == ["the address of core-01 is 192.0.2.11, which core-02 has already: give it another"]
+    assert found["problems"] == ["the address of core-01 is 192.0.2.11, which core-02 already uses: choose another"]
 
 
 def test_a_machine_without_documents_and_an_empty_group():
     assert "run role cloud_config for it first" in planned({"core-01": machine()}, {"user-data": ""})["problems"][0]
     assert planned({})["problems"] == [
-        "the group that netboot_group names has no hosts: put the machines that are to boot into it"
+        "the group named by netboot_group has no hosts: add the machines you want to install"
     ]
 
 

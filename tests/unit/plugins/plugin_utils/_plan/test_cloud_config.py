@@ -94,7 +94,7 @@ def test_a_description_may_name_the_units_of_services():
         ),
         (
             {"coreos": {"units": [{"name": "a.service"}, {"name": "etcd.service", "content": "[Service]"}]}},
-            r"coreos.units\[1\]: changes etcd.service \(content\), which is the cluster's",
+            r"coreos.units\[1\]: changes etcd.service \(content\), which the cluster manages",
         ),
         (
             # docker refuses to start with a setting that its daemon.json has, too
@@ -103,7 +103,7 @@ def test_a_description_may_name_the_units_of_services():
                     "units": [{"name": "docker.service", "drop_ins": [{"name": "a.conf", "content": "[Service]"}]}]
                 }
             },
-            r"docker.service \(drop_ins\), which is the cluster's on this machine; leave that out, and use the var",
+            r"docker.service \(drop_ins\), which the cluster manages on this machine; remove that, and use the var",
         ),
         (
             {"write_files": [{"path": "/etc/systemd/system/etcd.service"}]},

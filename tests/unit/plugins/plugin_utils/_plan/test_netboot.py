@@ -65,7 +65,7 @@ def test_what_the_server_has():
 def test_what_cannot_work_comes_at_once():
     plan = planned({"interfaces": {}}, other="192.0.2.15")
     assert plan.problems == [
-        "the address of core-05 is 192.0.2.15, which core-06 has already: give it another",
+        "the address of core-05 is 192.0.2.15, which core-06 already uses: choose another",
         "netboot_address is 192.0.2.11, which no interface of core-01 has: correct it",
     ]
     assert plan.services == []
