@@ -110,7 +110,7 @@ def test_without_fleet_there_is_one_reason(fleet: Fleet) -> None:
     fleet.server.stop()
     code, output = fleet.deploy({"name": "web"}, hosts={"a": LOCAL, "b": LOCAL})
     assert code == 2
-    assert "fleet answers on none of a, b. a: GET unix:" in " ".join(output.split())
+    assert "fleet does not answer on any of a, b. a: GET unix:" in " ".join(output.split())
     assert "Tell why" not in output
     assert "undefined" not in output
 
@@ -131,7 +131,7 @@ def test_a_host_that_is_lost_while_it_deploys_is_told(fleet: Fleet) -> None:
     once = {**LOCAL, "ansible_connection": "ssh", "ansible_ssh_executable": str(program)}
     code, output = fleet.deploy({"name": "web"}, hosts={"a-lost": once, "two": LOCAL})
     assert code != 0
-    assert "another host goes on" in output
+    assert "to continue from another host" in output
     assert "undefined" not in output
 
 
@@ -152,7 +152,7 @@ def test_a_new_name_that_does_not_come_up_leaves_the_old_one_alone(fleet: Fleet)
     told = output[output.index("Tell why") :]
     # who looks for the reason finds no unit any more whose journal could be read
     assert "pull access denied" in told
-    assert "The units are what they were before." in told
+    assert "The units were rolled back." in told
 
 
 def test_no_rollback_may_be_asked_for_on_the_command_line(fleet: Fleet) -> None:

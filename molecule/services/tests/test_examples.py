@@ -136,7 +136,7 @@ def test_an_update_goes_from_copy_to_copy_and_back_when_it_fails(cluster: Cluste
     failed = cluster.play("rolling", "-e", "version=3", "-e", "page=/missing", "-e", "service_timeout=30", "fails")
     assert failed.code != 0
     assert "its journal ends with:" in failed.output
-    assert "The units are what they were before." in failed.output
+    assert "The units were rolled back." in failed.output
     assert shown(addresses) == ["Version 2"] * 3
     assert cluster.play("rolling", "-e", "version=2").changed == 0
     cluster.play("rolling", "-e", "gone=true")

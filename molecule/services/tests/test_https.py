@@ -96,7 +96,7 @@ def test_what_gets_no_certificate_changes_nothing(cluster: Cluster, pebble: Auth
     said = " ".join(failed.output.split())
     assert f"no certificate for {BLOCKED}: rejectedIdentifier :: " in said
     assert ": use another authority (directory_url), or a certificate of your own" in said
-    assert "The units are what they were before." in failed.output
+    assert "The units were rolled back." in failed.output
     assert cluster.unit_files() == before
     assert main_processes(cluster) == processes
     wait("both sites on all machines", 10, lambda: is_served(cluster.machines, pebble.roots))
@@ -144,7 +144,7 @@ def test_a_deployment_that_fails_leaves_the_certificates(cluster: Cluster, pebbl
     broken.write_text(text.replace('"docs.{{ domain }}"', "new.shop.example"))
     tls = own(tmp_path)
     failed = cluster.play(str(broken.with_suffix("")), *words(pebble, tls=tls), "fails")
-    assert "The units are what they were before." in failed.output
+    assert "The units were rolled back." in failed.output
     assert "role service" not in cluster.machines[0].host.check_output("head -qn1 /run/fleet/files/https-tls/*")
     assert cluster.ctl("list-files") == files
     wait("both sites on all machines", 10, lambda: is_served(cluster.machines, pebble.roots))

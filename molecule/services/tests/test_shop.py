@@ -52,7 +52,7 @@ def test_a_version_that_does_not_come_up_touches_nothing(shop: Cluster, tmp_path
         broken = shop.play(str(deaf.with_suffix("")), "-e", "password=first-word", "-e", "version=3", "fails")
         time.sleep(1)
     assert "its new version did not come up, and the old one still runs" in broken.output
-    assert "The units are what they were before." in broken.output
+    assert "The units were rolled back." in broken.output
     assert client.failures == []
     assert {text for _begun, text in client.answers} == {"Shop 2"}
     assert shop.play("shop", "-e", "password=first-word", "-e", "version=2").changed == 0

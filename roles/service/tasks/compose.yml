@@ -27,8 +27,8 @@
 - name: compose | Refuse an image that cannot be had
   ansible.builtin.fail:
     msg: >-
-      Nothing was changed. {{ __service_images.stderr_lines | default(['no answer']) | last }}. An image that no registry has must
-      be on all machines: give "build" for it, or bring it there with module image_load.
+      Nothing was changed. {{ __service_images.stderr_lines | default(['no answer']) | last }}. An image that is not in a registry
+      must be on all machines: add "build" to its service, or copy it there with the image_load module.
   run_once: true
   when:
     - __service_images.rc | default(0) != 0

@@ -64,14 +64,14 @@
           {{ line }}
           {% endfor %}
           {% if __service_returned.units is defined %}
-          The units are what they were before.
+          The units were rolled back.
           {% elif __service_returned.msg is defined %}
-          The units could not be brought back to what they were before: {{ __service_returned.msg }}
+          The rollback failed: {{ __service_returned.msg }}
           {% endif %}
       vars:
         # all of it stands above
         __service_lines: "{{ (ansible_failed_result.msg | default(__service_lost)).splitlines() }}"
-        __service_lost: "The host that spoke to fleet was lost before all was done. Run this again: another host goes on."
+        __service_lost: "Lost the connection to the host that ran the deployment. Run this again to continue from another host."
   always:
     # of the version before, or of the one that was taken back
     - name: Remove files that no unit needs any more

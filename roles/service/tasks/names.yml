@@ -13,7 +13,7 @@
 - name: names | Refuse to deploy where a firewall drops that
   ansible.builtin.fail:
     msg: >-
-      No service was changed. A firewall on {{ inventory_hostname }} drops what containers send to their machine, where they find
-      other services by name: let them in at 198.18.0.0/15, TCP port {{ __service_plan.names[1] }}.
+      No service was changed. A firewall on {{ inventory_hostname }} drops traffic from containers to their host, which they need
+      to reach other services by name: allow traffic to 198.18.0.0/15, TCP port {{ __service_plan.names[1] }}.
   any_errors_fatal: true
   when: __service_way.stdout | default('') != ''

@@ -25,8 +25,8 @@
 - name: packages | Refuse to deploy where they are missing
   ansible.builtin.fail:
     msg: >-
-      No service was changed. They need {{ service_packages | join(', ') }} on all hosts; see above what
-      {{ __service_without | join(', ') }} said.
+      No service was changed. The services require {{ service_packages | join(', ') }} on all hosts; see the errors above from
+      {{ __service_without | join(', ') }}.
   run_once: true
   when: __service_without | length > 0
   vars:

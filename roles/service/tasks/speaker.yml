@@ -13,7 +13,7 @@
 
 - name: speaker | Refuse to go on without fleet
   ansible.builtin.fail:
-    msg: "fleet answers on none of {{ ansible_play_batch[:5] | join(', ') }}. {{ inventory_hostname }}: {{ __service_stored.msg }}"
+    msg: "fleet does not answer on any of {{ ansible_play_batch[:5] | join(', ') }}. {{ inventory_hostname }}: {{ __service_stored.msg }}"
   when: __service_answers.results | default([]) | selectattr('units', 'defined') | length == 0
   # so that it ends the play for all hosts
   run_once: true
