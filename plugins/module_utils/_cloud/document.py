@@ -107,8 +107,8 @@ def network_problems(model: Model) -> list[Finding]:
     findings: list[Finding] = []
     seen: dict[str, str] = {}
     for number, one in enumerate(model.networks):
-        wrong = [*_address_problems(one, seen), *_layer_problems(one, model.networks)]
-        findings += [_error("network", f"networks[{number}].{key}", message) for key, message in wrong]
+        problems = [*_address_problems(one, seen), *_layer_problems(one, model.networks)]
+        findings += [_error("network", f"networks[{number}].{key}", message) for key, message in problems]
     return findings
 
 

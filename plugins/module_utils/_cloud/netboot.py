@@ -119,7 +119,7 @@ def read_machine(
 
     :param address: of the machine, by the rule that all roles follow; "" when it is not known
     """
-    networks, wrong = _read_networks(name, variables, address)
+    networks, network_problems = _read_networks(name, variables, address)
     first = next((one.mac for one in networks if one.mac), "")
     machine = Machine(
         name=name,
@@ -131,7 +131,7 @@ def read_machine(
         networks=networks,
         documents={key: text for key, text in documents.items() if text},
     )
-    return machine, [*wrong, *_machine_problems(machine)]
+    return machine, [*network_problems, *_machine_problems(machine)]
 
 
 def _read_networks(name: str, variables: Variables, address: str) -> tuple[tuple[models.Interface, ...], Problems]:
@@ -141,13 +141,13 @@ def _read_networks(name: str, variables: Variables, address: str) -> tuple[tuple
         given[key] = variables.get(key) or {}
         if not isinstance(given[key], t.Mapping):
             return (), [f"{key} of {name} is {shown(given[key])}: give a dictionary"]
-    known = {"private_ipv4": address, "public_ipv4": address, **given["cloud_config_addresses"]}
-    known = {str(key): str(value) for key, value in known.items() if value}
+    addresses = {"private_ipv4": address, "public_ipv4": address, **given["cloud_config_addresses"]}
+    addresses = {str(key): str(value) for key, value in addresses.items() if value}
     networks = given["cloud_config_description"].get("networks")
-    checked = lint.check_data({"networks": networks} if networks else {}, addresses=known)
+    checked = lint.check_data({"networks": networks} if networks else {}, addresses=addresses)
     problems = checked.errors
     if not problems:
-        model = models.build(lint.substitute(checked.data, known))
+        model = models.build(lint.substitute(checked.data, addresses))
         problems = cloud.network_problems(model)
         if not problems:
             return model.networks, []

@@ -66,8 +66,8 @@ def parse(text: str) -> Node:
         lines = text.splitlines()
         if mark and mark.line < len(lines) and "\t" in lines[mark.line][: mark.column + 1]:
             raise DocumentError("is indented with a tab; YAML allows only spaces", "tab", mark.line + 1) from None
-        said = " ".join(part for part in (error.context, error.problem) if part)
-        raise DocumentError(f"is not valid YAML: {said}", "yaml", mark.line + 1 if mark else 0) from None
+        reason = " ".join(part for part in (error.context, error.problem) if part)
+        raise DocumentError(f"is not valid YAML: {reason}", "yaml", mark.line + 1 if mark else 0) from None
     except RecursionError:
         raise DocumentError(f"is nested too deeply; {MAX_DEPTH} levels are allowed", "limit") from None
     except (yaml.YAMLError, ValueError, OverflowError) as error:

@@ -107,12 +107,12 @@ def _literal(value: t.Any) -> t.Any:
 
 def _environment(name: str, service: Model, report: Report) -> tuple[Description, Description]:
     """Variables that stand in the unit, and all others: nobody knows which of them is a password."""
-    given = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
-    shown = {key: value for key, value in given.items() if not _service_units.is_line(value)}
-    for key in shown:
+    variables = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
+    multiline = {key: value for key, value in variables.items() if not _service_units.is_line(value)}
+    for key in multiline:
         sentence = "multi-line values are visible to anyone who can read units: use secrets if it is sensitive"
         report.warn(f"services.{name}.environment.{key}", sentence)
-    return shown, {key: value for key, value in given.items() if key not in shown}
+    return multiline, {key: value for key, value in variables.items() if key not in multiline}
 
 
 def _command(service: Model) -> tuple[list[str], list[str]]:
@@ -184,8 +184,8 @@ def _refuse_twice(name: str, ports: list[str], everywhere: list[Description], re
 
 def _resources(service: Model) -> tuple[Description, list[str]]:
     """What fleet keeps free, and options for what the container gets at most, where that is not the same."""
-    asked = (service.get("deploy") or {}).get("resources") or {}
-    limits, kept = asked.get("limits") or {}, asked.get("reservations") or {}
+    declared = (service.get("deploy") or {}).get("resources") or {}
+    limits, kept = declared.get("limits") or {}, declared.get("reservations") or {}
     most = {
         "memory": limits.get("memory") or service.get("mem_limit"),
         "cpus": limits.get("cpus") or service.get("cpus"),
@@ -236,15 +236,15 @@ def _pull(policy: str) -> str:
 def _restart(name: str, service: Model, once: bool, report: Report) -> str:
     """When it is started again, "" when the file does not say so."""
     policy = (service.get("deploy") or {}).get("restart_policy")
-    asked, _colon, most = str(service.get("restart") or "").partition(":")
-    if most:
-        sentence = f"the retry limit {most} is ignored, so it restarts after every failure: write on-failure, or no"
+    restart, _colon, retries = str(service.get("restart") or "").partition(":")
+    if retries:
+        sentence = f"the retry limit {retries} is ignored, so it restarts after every failure: write on-failure, or no"
         report.warn(f"services.{name}.restart", sentence)
-    if policy is not None and not asked:
-        asked = {"none": "no", "on-failure": "on-failure"}.get(policy.get("condition"), "always")
-    if asked in ("always", "unless-stopped"):
+    if policy is not None and not restart:
+        restart = {"none": "no", "on-failure": "on-failure"}.get(policy.get("condition"), "always")
+    if restart in ("always", "unless-stopped"):
         return "on-failure" if once else "always"
-    return asked
+    return restart
 
 
 def _constraints(name: str, placement: Model, report: Report) -> Description:

@@ -198,46 +198,46 @@ def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report
     if not source:
         _nameless(target, service, project, mounts, report)
         return
-    known = (project.model.get("volumes") or {}).get(source) or {}
-    name, driver, given = (
-        known.get("name") or f"{project.model['name']}_{source}",
-        known.get("driver"),
-        known.get("driver_opts"),
+    definition = (project.model.get("volumes") or {}).get(source) or {}
+    name, driver, driver_opts = (
+        definition.get("name") or f"{project.model['name']}_{source}",
+        definition.get("driver"),
+        definition.get("driver_opts"),
     )
     mounts.origins.append((name, "the volume of that name"))
     flags = ["ro"] * bool(mount.get("read_only")) + ["nocopy"] * bool(extra.get("nocopy"))
-    if driver or given:
+    if driver or driver_opts:
         texts = ["type=volume", f"source={name}", f"target={target}", f"volume-driver={driver or 'local'}"]
-        texts += [f"volume-opt={key}={value}" for key, value in (given or {}).items()]
+        texts += [f"volume-opt={key}={value}" for key, value in (driver_opts or {}).items()]
         texts += [{"ro": "readonly", "nocopy": "volume-nocopy"}[flag] for flag in flags]
         mounts.arguments.append(f"--mount={options.fields(*texts)}")
     else:
         mounts.volumes.append(":".join([name, target, *([",".join(flags)] if flags else [])]))
-    is_local = driver in (None, "local") and (given or {}).get("type") not in ("nfs", "nfs4", "cifs")
+    is_local = driver in (None, "local") and (driver_opts or {}).get("type") not in ("nfs", "nfs4", "cifs")
     if is_local:
         mounts.data.add(name)
 
 
 def _memory(mount: Model) -> str:
     """A file system in memory."""
-    asked = mount.get("tmpfs") or {}
-    texts = [f"size={asked['size']}"] if asked.get("size") else []
-    texts += [f"mode={asked['mode']:o}"] if asked.get("mode") else []
+    tmpfs = mount.get("tmpfs") or {}
+    texts = [f"size={tmpfs['size']}"] if tmpfs.get("size") else []
+    texts += [f"mode={tmpfs['mode']:o}"] if tmpfs.get("mode") else []
     return f"--tmpfs={mount['target']}{':' if texts else ''}{','.join(texts)}"
 
 
 def _content(kind: str, name: str, project: Project) -> str:
     """The text of a config or a secret. Raises UnfitError."""
-    known = (project.model.get(kind) or {}).get(name) or {}
-    if known.get("file"):
-        return _text(project.path(known["file"]), ": encode it (base64, for example), or mount a host /path")
-    if known.get("environment"):
-        variable = known["environment"]
+    definition = (project.model.get(kind) or {}).get(name) or {}
+    if definition.get("file"):
+        return _text(project.path(definition["file"]), ": encode it (base64, for example), or mount a host /path")
+    if definition.get("environment"):
+        variable = definition["environment"]
         if variable not in project.variables:
             raise UnfitError(f"variable {variable} has no value: set it in the environment or in .env")
         text = str(project.variables[variable])
     else:
-        text = str(known.get("content") or "")
+        text = str(definition.get("content") or "")
     if len(text.encode()) > FILE_MAX:
         raise UnfitError(f"the content is {len(text.encode())} bytes, over the limit of {FILE_MAX}")
     return text

@@ -33,8 +33,8 @@ def _device(value: Value) -> str:
 
 
 def _rate(value: Value) -> str:
-    known = {key.lower(): inner for key, inner in value.items()}
-    return f"{known['path']}:{known.get('rate', known.get('weight'))}"
+    lowered = {key.lower(): inner for key, inner in value.items()}
+    return f"{lowered['path']}:{lowered.get('rate', lowered.get('weight'))}"
 
 
 def _gpu(value: Value) -> str:

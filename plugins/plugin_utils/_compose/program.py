@@ -45,11 +45,11 @@ def _program() -> list[str]:
     old = ""
     for command in (["docker", "compose"], ["docker-compose"]):
         if shutil.which(command[0]):
-            done = subprocess.run(
+            process = subprocess.run(
                 [*command, "version", "--short"], capture_output=True, text=True, check=False, timeout=_SECONDS
             )
-            version = done.stdout.strip().lstrip("v")
-            if not done.returncode and is_current(version):
+            version = process.stdout.strip().lstrip("v")
+            if not process.returncode and is_current(version):
                 return command
             old = old or version
     raise ComposeError(
@@ -94,7 +94,7 @@ class Compose:
         :arg words: options that name the files
         :arg text: of the file C(-)
         """
-        done = subprocess.run(
+        process = subprocess.run(
             [*self._program, *words, "config", "--format=json", "--no-path-resolution"],
             input=text,
             cwd=self.folder,
@@ -104,16 +104,16 @@ class Compose:
             check=False,
             timeout=_SECONDS,
         )
-        lines = re.sub(r"\x1b\[[0-9;]*m", "", done.stderr).strip().splitlines()
+        lines = re.sub(r"\x1b\[[0-9;]*m", "", process.stderr).strip().splitlines()
         logged = [match for line in lines if (match := re.match(r'time=\S+ level=\w+ msg=(".*"|\S+)$', line))]
-        if done.returncode:
-            said = " ".join(line for line in lines if not line.startswith("time="))
-            place = _no_yaml(self._files) if re.search(r"(^|\s)(yaml: |go-yaml load error)", said) else ""
-            said = f"{place} ({said})" if place else said
-            cure = next((cure for words, cure in _CURES.items() if words.lower() in said.lower()), "correct the file")
-            raise ComposeError(f"docker compose rejects the file: {said}: {cure}")
+        if process.returncode:
+            reason = " ".join(line for line in lines if not line.startswith("time="))
+            place = _no_yaml(self._files) if re.search(r"(^|\s)(yaml: |go-yaml load error)", reason) else ""
+            reason = f"{place} ({reason})" if place else reason
+            cure = next((cure for words, cure in _CURES.items() if words.lower() in reason.lower()), "correct the file")
+            raise ComposeError(f"docker compose rejects the file: {reason}: {cure}")
         warnings = [str(json.loads(match[1])) if match[1][0] == '"' else match[1] for match in logged]
-        return _single(json.loads(done.stdout)), warnings
+        return _single(json.loads(process.stdout)), warnings
 
     def model(self) -> tuple[dict[str, t.Any], list[str]]:
         """The canonical model, with relative paths as they are written, and warnings. Raises ComposeError."""

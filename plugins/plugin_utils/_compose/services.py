@@ -118,10 +118,10 @@ def read(project: Project, source: Source, known: Known) -> Imported:
 
 def unknown_keys(source: Source, said: str) -> list[str]:
     """Sentences about further keys like the one that docker compose has refused with these words: it tells only one."""
-    report, told = Report(source), set(re.findall(r"[\w-]+", said))
+    report, reported = Report(source), set(re.findall(r"[\w-]+", said))
     for content in source.contents():
         for place in keys.places(content):
-            if not place.key and not told.issuperset(place.path.split(".")):
+            if not place.key and not reported.issuperset(place.path.split(".")):
                 report.refuse(place.path, "this key is also unknown: correct or remove it")
     return report.problems
 
@@ -265,23 +265,25 @@ def _ours(model: Model, report: Report) -> Model:
     if not isinstance(ours, dict):
         report.refuse(OURS, "must map service names to service_list keys, such as web: {replicas: 2}")
         return {}
-    wrong = [name for name, more in ours.items() if name not in model["services"] or not isinstance(more, dict)]
-    for name in wrong:
+    invalid = [name for name, more in ours.items() if name not in model["services"] or not isinstance(more, dict)]
+    for name in invalid:
         report.refuse(f"{OURS}.{name}", "must be the name of a service, with service_list keys under it")
-    return {name: more for name, more in ours.items() if name not in wrong}
+    return {name: more for name, more in ours.items() if name not in invalid}
 
 
 def _add_ours(ours: Model, drafts: Model) -> None:
     """Put that in."""
     for name, more in ours.items():
         for key, value in more.items():
-            known = drafts[name].get(key)
+            current = drafts[name].get(key)
             if key in _NUMBERS and str(value).isdecimal():
                 drafts[name][key] = int(value)
-            elif isinstance(known, dict) and isinstance(value, dict):
-                drafts[name][key] = {**known, **value}
+            elif isinstance(current, dict) and isinstance(value, dict):
+                drafts[name][key] = {**current, **value}
             else:
-                drafts[name][key] = [*known, *value] if isinstance(known, list) and isinstance(value, list) else value
+                drafts[name][key] = (
+                    [*current, *value] if isinstance(current, list) and isinstance(value, list) else value
+                )
 
 
 def _let_move(drafts: Model) -> None:
@@ -299,6 +301,6 @@ def _keep_to_images(drafts: Model, key_of: t.Mapping[str, str]) -> None:
         constraints = draft["constraints"] = draft["constraints"] or {}
         # what has another type is refused later
         if str(draft["image"]) in key_of and isinstance(constraints, dict):
-            asked = constraints.get("metadata") or []
-            asked = asked if isinstance(asked, list) else [asked]
-            constraints["metadata"] = [*asked, f"{key_of[draft['image']]}=yes"]
+            metadata = constraints.get("metadata") or []
+            metadata = metadata if isinstance(metadata, list) else [metadata]
+            constraints["metadata"] = [*metadata, f"{key_of[draft['image']]}=yes"]
