@@ -3,7 +3,7 @@
 # Local hosts (make up) are switched off as by a power failure. Other machines are switched off only on request:
 #   ansible-playbook -i INVENTORY flotilla.cluster.demo -e demo_kill=true
 # and you have to switch them on again. -e demo_clean=true removes the units instead.
-- name: Show fleet at work
+- name: Run the failover demo
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
   any_errors_fatal: true
@@ -45,7 +45,7 @@
           flotilla.cluster.fleet_unit_info:
           register: __demo_before
 
-        - name: Choose the machine that runs hello.service, and one that is left
+        - name: Pick the machine that runs hello.service, and a survivor
           flotilla.cluster.decision:
             about: demo
             given:
@@ -57,7 +57,7 @@
           ansible.builtin.debug:
             msg: "{{ __demo.table }}"
 
-        - name: Read its page over the network, from the machine that is left
+        - name: Fetch its page from the survivor
           ansible.builtin.uri:
             url: "{{ __demo.url }}"
             return_content: true
@@ -73,11 +73,11 @@
           ansible.builtin.debug:
             msg: "{{ __demo_page.content | trim }}"
 
-        - name: Lose the machine and find the unit on another
+        - name: Kill the machine and find the unit on another
           ansible.builtin.include_tasks: tasks/demo_failover.yml
           when: __demo_local != '' or demo_kill | default(false) | bool
 
-        - name: Say how to lose a machine
+        - name: Explain how to try a failover
           ansible.builtin.debug:
             msg: >-
               {{ __demo.host }} is not a local host, so it is left alone. To switch it off and see hello.service move, run

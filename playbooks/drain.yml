@@ -7,7 +7,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Decide which machines are meant
+    - name: Select the machines
       flotilla.cluster.decision:
         about: drain
         given:
@@ -21,7 +21,7 @@
       register: __drain_seen
       when: inventory_hostname in __drain.hosts
 
-    - name: Refuse to leave units without any machine
+    - name: Fail if no machine would be left for the units
       flotilla.cluster.decision:
         about: drain
         given:
@@ -29,7 +29,7 @@
           machines: "{{ __drain_seen.machines }}"
       when: inventory_hostname in __drain.hosts
 
-    - name: Name volumes that have no backup
+    - name: List volumes that have no backup
       ansible.builtin.include_tasks: tasks/unsaved_volumes.yml
       when: inventory_hostname in __drain.hosts
 

@@ -5,7 +5,7 @@
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false
   tasks:
-    - name: Find what runs out
+    - name: Check etcd's limits
       ansible.builtin.include_role:
         name: flotilla.cluster.etcd
         tasks_from: check

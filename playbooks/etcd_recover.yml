@@ -6,7 +6,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Get the hosts ready
+    - name: Prepare the hosts
       ansible.builtin.import_tasks: tasks/etcd_hosts.yml
 
     - name: Recover from one survivor
@@ -15,10 +15,10 @@
         tasks_from: recover
         rolespec_validate: false
 
-- name: Let fleet follow what was recovered
+- name: Point fleet at the recovered cluster
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Accept the registry, or say how
+    - name: Accept fleet's registry, or explain how
       ansible.builtin.import_tasks: tasks/accept_registry.yml

@@ -5,7 +5,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Get the hosts ready
+    - name: Prepare the hosts
       ansible.builtin.import_tasks: tasks/etcd_hosts.yml
 
     - name: Replace the member

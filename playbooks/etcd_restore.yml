@@ -12,10 +12,10 @@
         tasks_from: restore
         rolespec_validate: false
 
-- name: Let fleet follow what was restored
+- name: Point fleet at the restored cluster
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Accept the registry, or say how
+    - name: Accept fleet's registry, or explain how
       ansible.builtin.import_tasks: tasks/accept_registry.yml

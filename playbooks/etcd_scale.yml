@@ -6,7 +6,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Get the hosts ready
+    - name: Prepare the hosts
       ansible.builtin.import_tasks: tasks/etcd_hosts.yml
 
     - name: Change the members

@@ -7,7 +7,7 @@
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
   tasks:
-    - name: Look at the machines
+    - name: Inspect the machines
       flotilla.cluster.host_info:
         settings: true
       register: __flotilla_look
@@ -20,7 +20,7 @@
       failed_when: false
       check_mode: false
 
-    - name: Decide what the cluster gets
+    - name: Plan the deployment from git
       flotilla.cluster.decision:
         about: from_git
         given:
@@ -36,7 +36,7 @@
           state: "{{ git_state }}"
       register: __git_plan
 
-    - name: End it
+    - name: Disable deployment from git
       when: git_state == 'absent'
       run_once: true
       block:
@@ -45,12 +45,12 @@
             name: "{{ __git_plan.job }}.service"
             state: absent
 
-        - name: Remove what it knew
+        - name: Remove the job's settings
           flotilla.cluster.fleet_file:
             remove_unused: "{{ __git_plan.job }}{{ item }}/"
           loop: ["", -state]
 
-    - name: Have it run
+    - name: Enable deployment from git
       when: git_state == 'present'
       block:
         # what a deployment needs on all machines comes now, as it reaches the others through fleet alone
@@ -62,7 +62,7 @@
           vars:
             service_packages: "{{ __git_plan.packages }}"
 
-        - name: Bring this collection
+        - name: Copy this collection
           flotilla.cluster.host_service:
             services: ["{{ __git_plan.service }}"]
 
@@ -76,11 +76,11 @@
             extra_args: "--require-hashes --no-deps --only-binary :all:"
 
         # a machine that comes later lacks all of this until the play runs again
-        - name: Have fleet know that the machine can deploy
+        - name: Label the machine as able to deploy
           flotilla.cluster.fleet_machine:
             metadata: {deploys: git}
 
-        - name: Store its settings
+        - name: Store the job's settings
           flotilla.cluster.fleet_file:
             files: ["{{ __git_plan.settings }}"]
           register: __git_settings
@@ -94,7 +94,7 @@
             timeout: "{{ git_timeout }}"
           run_once: true
 
-        - name: Remove settings of before, with their credentials
+        - name: Remove previous settings and their credentials
           flotilla.cluster.fleet_file:
             remove_unused: "{{ __git_plan.job }}/"
           run_once: true

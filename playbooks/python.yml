@@ -1,12 +1,12 @@
 ---
 # Installs Python on hosts that lack it, for the plays that follow in the same run:
 # ansible-playbook playbooks/python.yml playbooks/site.yml -e bootstrap_python_release_url=... -e bootstrap_python_release_sha256=...
-- name: Have a Python on all hosts
+- name: Ensure Python on all hosts
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Bring one where there is none
+    - name: Install Python where it is missing
       ansible.builtin.import_role:
         name: flotilla.cluster.bootstrap
         tasks_from: python

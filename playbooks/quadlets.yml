@@ -8,7 +8,7 @@
   gather_facts: false
   become: true
   tasks:
-    - name: Decide what fleet is told, or refuse
+    - name: Validate and plan the Quadlets
       flotilla.cluster.decision:
         about: quadlets
         given:
@@ -19,21 +19,21 @@
       register: __quadlets_plan
       run_once: true
 
-    - name: Find machines that answer
+    - name: Find reachable machines
       ansible.builtin.ping:
 
-    - name: Deploy or remove by the first of them
+    - name: Deploy or remove through the first reachable machine
       run_once: true
       block:
         # fleetctl reads them there, with their drop-ins and the files that they name. copy takes a second for each.
-        - name: Bring the folder to a machine
+        - name: Copy the folder to a machine
           ansible.builtin.command:
             argv: [sh, -c, 'umask 077 && mkdir -p "$0" && base64 --decode | tar -xzo -C "$0" && chmod 700 "$0"', "{{ folder }}"]
             stdin: "{{ lookup('ansible.builtin.pipe', 'bash -o pipefail -c ' ~ pack | quote ~ ' ' ~ source | quote) }}"
           changed_when: false
           no_log: true # passwords may be among them
 
-        - name: Decrypt what Ansible Vault has encrypted
+        - name: Decrypt Ansible Vault files
           ansible.builtin.copy:
             src: "{{ source }}/{{ item }}"
             dest: "{{ folder }}{{ item }}"
@@ -42,7 +42,7 @@
           changed_when: false
           diff: false
 
-        - name: Have fleet run them, or forget them
+        - name: Start or remove the Quadlets in fleet
           ansible.builtin.command:
             argv: "{{ __quadlets_plan.command + [folder] }}"
           register: result

@@ -15,25 +15,25 @@
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __flotilla_plan.hosts[inventory_hostname].etcd_access.patient | default({}) }}"
   tasks:
-    - name: Know the members of etcd
+    - name: Find the etcd members
       ansible.builtin.import_role:
         name: flotilla.cluster.etcd
         tasks_from: know
         rolespec_validate: false
 
-    - name: Look whether the machine asks for a reboot
+    - name: Check whether the machine needs a reboot
       flotilla.cluster.host_info:
         ports: false
         look_at:
           reboot_required: /run/reboot-required
       register: __reboot_host
 
-    - name: Look who has the lock, and whether a run before has left the machine drained
+    - name: Check the reboot lock, and whether an earlier run left the machine drained
       flotilla.cluster.etcd_kv_info:
         prefixes: [/flotilla/reboot/]
       register: __reboot_notes
 
-    - name: Decide whether it has its turn
+    - name: Decide whether the machine reboots
       flotilla.cluster.decision:
         about: reboot
         given:
@@ -49,14 +49,14 @@
       register: __reboot
 
     # In check mode, in which upgrades are looked for, the module for apt leaves the lists alone.
-    - name: Get new package lists
+    - name: Update package lists
       ansible.builtin.include_role:
         name: flotilla.cluster.bootstrap
         tasks_from: update
         rolespec_validate: false
       when: __reboot.upgrade
 
-    - name: Look for upgrades
+    - name: Check for upgrades
       ansible.builtin.apt:
         upgrade: dist
         lock_timeout: 300
@@ -64,6 +64,6 @@
       register: __reboot_upgrades
       when: __reboot.upgrade
 
-    - name: Reboot it
+    - name: Reboot the machine
       ansible.builtin.include_tasks: tasks/reboot_machine.yml
       when: __reboot.due or __reboot_upgrades is changed

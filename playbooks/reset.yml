@@ -15,13 +15,13 @@
     __reset: "{{ __flotilla_plan.hosts[inventory_hostname] }}"
     __reset_asked: "{{ __flotilla_look.settings }}"
   tasks:
-    - name: Look at the hosts
+    - name: Inspect the hosts
       ansible.builtin.import_tasks: tasks/look.yml
 
-    - name: Name volumes that have no backup
+    - name: List volumes that have no backup
       ansible.builtin.import_tasks: tasks/unsaved_volumes.yml
 
-    - name: Ask to be sure
+    - name: Require confirmation
       ansible.builtin.fail:
         msg: >-
           this removes all of the cluster {{ __reset_asked.pki_cluster }} from {{ ansible_play_hosts_all | join(', ') }}, with all data of its
@@ -30,7 +30,7 @@
       run_once: true
       any_errors_fatal: true
 
-    - name: Decide how each loses what it has
+    - name: Plan the reset of each host
       flotilla.cluster.decision:
         about: reset
         given:
@@ -43,7 +43,7 @@
       when: __reset_plan.first | length > 0
 
     # Else it would still be drained when it is added again. site.yml does so for a machine that was never reset.
-    - name: Remove what a cluster that stays knows of the machine
+    - name: Remove the machine's records from the remaining cluster
       flotilla.cluster.etcd_kv:
         keys: "{{ __reset_plan.etcd_keys }}"
         state: absent
@@ -74,7 +74,7 @@
       changed_when: __reset_units.stdout is search('^stopping ')
       when: not ansible_check_mode
 
-    - name: Take back what old units expected of CoreOS
+    - name: Remove CoreOS compatibility
       ansible.builtin.include_role:
         name: flotilla.cluster.fleet
         tasks_from: coreos_absent
@@ -84,17 +84,17 @@
         - __reset.fleet.coreos_due
 
     # each unit stops before its files go
-    - name: Remove what belongs to them
+    - name: Remove services and their files
       flotilla.cluster.host_service:
         services: "{{ __reset_plan.services }}"
 
-    - name: Remove the group of fleet
+    - name: Remove the fleet group
       ansible.builtin.group:
         name: fleet
         state: absent
 
     # Every run of host_service makes it anew.
-    - name: Remove the bytecode of modules
+    - name: Remove the bytecode cache
       ansible.builtin.file:
         path: /run/flotilla/bytecode
         state: absent

@@ -4,12 +4,12 @@
 #
 # etcd accepts anything its CAs have signed, and keeps open connections. So the CAs are replaced, with a rolling restart of the
 # members. Units on the other machines keep running.
-- name: Replace authorities and certificates
+- name: Replace CAs and certificates
   ansible.builtin.import_playbook: rotate_certs.yml
   vars:
     rotate_certs_authorities: true
 
-- name: See them leave
+- name: Wait for removed machines to leave
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
   run_once: true
@@ -21,11 +21,11 @@
       retries: 20
       delay: 5
 
-    - name: Tell what is left to do
+    - name: Show the remaining steps
       ansible.builtin.debug:
         msg: >-
           Only hosts of the inventory get into etcd now. Change the passwords of your services, which all machines could read, and look
           at 'fleetctl list-unit-files' for units that are not yours.
 
-- name: Remove what etcd knows of those machines
+- name: Remove those machines' records from etcd
   ansible.builtin.import_playbook: site.yml

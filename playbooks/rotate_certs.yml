@@ -9,14 +9,14 @@
 #
 # Certificates older than the start of the rotation are replaced. The next run finishes an interrupted one: it reads that time
 # from a file next to the CAs. -e rotate_certs_before=2026-11-23T18:00:00Z overrides it.
-- name: Begin
+- name: Start the rotation
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
   any_errors_fatal: true
   vars: &roles
     __flotilla_roles: [pki, etcd]
   tasks:
-    - name: Begin now or go on with what was begun, and refuse a play without all hosts
+    - name: Start or resume, and require all hosts in the play
       flotilla.cluster.decision:
         about: rotation
         given:
@@ -28,13 +28,13 @@
       register: __rotation
       run_once: true
 
-    - name: Look at the hosts
+    - name: Inspect the hosts
       ansible.builtin.import_tasks: tasks/look.yml
 
-    - name: See that the cluster is healthy
+    - name: Check that the cluster is healthy
       ansible.builtin.import_tasks: tasks/rotate_gate.yml
 
-    - name: Note when it began
+    - name: Record the start of the rotation
       ansible.builtin.copy:
         content: "{{ __rotation.since }}\n"
         dest: "{{ __rotation.note }}"
@@ -44,13 +44,13 @@
       run_once: true
       when: rotate_certs_before is not defined
 
-    - name: Make new authorities and have all hosts trust them, too
+    - name: Create new CAs and trust them on all hosts
       ansible.builtin.import_tasks: tasks/rotate_authorities.yml
       vars:
         rotate_certs_step: trust
       when: __rotation.authorities
 
-    - name: Have the new ones sign
+    - name: Sign with the new CAs
       flotilla.cluster.pki_authority:
         directory: "{{ __flotilla_look.settings.pki_directory }}"
         authorities: "{{ __flotilla_plan.hosts[inventory_hostname].pki.authorities }}"
@@ -65,26 +65,26 @@
   serial: 1
   vars: *roles
   tasks:
-    - name: Refuse to touch a cluster that is not healthy
+    - name: Require a healthy cluster
       ansible.builtin.import_tasks: tasks/rotate_gate.yml
 
-    - name: Make new certificates
+    - name: Issue new certificates
       ansible.builtin.include_role:
         name: flotilla.cluster.pki
         rolespec_validate: false
       vars:
         pki_reissue_before: "{{ __rotation.since }}"
 
-    - name: See that all members take them
+    - name: Check that all members accept the new certificates
       ansible.builtin.import_tasks: tasks/rotate_gate.yml
 
-- name: End
+- name: Finish the rotation
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
   any_errors_fatal: true
   vars: *roles
   tasks:
-    - name: Drop the old authorities
+    - name: Drop the old CAs
       ansible.builtin.import_tasks: tasks/rotate_authorities.yml
       vars:
         rotate_certs_step: drop
@@ -92,7 +92,7 @@
         - __rotation.authorities
         - __rotation.ends
 
-    - name: Restart members that do not know an authority that was renewed on the way, one at a time
+    - name: Restart members that lack a CA renewed meanwhile, one at a time
       ansible.builtin.include_role:
         name: flotilla.cluster.etcd
         rolespec_validate: false
@@ -100,7 +100,7 @@
         - not __rotation.authorities
         - inventory_hostname in groups[etcd_group | default('etcd')]
 
-    - name: Forget when it began
+    - name: Clear the record of the rotation
       ansible.builtin.file:
         path: "{{ __rotation.note }}"
         state: absent

@@ -10,12 +10,12 @@
     __flotilla_roles: [bootstrap, pki, etcd, docker, fleet, firewall]
     __site: "{{ __flotilla_plan.hosts[inventory_hostname] }}"
   tasks:
-    - name: Look at the hosts
+    - name: Inspect the hosts
       flotilla.cluster.host_info:
         settings: true
       register: __flotilla_look
 
-    - name: Decide what each gets, or refuse what cannot work
+    - name: Run the preflight and plan the cluster
       flotilla.cluster.cluster_plan:
         roles: "{{ __flotilla_roles }}"
         by_group: true
@@ -23,7 +23,7 @@
       run_once: true
 
     # Those of install, certificates and members that any host needs.
-    - name: Install what is missing, sign certificates, and let new members of etcd in
+    - name: Install packages, sign certificates, and add new etcd members
       ansible.builtin.include_tasks: tasks/site_{{ __site_step }}.yml
       loop: "{{ __flotilla_plan.steps or [''] }}" # an empty loop takes ansible-core 2.21 three times as long
       loop_control:
@@ -36,6 +36,6 @@
         pki: "{{ __site.certificates }}"
       register: __flotilla_services
 
-    - name: Roll members of etcd that have to restart, and wait for fleet
+    - name: Roll etcd members that need a restart, and wait for fleet
       ansible.builtin.include_tasks: tasks/site_finish.yml
       when: __site.due.finish or __flotilla_services.follow_up

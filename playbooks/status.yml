@@ -10,10 +10,10 @@
     # one that has fleet and can be reached; not each member of etcd has
     __status_machine: "{{ ansible_play_hosts | intersect(__status_fleet) | first | default(inventory_hostname) }}"
   tasks:
-    - name: Look at the hosts
+    - name: Inspect the hosts
       ansible.builtin.import_tasks: tasks/look.yml
 
-    - name: Ask docker
+    - name: Query docker
       ansible.builtin.command:
         argv: [docker, info, --format, "{{ '{{json .}}' }}"]
       register: __status_docker
@@ -24,7 +24,7 @@
       when: inventory_hostname in __status_fleet
 
     # Machines tell this themselves.
-    - name: Look at members of etcd that are no machines of the fleet
+    - name: Inspect etcd members that are not fleet machines
       flotilla.cluster.etcd_cluster_info:
         cluster: false
         data_dir: "{{ __flotilla_look.settings.etcd_data_dir }}"
@@ -34,7 +34,7 @@
       failed_when: false
       when: inventory_hostname not in __status_fleet
 
-    - name: Look whether docker still has its rules
+    - name: Check docker's firewall rules
       ansible.builtin.command:
         argv: "{{ __status_host.docker.rules_check.argv }}"
       register: __status_rules
@@ -45,7 +45,7 @@
         - inventory_hostname in __status_fleet
         - __status_host.docker.rules_check is not none
 
-    - name: Ask systemd how often it has restarted what has ended
+    - name: Query systemd for restart counts
       ansible.builtin.command:
         argv:
           - sh
@@ -56,7 +56,7 @@
       failed_when: false
       check_mode: false
 
-    - name: Ask etcd
+    - name: Query etcd
       flotilla.cluster.etcd_cluster_info:
         members: "{{ __status_host.etcd_access.names }}"
         details: true
@@ -67,7 +67,7 @@
       run_once: true
       ignore_errors: true # noqa: ignore-errors what is wrong is part of the report
 
-    - name: Ask etcd for reboots that have not ended
+    - name: Query etcd for unfinished reboots
       flotilla.cluster.etcd_kv_info:
         prefixes: [/flotilla/reboot/]
       module_defaults:
@@ -84,14 +84,14 @@
       run_once: true
       ignore_errors: true # noqa: ignore-errors what is wrong is part of the report
 
-    - name: Ask fleet for its units
+    - name: Query fleet's units
       flotilla.cluster.fleet_unit_info:
       register: __status_units
       delegate_to: "{{ __status_machine }}"
       run_once: true
       ignore_errors: true # noqa: ignore-errors what is wrong is part of the report
 
-    - name: Ask fleet whether units would be better spread
+    - name: Check whether units need rebalancing
       ansible.builtin.command:
         argv: [fleetctl, rebalance, --format=json]
       register: __status_moves
@@ -102,7 +102,7 @@
       failed_when: false
       check_mode: false
 
-    - name: Put it together
+    - name: Build the report
       flotilla.cluster.decision:
         about: status
         gather: [__flotilla_look, __status_docker, __status_member, __status_rules, __status_restarts]

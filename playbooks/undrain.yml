@@ -2,12 +2,12 @@
 # Returns drained machines to service. Units come back to them as new ones are placed, or with
 # fleetctl rebalance.
 #   ansible-playbook -i INVENTORY flotilla.cluster.undrain -e drain_hosts=core-02      (several with commas)
-- name: Let drained machines be used again
+- name: Return drained machines to service
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Decide which machines are meant
+    - name: Select the machines
       flotilla.cluster.decision:
         about: drain
         given:

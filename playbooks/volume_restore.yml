@@ -9,7 +9,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Ask the machine that has the replica for its backup
+    - name: Query the replica's machine for its backup
       ansible.builtin.command:
         argv: [sh, -c, 'test ! -e "/run/fleet/units/$1" || fleetctl volumes find "$@"', sh, "{{ volume_unit }}", "{{ volume_time }}"]
       register: __volume_found
@@ -23,7 +23,7 @@
       ansible.builtin.meta: end_play
       when: ansible_play_hosts | length < ansible_play_hosts_all | length
 
-    - name: Decide where to restore, or refuse a unit that is on none of them
+    - name: Find the machine to restore on
       flotilla.cluster.decision:
         about: volume_restore
         gather: [__volume_found]
@@ -33,12 +33,12 @@
       register: __volume
       run_once: true
 
-    - name: Tell what will be replaced
+    - name: Show what will be replaced
       ansible.builtin.debug:
         msg: "{{ __volume.told[inventory_hostname] }}"
       when: inventory_hostname in __volume.told
 
-    - name: Restore it
+    - name: Restore the replica's volumes
       when: inventory_hostname in __volume.backups
       block:
         # from here on the unit does not start without it, also when this play is interrupted
@@ -47,13 +47,13 @@
             argv: [fleetctl, volumes, choose, "{{ volume_unit }}", "{{ __volume.backups[inventory_hostname] }}"]
           changed_when: true
 
-        - name: Restart the replica, which restores it
+        - name: Restart the replica to restore its volumes
           ansible.builtin.command:
             argv: [fleetctl, restart, "{{ volume_unit }}"]
           changed_when: true
 
         # else one that was made later would be the newest, and come back with another machine
-        - name: Have it saved as the newest backup
+        - name: Save the restored data as the newest backup
           ansible.builtin.command:
             argv: [systemctl, start, --no-block, "{{ __volume.saver }}"]
           changed_when: true

@@ -1,7 +1,7 @@
 ---
 # For hosts of fleet whose etcd was made anew, which they would not follow else. Units that it does not know stop: whoever
 # restores or recovers has confirmed that. With -e fleet_accept_registry=false all units run on, and fleet waits.
-- name: accept_registry | Say how fleet goes on
+- name: accept_registry | Explain how to resume fleet
   ansible.builtin.debug:
     msg: >-
       The machines of fleet keep everything as it is while this etcd is not the one that they followed. When it is the one to
@@ -9,7 +9,7 @@
   run_once: true
   when: not fleet_accept_registry | default(true) | bool
 
-- name: accept_registry | Accept what etcd holds now
+- name: accept_registry | Accept etcd's current data
   ansible.builtin.command:
     argv: [fleetd, --accept-registry]
     # role etcd alone brings no fleet

@@ -15,7 +15,7 @@
   delegate_to: "{{ __demo.host }}"
   when: __demo_local == ''
 
-- name: demo_failover | Note the time
+- name: demo_failover | Record the time
   ansible.builtin.set_fact:
     __demo_lost_at: "{{ now().timestamp() }}"
 
@@ -30,7 +30,7 @@
   changed_when: false
   delegate_to: "{{ __demo.witness }}"
 
-- name: demo_failover | Ask fleet where it is
+- name: demo_failover | Ask fleet where hello.service runs
   flotilla.cluster.fleet_unit_info:
     names: [hello.service]
   register: __demo_after
@@ -44,7 +44,7 @@
       units: "{{ __demo_after.units }}"
   register: __demo_moved
 
-- name: demo_failover | Read its page again
+- name: demo_failover | Fetch its page again
   ansible.builtin.uri:
     url: "{{ __demo_moved.url }}"
     return_content: true
@@ -71,7 +71,7 @@
   become: false
   when: __demo_local != ''
 
-- name: demo_failover | Wait until fleet has all machines again and among them {{ __demo.host }}
+- name: demo_failover | Wait until all machines are back, including {{ __demo.host }}
   flotilla.cluster.fleet_machine_info:
   register: __demo_machines
   until: __demo_machines is success and __demo_machines.machines | map(attribute='id') is contains(__demo.machine)

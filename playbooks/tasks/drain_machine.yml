@@ -1,5 +1,5 @@
 ---
-- name: drain_machine | Move its units to other machines
+- name: drain_machine | Move the machine's units to other machines
   flotilla.cluster.fleet_machine:
     drained: true
     timeout: "{{ drain_timeout | default(300) }}"
@@ -7,7 +7,7 @@
   # one after the other, so that units move once
   throttle: 1
 
-- name: drain_machine | Tell what has found no other place
+- name: drain_machine | List units that could not be moved
   ansible.builtin.debug:
     msg: "{{ item.key }} runs nowhere now: {{ item.value }}"
   loop: "{{ (__drain_result.homeless | default({})) | dict2items }}"

@@ -1,11 +1,11 @@
 ---
 # For plays that report or remove: what is wrong with the cluster does not stop them.
-- name: look | Look at the hosts
+- name: look | Inspect the hosts
   flotilla.cluster.host_info:
     settings: true
   register: __flotilla_look
 
-- name: look | Know what each has of the cluster
+- name: look | Find each host's part in the cluster
   flotilla.cluster.cluster_plan:
     roles: [pki, etcd, docker, fleet]
     by_group: true

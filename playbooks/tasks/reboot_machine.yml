@@ -1,11 +1,11 @@
 ---
 # One machine of reboot.yml, from the lock to the lock's end.
-- name: reboot_machine | Refuse to touch a cluster of etcd that is not whole
+- name: reboot_machine | Require all etcd members to be healthy
   flotilla.cluster.etcd_cluster_info:
     members: "{{ __flotilla_plan.hosts[inventory_hostname].etcd_access.names }}"
     wait: true
 
-- name: reboot_machine | See that all machines are in the fleet
+- name: reboot_machine | Check that all machines are in the fleet
   flotilla.cluster.fleet_machine_info:
   register: __reboot_fleet
   until:
@@ -15,21 +15,21 @@
   delay: 2
   when: __reboot.machine
 
-- name: reboot_machine | Take the lock
+- name: reboot_machine | Take the reboot lock
   flotilla.cluster.etcd_kv:
     keys: ["{{ __reboot.lock }}"]
     on_mismatch: skip
   register: __reboot_locked
 
-- name: reboot_machine | Refuse while another run reboots machines
+- name: reboot_machine | Fail if another run holds the lock
   when: __reboot_locked.left_alone | length > 0
   block:
-    - name: reboot_machine | Look which one does
+    - name: reboot_machine | Read the lock's holder
       flotilla.cluster.etcd_kv_info:
         keys: ["{{ __reboot.lock.key }}"]
       register: __reboot_holder
 
-    - name: reboot_machine | Refuse
+    - name: reboot_machine | Report the lock's holder
       ansible.builtin.fail:
         msg: >-
           {{ __reboot_other }} reboots or updates machines of this cluster and has the lock {{ __reboot.lock.key }}: wait until that is over.
@@ -37,15 +37,15 @@
       vars:
         __reboot_other: "{{ __reboot_holder.data[__reboot.lock.key] | default('a run that has just ended') }}"
 
-- name: reboot_machine | Reboot it with the lock
+- name: reboot_machine | Reboot while holding the lock
   block:
-    - name: reboot_machine | Look whether it is drained already
+    - name: reboot_machine | Check whether the machine is already drained
       flotilla.cluster.fleet_machine:
       register: __reboot_before
       when: __reboot.machine
 
     # A machine that somebody else has drained stays so.
-    - name: reboot_machine | Note that this playbook drains it
+    - name: reboot_machine | Record that this playbook drains the machine
       flotilla.cluster.etcd_kv:
         keys:
           - key: "{{ __reboot.mark }}"
@@ -54,23 +54,23 @@
         - __reboot.machine
         - not __reboot_before.machine.draining
 
-    - name: reboot_machine | Drain it
+    - name: reboot_machine | Drain the machine
       ansible.builtin.import_tasks: drain_machine.yml
       when: __reboot.machine
 
-    - name: reboot_machine | Have another member of etcd lead
+    - name: reboot_machine | Transfer etcd leadership
       flotilla.cluster.etcd_member:
         name: "{{ etcd_name }}"
         state: follower
       when: __reboot.member
 
-    - name: reboot_machine | Upgrade its packages
+    - name: reboot_machine | Upgrade packages
       ansible.builtin.apt:
         upgrade: dist
         lock_timeout: 300
       when: __reboot.upgrade
 
-    - name: reboot_machine | Look whether it still asks for a reboot
+    - name: reboot_machine | Check whether the machine still needs a reboot
       ansible.builtin.stat:
         path: /run/reboot-required
       register: __reboot_asked_now
@@ -82,14 +82,14 @@
         boot_time_command: cut -d ' ' -f 22 /proc/1/stat | cat /proc/sys/kernel/random/boot_id -
       when: __reboot.always or __reboot_asked_now.stat.exists
 
-    - name: reboot_machine | Wait until etcd is whole again
+    - name: reboot_machine | Wait until all etcd members are healthy
       flotilla.cluster.etcd_cluster_info:
         members: "{{ __flotilla_plan.hosts[inventory_hostname].etcd_access.names }}"
         wait: true
         timeout: "{{ __reboot.timeout }}"
       when: not ansible_check_mode
 
-    - name: reboot_machine | Wait until it is in the fleet again
+    - name: reboot_machine | Wait until the machine rejoins the fleet
       flotilla.cluster.fleet_machine_info:
       register: __reboot_fleet
       until: __reboot_before.machine.id in __reboot_fleet.machines | map(attribute='id')
@@ -99,20 +99,20 @@
         - __reboot.machine
         - not ansible_check_mode
 
-    - name: reboot_machine | Let it be used again
+    - name: reboot_machine | Undrain the machine
       flotilla.cluster.fleet_machine:
         drained: false
       when:
         - __reboot.machine
         - not __reboot_before.machine.draining or __reboot.marked
 
-    - name: reboot_machine | Note that it is used again
+    - name: reboot_machine | Clear the record of the drain
       flotilla.cluster.etcd_kv:
         keys: ["{{ __reboot.mark }}"]
         state: absent
   # Also after a failure, so that the next run may finish this; not when the machine has not come back.
   always:
-    - name: reboot_machine | Give the lock back
+    - name: reboot_machine | Release the reboot lock
       flotilla.cluster.etcd_kv:
         keys:
           # it may have ended meanwhile, and be another run's now

@@ -1,5 +1,5 @@
 ---
-- name: rotate_authorities | Take the authorities further
+- name: rotate_authorities | Advance the CA rotation
   flotilla.cluster.pki_authority:
     directory: "{{ __flotilla_look.settings.pki_directory }}"
     authorities: "{{ __flotilla_plan.hosts[inventory_hostname].pki.authorities }}"
@@ -10,12 +10,12 @@
     reissue_before: "{{ __rotation.since }}"
   run_once: true
 
-- name: rotate_authorities | Bring them to the hosts
+- name: rotate_authorities | Distribute the CAs to the hosts
   ansible.builtin.include_role:
     name: flotilla.cluster.pki
     rolespec_validate: false
 
-- name: rotate_authorities | Restart members that do not know them, one at a time
+- name: rotate_authorities | Restart members that lack the CAs, one at a time
   ansible.builtin.include_role:
     name: flotilla.cluster.etcd
     rolespec_validate: false

@@ -1,6 +1,6 @@
 ---
 # A release that cannot be had, or is not what it should be, stops the play before any host is changed.
-- name: site_install | Fetch the release of etcd
+- name: site_install | Fetch the etcd release
   ansible.builtin.include_role:
     name: flotilla.cluster.etcd
     tasks_from: fetch
@@ -8,14 +8,14 @@
   when: __site.due.fetch
 
 # So does a discovery token that was given and does not do.
-- name: site_install | Look at the discovery token
+- name: site_install | Check the discovery token
   ansible.builtin.include_role:
     name: flotilla.cluster.etcd
     tasks_from: token_check
     rolespec_validate: false
   when: __site.due.token
 
-- name: site_install | Install packages and name the host
+- name: site_install | Install packages and set the host name
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: change
@@ -23,7 +23,7 @@
   when: __site.due.base
 
 # Units of services may go there, too, as soon as it is a machine of the cluster.
-- name: site_install | Install what services of the cluster need
+- name: site_install | Install the packages that services need
   ansible.builtin.include_role:
     name: flotilla.cluster.service
     tasks_from: packages
@@ -33,7 +33,7 @@
   when: __site.due.service_packages
 
 # A host that joins needs the members of etcd on the others, which have to let it in.
-- name: site_install | Keep the cluster's ports for its hosts
+- name: site_install | Restrict the cluster's ports to its hosts
   flotilla.cluster.host_service:
     services: ["{{ __site.firewall.service }}"]
   when: __site.due.firewall
@@ -45,7 +45,7 @@
     rolespec_validate: false
   when: __site.due.repository
 
-- name: site_install | Make a virtual environment for fleet
+- name: site_install | Create fleet's virtual environment
   ansible.builtin.include_role:
     name: flotilla.cluster.fleet
     tasks_from: venv

@@ -1,5 +1,5 @@
 ---
-- name: unsaved_volumes | Look for volumes without a backup
+- name: unsaved_volumes | Find volumes without a backup
   ansible.builtin.command:
     argv: [fleetctl, volumes, unsaved]
   register: __unsaved
@@ -7,7 +7,7 @@
   failed_when: false
   check_mode: false
 
-- name: unsaved_volumes | Name them
+- name: unsaved_volumes | List the volumes
   ansible.builtin.debug:
     msg: >-
       {{ inventory_hostname }} has the only copy of these volumes, which stay on it and do not move with their services:
@@ -15,7 +15,7 @@
   when: __unsaved.stdout_lines | default([]) | length > 0
 
 # 2: there is no fleetctl, as after a reset
-- name: unsaved_volumes | Say that the machine cannot tell
+- name: unsaved_volumes | Warn that the volumes could not be checked
   ansible.builtin.debug:
     msg: "WARNING: {{ inventory_hostname }} may have volumes without a backup: {{ __unsaved.stderr }}"
   when: __unsaved.rc | default(0) not in [0, 2]

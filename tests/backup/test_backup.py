@@ -116,7 +116,7 @@ def test_what_has_no_backup_yet_is_named_first(machines: Machines) -> None:
     said = words(machines.play("drain.yml", drain_hosts=place, more=["--check"]))
     assert f"{place} has the only copy of these volumes" in said
     assert "forgotten (nothing uses it now)" in said
-    assert said.index("only copy") < said.index("Move its units")
+    assert said.index("only copy") < said.index("Move the machine's units")
 
 
 def test_it_answers_elsewhere_with_every_row_of_the_last_backup(machines: Machines) -> None:

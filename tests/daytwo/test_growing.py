@@ -46,7 +46,7 @@ def voters(lab: Lab) -> int:
 
 def test_one_member_becomes_three(lab: Lab) -> None:
     """The first run is killed when the second member has no vote yet."""
-    lab.killed("join | Give it a vote", "site.yml")
+    lab.killed("join | Promote the learner", "site.yml")
     assert voters(lab) == 1
     lab.play("site.yml")
     assert voters(lab) == 3
@@ -88,7 +88,7 @@ def test_a_member_with_another_address(lab: Lab) -> None:
 
 def test_a_reboot_that_was_killed(lab: Lab) -> None:
     """The machine is drained then. Who looks is told so, and the next run finishes it."""
-    lab.killed("reboot_machine | Have another member of etcd lead", "reboot.yml", reboot_always=True)
+    lab.killed("reboot_machine | Transfer etcd leadership", "reboot.yml", reboot_always=True)
     said = words(lab.play("status.yml", fails=True))
     assert f"{HOSTS[0]} was drained by the run" in said
     lab.play("reboot.yml")

@@ -81,7 +81,7 @@ def test_data_that_are_half_restored(lab: Lab) -> None:
     lab.play("etcd_backup.yml", etcd_backup_fetch_to=str(lab.folder))
     (snapshot,) = lab.folder.glob("*.snapshot")
     restore = {"etcd_restore_snapshot": str(snapshot), "etcd_confirm": "flotilla"}
-    lab.killed("restore | Put the new data in their place", "etcd_restore.yml", **restore)
+    lab.killed("restore | Move the restored data into place", "etcd_restore.yml", **restore)
     said = words(lab.play("cluster.yml", fails=True))
     assert f"etcd_restore.yml was killed while it changed the data of etcd on {', '.join(HOSTS)}" in said
     lab.play("etcd_restore.yml", **restore)
@@ -93,7 +93,7 @@ def test_a_survivor_that_is_half_recovered(lab: Lab) -> None:
     for host in HOSTS[1:]:
         lab.on(host, WIPE)
     # its data are all that there are; then it leads, and one of the others has been added
-    for task in ("recover | Start it as a cluster of one", "join | Start it"):
+    for task in ("recover | Start the survivor as a cluster of one", "join | Start the learner"):
         lab.killed(task, "etcd_recover.yml", **recover)
         said = words(lab.play("cluster.yml", fails=True))
         assert f"etcd_recover.yml -e etcd_recover_survivor={HOSTS[0]} was killed while it changed the data" in said
@@ -103,7 +103,7 @@ def test_a_survivor_that_is_half_recovered(lab: Lab) -> None:
 
 def test_hosts_that_are_half_reset(lab: Lab) -> None:
     """The last test, as nothing is left."""
-    lab.killed("Remove what belongs to them", "reset.yml", reset_confirm="flotilla")
+    lab.killed("Remove services and their files", "reset.yml", reset_confirm="flotilla")
     lab.play("reset.yml", reset_confirm="flotilla")
     for host in HOSTS:
         assert (

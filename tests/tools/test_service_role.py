@@ -111,7 +111,7 @@ def test_without_fleet_there_is_one_reason(fleet: Fleet) -> None:
     code, output = fleet.deploy({"name": "web"}, hosts={"a": LOCAL, "b": LOCAL})
     assert code == 2
     assert "fleet does not answer on any of a, b. a: GET unix:" in " ".join(output.split())
-    assert "Tell why" not in output
+    assert "Report the failure" not in output
     assert "undefined" not in output
 
 
@@ -149,7 +149,7 @@ def test_a_new_name_that_does_not_come_up_leaves_the_old_one_alone(fleet: Fleet)
     assert code == 2
     assert deleted == ["shop@.service", "shop@1.service"]
     assert fleet.units() == {"web@.service": "inactive", "web@1.service": "launched"}
-    told = output[output.index("Tell why") :]
+    told = output[output.index("Report the failure") :]
     # who looks for the reason finds no unit any more whose journal could be read
     assert "pull access denied" in told
     assert "The units were rolled back." in told
@@ -160,7 +160,7 @@ def test_no_rollback_may_be_asked_for_on_the_command_line(fleet: Fleet) -> None:
     fleet.cluster.behave["web@1.service"] = Behaviour(active="failed", sub="failed")
     code, output = fleet.deploy({"name": "web"}, service_rollback="false")
     assert code == 2
-    assert "web@1.service failed" in output.partition("Tell why")[2]
+    assert "web@1.service failed" in output.partition("Report the failure")[2]
     assert "web@1.service" in fleet.units()
 
 

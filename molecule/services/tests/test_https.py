@@ -90,7 +90,7 @@ def test_what_gets_no_certificate_changes_nothing(cluster: Cluster, pebble: Auth
     before, processes = cluster.unit_files(), main_processes(cluster)
     failed = cluster.play("https", *words(pebble, "typo.example"), "fails")
     assert "docs.typo.example has no address in DNS: point its DNS records" in " ".join(failed.output.split())
-    assert "Bring the units to fleet" not in failed.output
+    assert "Submit the units" not in failed.output
     failed = cluster.play("https", *words(pebble, BLOCKED), "fails")
     assert failed.code != 0
     said = " ".join(failed.output.split())

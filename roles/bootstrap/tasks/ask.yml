@@ -1,6 +1,6 @@
 ---
 # For roles that run after others: variables may have changed since, and the host is looked at only the first time.
-- name: ask | Know the host, and read what is asked of it
+- name: ask | Inspect the host and read its variables
   flotilla.cluster.host_info:
     settings: true
     role: "{{ bootstrap_asking_role }}"

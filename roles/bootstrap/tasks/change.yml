@@ -5,7 +5,7 @@
     __bootstrap_install: "{{ __flotilla_plan.hosts[inventory_hostname].installation }}"
   when: __bootstrap_install.missing | length > 0
 
-- name: change | Name the host
+- name: change | Set the host name
   ansible.builtin.hostname:
     name: "{{ bootstrap_hostname }}"
   when: __flotilla_plan.hosts[inventory_hostname].hostname != ''

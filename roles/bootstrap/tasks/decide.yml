@@ -1,5 +1,5 @@
 ---
-- name: decide | Decide what each host gets
+- name: decide | Plan each host
   flotilla.cluster.cluster_plan:
     roles: "{{ __flotilla_roles | default([__flotilla_look.role or 'bootstrap']) }}"
     by_group: "{{ __flotilla_roles is defined }}"

@@ -1,7 +1,7 @@
 ---
 # Entry point for roles that install a release of a program: its archive on the controller, and verified. What it takes
 # is bootstrap_release; the variables that its messages name begin with the name in it.
-- name: fetch_release | Make the cache
+- name: fetch_release | Create the download cache
   ansible.builtin.file:
     path: "{{ bootstrap_release.archive | dirname }}"
     state: directory
@@ -24,7 +24,7 @@
   become: false
   throttle: 1
 
-- name: fetch_release | Refuse an archive that is not the one asked for
+- name: fetch_release | Verify the archive's checksum
   ansible.builtin.fail:
     msg: >-
       cannot get an archive with the SHA-256 {{ bootstrap_release.sha256 }} at {{ bootstrap_release.url }}

@@ -1,26 +1,26 @@
 ---
 # What it takes is __bootstrap_install, a decision of _plan/packages.py.
-- name: install | Install what is missing, with dnf or whatever the system has
+- name: install | Install missing packages with the system's package manager
   when: __bootstrap_install.by == 'package'
   block:
     - name: install | Install
       ansible.builtin.package:
         name: "{{ __bootstrap_install.missing }}"
 
-    - name: install | Look at what is installed now
+    - name: install | Inspect the installed packages
       flotilla.cluster.host_info:
         packages: ["*"]
         ports: false
       register: __bootstrap_now
 
-- name: install | Install what is missing, with apt
+- name: install | Install missing packages with apt
   when: __bootstrap_install.by == 'apt'
   block:
-    - name: install | Get new package lists in place of old ones
+    - name: install | Update stale package lists
       ansible.builtin.include_tasks: update.yml
       when: __bootstrap_install.update_lists
 
-    - name: install | Install from the lists at hand
+    - name: install | Install from the current package lists
       ansible.builtin.apt: &apt
         name: "{{ __bootstrap_install.missing }}"
         install_recommends: false
@@ -34,22 +34,22 @@
       failed_when: false
 
     # Lists that are young can still name versions that the archive has replaced since.
-    - name: install | Get new package lists after a failure
+    - name: install | Update package lists after a failure
       ansible.builtin.include_tasks: update.yml
       when: __bootstrap_apt.msg is defined
 
-    - name: install | Install from new lists
+    - name: install | Install from the updated package lists
       ansible.builtin.apt: *apt
       register: __bootstrap_apt_again
       when: __bootstrap_apt.msg is defined
 
-- name: install | Predict what would be installed
+- name: install | Simulate the installation
   ansible.builtin.debug:
     msg: "apt would install {{ __bootstrap_install.missing | join(', ') }} and what they depend on."
   changed_when: true
   when: __bootstrap_install.by == 'nobody'
 
-- name: install | Remember what was installed
+- name: install | Record the installed packages
   flotilla.cluster.host_info:
     installed: ["{{ __bootstrap_now }}", "{{ __bootstrap_apt }}", "{{ __bootstrap_apt_again }}"]
   register: __flotilla_look # noqa: var-naming[no-role-prefix] all roles share it

@@ -1,7 +1,7 @@
 ---
 # Entry point for roles that install a release of a program: from the archive on the controller to a folder of its own on
 # the host. What it takes is bootstrap_release.
-- name: install_release | Say what would be installed
+- name: install_release | Show what would be installed
   ansible.builtin.debug:
     msg: >-
       Would install {{ bootstrap_release.name }} {{ bootstrap_release.version }} from {{ bootstrap_release.url }} in
@@ -9,10 +9,10 @@
   changed_when: true
   when: ansible_check_mode
 
-- name: install_release | Bring the version to the host
+- name: install_release | Copy the release to the host
   when: not ansible_check_mode
   block:
-    - name: install_release | Make the folder
+    - name: install_release | Create the folder
       ansible.builtin.file:
         path: "{{ item }}"
         state: directory
@@ -21,7 +21,7 @@
         mode: "0755"
       loop: ["{{ bootstrap_release.directory | dirname }}", "{{ bootstrap_release.directory }}.part"]
 
-    - name: install_release | Unpack beside the place
+    - name: install_release | Unpack to a temporary folder
       ansible.builtin.unarchive:
         src: "{{ bootstrap_release.archive }}"
         dest: "{{ bootstrap_release.directory }}.part"
@@ -32,7 +32,7 @@
         extra_opts: [--strip-components=1, --no-same-permissions]
 
     # A rename: the version is there as a whole or not at all.
-    - name: install_release | Put it in its place
+    - name: install_release | Move the release into place
       ansible.builtin.command:
         argv: [mv, --no-target-directory, "{{ bootstrap_release.directory }}.part", "{{ bootstrap_release.directory }}"]
         creates: "{{ bootstrap_release.directory }}"

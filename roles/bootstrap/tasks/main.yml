@@ -1,7 +1,7 @@
 ---
-- name: Check the hosts, before anything is changed
+- name: Run the preflight
   ansible.builtin.import_tasks: check.yml
 
-- name: Install packages and name the host
+- name: Install packages and set the host name
   ansible.builtin.include_tasks: change.yml
   when: __flotilla_plan.hosts[inventory_hostname].prepare

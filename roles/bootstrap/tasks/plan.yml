@@ -1,7 +1,7 @@
 ---
 # How a role that runs alone begins: it looks at the host, and decides what that gets of it.
-- name: plan | Know the host, and read what is asked of it
+- name: plan | Inspect the host and read its variables
   ansible.builtin.import_tasks: ask.yml
 
-- name: plan | Decide what it gets
+- name: plan | Plan the host
   ansible.builtin.include_tasks: decide.yml

@@ -1,11 +1,11 @@
 ---
 # Entry point for hosts that may have no Python: nothing before it may need one. One call where there is a Python.
-- name: python | Decide where it comes from
+- name: python | Choose the source
   flotilla.cluster.decision:
     about: python
   register: __bootstrap_python
 
-- name: python | Bring the archive to the controller
+- name: python | Download the archive to the controller
   ansible.builtin.include_tasks: fetch_release.yml
   vars:
     bootstrap_release:
@@ -17,7 +17,7 @@
       directory: "{{ bootstrap_python_directory }}"
   when: __bootstrap_python.download
 
-- name: python | Have a Python
+- name: python | Ensure Python
   flotilla.cluster.python_push:
     archive: "{{ __bootstrap_python.archive | default(omit, true) }}"
     sha256: "{{ bootstrap_python_release_sha256 | default(omit, true) }}"
@@ -25,7 +25,7 @@
     minimum: "{{ __bootstrap_python.minimum }}"
   register: __bootstrap_pushed
 
-- name: python | Use it for the rest of the play
+- name: python | Use this Python for the rest of the play
   ansible.builtin.set_fact:
     ansible_python_interpreter: "{{ __bootstrap_pushed.interpreter }}" # noqa: var-naming[no-role-prefix] Ansible's own
   when: not ansible_check_mode or not __bootstrap_pushed.changed

@@ -1,6 +1,6 @@
 ---
 # Entry point for whoever needs new package lists. apt keeps the old ones of a repository that gives none.
-- name: update | Get new package lists
+- name: update | Update package lists
   ansible.builtin.command:
     argv: [apt-get, update, --error-on=any]
   environment:
@@ -14,7 +14,7 @@
   # most often what is wanted comes from the others
   failed_when: false
 
-- name: update | Name the repositories that gave none
+- name: update | List the repositories that failed
   ansible.builtin.debug:
     msg: >-
       WARNING: apt has no new lists of some repositories and goes on with those at hand. Repair these repositories, or remove

@@ -1,5 +1,5 @@
 ---
-- name: decide | Read what is asked of the machine
+- name: decide | Read the machine's description
   flotilla.cluster.host_info:
     settings: true
     # nobody has looked at the machine, as it is not there yet
@@ -13,7 +13,7 @@
     etcd_discovery_ca: "{{ cloud_config_discovery_ca }}"
     etcd_discovery_token_file: "{{ __cloud_config_plan.token_file }}"
 
-- name: decide | Decide what it gets
+- name: decide | Plan the host
   flotilla.cluster.cluster_plan:
     roles: [pki, etcd, docker, fleet]
     by_group: true
@@ -21,7 +21,7 @@
   register: __flotilla_plan # noqa: var-naming[no-role-prefix] all roles share it
   run_once: true
 
-- name: decide | Put together what the machine reads
+- name: decide | Build the machine's documents
   flotilla.cluster.decision:
     about: cloud_config
     given:

@@ -1,5 +1,5 @@
 ---
-- name: Decide what the machine reads
+- name: Plan the machine's documents
   flotilla.cluster.decision:
     about: cloud_config
   register: __cloud_config_plan
@@ -23,11 +23,11 @@
   register: __cloud_config_written
   when: cloud_config_media != 'live'
 
-- name: Make an ISO of them
+- name: Build an ISO of the documents
   ansible.builtin.include_tasks: iso.yml
   when: cloud_config_media == 'iso'
 
-- name: Bring the running host to the description
+- name: Apply the description to the running host
   flotilla.cluster.cloud_config_apply:
     config: "{{ cloud_config_description }}"
     addresses: "{{ __cloud_config_plan.addresses }}"

@@ -1,8 +1,8 @@
 ---
-- name: member | Decide what the machine gets
+- name: member | Plan the machine
   ansible.builtin.include_tasks: decide.yml
 
-- name: member | Keep a token for the cluster
+- name: member | Store a discovery token for the cluster
   ansible.builtin.include_role:
     name: flotilla.cluster.etcd
     tasks_from: token
@@ -11,7 +11,7 @@
     etcd_discovery_token_file: "{{ __cloud_config_plan.token_file }}" # noqa: var-naming[no-role-prefix] it is for role etcd
   when: __cloud_config_plan.member.fetch_token
 
-- name: member | Make keys and certificates
+- name: member | Create keys and certificates
   ansible.builtin.import_role:
     name: flotilla.cluster.pki
     rolespec_validate: false
@@ -24,14 +24,14 @@
   delegate_to: localhost
 
 # The token and the keys are there by now.
-- name: member | Decide anew
+- name: member | Plan again
   ansible.builtin.include_tasks: decide.yml
 
-- name: member | Judge the token
+- name: member | Validate the token
   ansible.builtin.include_tasks: token.yml
   when: __cloud_config_plan.member.judge_token
 
-- name: member | Tell what is left to a play
+- name: member | Show what a play must do later
   ansible.builtin.debug:
     msg: >-
       etcd has users already, and the one of each new machine is made by a play: fleet lists {{ ansible_play_hosts | join(', ') }}

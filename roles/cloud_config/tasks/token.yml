@@ -1,7 +1,7 @@
 ---
 # A token is for one cluster of one size, and may be gone once that is up, when nobody needs it any more.
 # One member asks for all.
-- name: token | Ask for the one that is kept
+- name: token | Read the stored token
   flotilla.cluster.etcd_discovery:
     token: "{{ lookup('ansible.builtin.file', __cloud_config_plan.token_file) | trim }}"
     size: "{{ __flotilla_plan.hosts[inventory_hostname].etcd.members | length }}"
@@ -11,7 +11,7 @@
   failed_when: false
   delegate_to: localhost
 
-- name: token | Judge it
+- name: token | Validate the stored token
   flotilla.cluster.decision:
     about: etcd_token
     given:
@@ -21,10 +21,10 @@
     refuse: false
   register: __cloud_config_judged
 
-- name: token | Refuse one that does not do
+- name: token | Reject an unusable token
   when: __cloud_config_judged.problems | length > 0
   block:
-    - name: token | Ask the cluster whether it is up already
+    - name: token | Check whether the cluster is already up
       flotilla.cluster.etcd_cluster_info:
         request_timeout: 3
         timeout: 5
@@ -34,7 +34,7 @@
       failed_when: false
       delegate_to: localhost
 
-    - name: token | Refuse it where members have not joined yet
+    - name: token | Reject the token if members have not joined yet
       flotilla.cluster.decision:
         about: etcd_token
         given:

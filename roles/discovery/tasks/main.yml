@@ -1,12 +1,12 @@
 ---
-- name: Look at the host
+- name: Inspect the host
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: look
     rolespec_validate: false
   when: __flotilla_look is not defined
 
-- name: Decide what it gets
+- name: Plan the host
   flotilla.cluster.decision:
     about: discovery
   register: __discovery_plan
@@ -26,12 +26,12 @@
     services: "{{ __discovery_plan.services }}"
 
 # The proof that it works is a token; none is left.
-- name: Try it
+- name: Test the service
   when: not ansible_check_mode
   module_defaults:
     flotilla.cluster.etcd_discovery: "{{ __discovery_plan.access }}"
   block:
-    - name: Make a token
+    - name: Create a test token
       flotilla.cluster.etcd_discovery:
         size: 1
       register: __discovery_token
@@ -42,12 +42,12 @@
       retries: 5
       delay: 1
 
-    - name: Remove it
+    - name: Remove the test token
       flotilla.cluster.etcd_discovery:
         token: "{{ __discovery_token.token_url | default(__discovery_token.token) }}"
         state: absent
       changed_when: false
 
-- name: Say where members find it
+- name: Show the discovery URL
   ansible.builtin.debug:
     msg: "{{ __discovery_plan.told }}"

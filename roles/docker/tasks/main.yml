@@ -1,5 +1,5 @@
 ---
-- name: Look at the host, and decide what it gets
+- name: Inspect and plan the host
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: plan

@@ -1,19 +1,19 @@
 ---
 # Entry point of its own, so that a play that has prepared the hosts can do this alone.
-- name: repository | Make the repository, its key and what may come from it known to apt
+- name: repository | Configure apt's source, key and pinning
   flotilla.cluster.host_service:
     services: ["{{ __docker_plan.repository.service }}"]
 
-- name: repository | Say what would be installed
+- name: repository | Show what would be installed
   ansible.builtin.debug:
     msg: "apt would install {{ __docker_plan.repository.due | join(', ') }} from {{ docker_repository_url }}."
   changed_when: true
   when: ansible_check_mode
 
-- name: repository | Install from it
+- name: repository | Install from the repository
   when: not ansible_check_mode
   block:
-    - name: repository | Get its package lists
+    - name: repository | Update the repository's package lists
       ansible.builtin.include_role:
         name: flotilla.cluster.bootstrap
         tasks_from: update
@@ -34,19 +34,19 @@
 
 # apt is content with what there is when the preferences allow nothing else.
 # In check mode, too: a task that is skipped would register that in place of the look.
-- name: repository | Look at what is installed now
+- name: repository | Inspect the installed packages
   flotilla.cluster.host_info:
     settings: true
     role: "{{ __flotilla_look.role }}"
   register: __flotilla_look # noqa: var-naming[no-role-prefix] all roles share it
 
-- name: repository | Decide anew
+- name: repository | Plan again
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: decide
     rolespec_validate: false
 
-- name: repository | Tell why it could not be installed
+- name: repository | Report why docker could not be installed
   ansible.builtin.fail:
     msg: >-
       {{ __docker_plan.repository.due | join(', ') or 'docker' }} cannot be had from {{ docker_repository_url }} (suite

@@ -1,10 +1,10 @@
 ---
 # Entry point: a verified snapshot on one host of the play, older ones removed, and a copy on the controller if wanted.
-- name: backup | Know the members
+- name: backup | Find the members
   ansible.builtin.include_tasks: know.yml
   when: __etcd_upgrading is not defined
 
-- name: backup | See which hosts can be reached
+- name: backup | Find reachable hosts
   ansible.builtin.ping:
   register: __etcd_reached
   ignore_unreachable: true
@@ -26,7 +26,7 @@
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __etcd_access.patient }}"
   block:
-    - name: backup | Make the folder
+    - name: backup | Create the folder
       ansible.builtin.file:
         path: "{{ etcd_backup_directory }}"
         state: directory
@@ -42,25 +42,25 @@
         timeout: "{{ etcd_backup_timeout }}"
       register: __etcd_saved
 
-    - name: backup | Have a copy on the controller
+    - name: backup | Keep a copy on the controller
       when:
         - etcd_backup_fetch_to != ''
         - not ansible_check_mode
       block:
-        - name: backup | Copy it to the controller
+        - name: backup | Copy the snapshot to the controller
           ansible.builtin.fetch:
             src: "{{ __etcd_saved.path }}"
             dest: "{{ etcd_backup_fetch_to }}/"
             flat: true
 
-        - name: backup | Make the copy unreadable for others
+        - name: backup | Restrict the copy's permissions
           ansible.builtin.file:
             path: "{{ etcd_backup_fetch_to }}/{{ __etcd_backup.name }}"
             mode: "0600"
           delegate_to: localhost
           become: false
 
-        - name: backup | Verify it, and remove the oldest copies
+        - name: backup | Verify the copy, and remove the oldest copies
           flotilla.cluster.etcd_snapshot:
             path: "{{ etcd_backup_fetch_to }}/{{ __etcd_backup.name }}"
             state: verified
@@ -71,7 +71,7 @@
           become: false
 
     # Only what is worth it: a member does not answer meanwhile.
-    - name: backup | Give back what the databases no longer use
+    - name: backup | Defragment the databases
       flotilla.cluster.etcd_maintenance:
         defragment: true
       when: __etcd_upgrading is not defined

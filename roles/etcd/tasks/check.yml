@@ -1,10 +1,10 @@
 ---
 # Entry point: fails before certificates, quota or disk run out, and tells each finding in a sentence. Changes nothing.
-- name: check | Know the members
+- name: check | Find the members
   ansible.builtin.include_tasks: know.yml
   when: __etcd_upgrading is not defined
 
-- name: check | Look at each host
+- name: check | Inspect each host
   flotilla.cluster.etcd_cluster_info:
     cluster: false
     data_dir: "{{ etcd_data_dir }}"
@@ -17,7 +17,7 @@
   register: __etcd_seen
 
 # By the first host that could be looked at
-- name: check | Ask the cluster
+- name: check | Query the cluster
   flotilla.cluster.etcd_cluster_info:
     members: "{{ __etcd_access.names }}"
     hash: "{{ etcd_check_hash }}"
@@ -27,7 +27,7 @@
   register: __etcd_check_cluster
   run_once: true
 
-- name: check | Put together what was found
+- name: check | Collect the findings
   flotilla.cluster.decision:
     about: etcd_check
     gather: [__etcd_seen]
@@ -37,12 +37,12 @@
   register: __etcd_checked
   run_once: true
 
-- name: check | Tell what was found
+- name: check | Show the findings
   ansible.builtin.debug:
     msg: "{{ __etcd_checked.problems or ['nothing runs out'] }}"
   run_once: true
 
-- name: check | Fail if there is anything
+- name: check | Fail if there are findings
   ansible.builtin.fail:
     msg: "findings: {{ __etcd_checked.problems | length }}, each of them told above"
   when: __etcd_checked.problems | length > 0

@@ -1,24 +1,24 @@
 ---
-- name: closer | Look for a cluster and for data
+- name: closer | Check for an existing cluster and data
   ansible.builtin.include_tasks: look.yml
   # Where no member can run, the hosts have been looked at well enough.
   when: __etcd_plan.look
 
-- name: closer | Have a token by which members find each other
+- name: closer | Get a discovery token
   ansible.builtin.include_tasks: discovery.yml
   when:
     - etcd_bootstrap == 'discovery'
     - __etcd_plan.forms
     - __etcd_plan.refused | length == 0
 
-- name: closer | Refuse what could lose data
+- name: closer | Reject changes that could lose data
   ansible.builtin.fail:
     msg: "{{ __etcd_plan.refused | join('; ') }}"
   when: __etcd_plan.refused | length > 0
   run_once: true
 
 # One that joins comes by here itself.
-- name: closer | Join hosts to the cluster that runs
+- name: closer | Join hosts to the running cluster
   ansible.builtin.include_tasks: grow.yml
   when:
     - __etcd_joiner is not defined

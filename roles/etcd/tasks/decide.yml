@@ -1,5 +1,5 @@
 ---
-- name: decide | Decide about all members
+- name: decide | Plan all members
   flotilla.cluster.cluster_plan:
     roles: "{{ __flotilla_roles | default(['etcd']) }}"
     by_group: "{{ __flotilla_roles is defined }}"

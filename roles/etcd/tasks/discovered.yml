@@ -1,6 +1,6 @@
 ---
 # The cluster is up. The token is of no more use but to somebody who should not have it.
-- name: discovered | Look at the cluster
+- name: discovered | Inspect the cluster
   flotilla.cluster.etcd_cluster_info:
     members: "{{ __etcd_access.names }}"
     wait: true
@@ -9,10 +9,10 @@
   register: __etcd_formed
   run_once: true
 
-- name: discovered | See who has registered
+- name: discovered | List who registered with the token
   ansible.builtin.include_tasks: token_read.yml
 
-- name: discovered | Compare them with the members
+- name: discovered | Compare the registrations with the members
   flotilla.cluster.decision:
     about: etcd_token
     given:
@@ -34,7 +34,7 @@
   delegate_to: "{{ __etcd_plan.discovery_from }}"
   run_once: true
 
-- name: discovered | Forget it
+- name: discovered | Remove the stored token
   ansible.builtin.file:
     path: "{{ etcd_discovery_token_file }}"
     state: absent
@@ -43,7 +43,7 @@
   run_once: true
   when: __etcd_token_deleted.status is defined
 
-- name: discovered | Say that the token is still there
+- name: discovered | Warn that the token still exists
   ansible.builtin.debug:
     msg: >-
       The cluster is up, but its discovery token could not be deleted, and is kept in {{ etcd_discovery_token_file }} so

@@ -1,10 +1,10 @@
 ---
 # Entry point of its own, so that a play can make sure of the archive before it changes any host.
-- name: fetch | Decide which one it is
+- name: fetch | Choose the release
   ansible.builtin.include_tasks: plan.yml
   when: __flotilla_roles is not defined
 
-- name: fetch | Bring the archive to the controller
+- name: fetch | Download the archive to the controller
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: fetch_release

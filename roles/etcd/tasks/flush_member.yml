@@ -1,7 +1,7 @@
 ---
 # In /run, so that nothing is left of it after a boot. Not by host_service: the whole service would bring the new version,
 # and a part of it would be recorded as a change to somebody else's etcd.
-- name: flush_member | Make the folder
+- name: flush_member | Create the folder
   ansible.builtin.file:
     path: "{{ __etcd_flush_file | dirname }}"
     state: directory
@@ -9,7 +9,7 @@
     group: root
     mode: "0755"
 
-- name: flush_member | Set a low count of entries between snapshots
+- name: flush_member | Lower the snapshot count
   ansible.builtin.copy:
     dest: "{{ __etcd_flush_file }}"
     content: |
@@ -19,7 +19,7 @@
     group: root
     mode: "0644"
 
-- name: flush_member | Restart the member with it
+- name: flush_member | Restart the member with the lower count
   ansible.builtin.systemd_service:
     name: etcd.service
     state: restarted
@@ -33,7 +33,7 @@
   register: __etcd_flush_from
 
 # More than twelve transactions, each an entry of the log.
-- name: flush_member | Write more entries than that
+- name: flush_member | Write enough entries to trigger a snapshot
   flotilla.cluster.etcd_kv:
     keys: "{{ dict(__etcd_flush_keys | product([now(true, __etcd_time_format)])) }}"
   vars:
@@ -52,7 +52,7 @@
     __etcd_flush_index: >-
       {{ __etcd_flush_from.members | selectattr('name', 'eq', etcd_name) | map(attribute='raft_index') | first }}
 
-- name: flush_member | Remove what was written
+- name: flush_member | Remove the written entries
   flotilla.cluster.etcd_kv:
     keys:
       - key: /flotilla/flush/
@@ -60,7 +60,7 @@
         state: absent
   diff: false
 
-- name: flush_member | Set the count back for the next start
+- name: flush_member | Restore the snapshot count for the next start
   flotilla.cluster.host_service:
     name: etcd.service
     absent: ["{{ __etcd_flush_file }}"]

@@ -1,6 +1,6 @@
 ---
 # Before another version comes to a host: a crash of etcd would start it, so later is too late.
-- name: gate | Ask the members for their versions
+- name: gate | Query the members' versions
   flotilla.cluster.etcd_cluster_info:
     request_timeout: 2
     timeout: 10
@@ -9,7 +9,7 @@
   register: __etcd_running
   run_once: true
 
-- name: gate | Refuse a step that etcd does not take
+- name: gate | Reject an unsupported version step
   flotilla.cluster.decision:
     about: etcd_upgrade
     given:

@@ -2,43 +2,43 @@
 # Makes one host without data a member of the cluster that runs: without a vote first, so that nothing is at stake. Whatever
 # cannot be installed there is found out before the cluster has a member that cannot start.
 # Its etcd may have been stopped since the play began.
-- name: join | Look at the host anew
+- name: join | Inspect the host again
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: look
     rolespec_validate: false
   when: inventory_hostname == __etcd_joiner
 
-- name: join | Decide what it gets
+- name: join | Plan the host
   ansible.builtin.include_tasks: decide.yml
 
-- name: join | Have the programs there
+- name: join | Install etcd's programs
   ansible.builtin.include_tasks: install.yml
   when: inventory_hostname == __etcd_joiner
 
-- name: join | Add it without a vote
+- name: join | Add the member as a learner
   flotilla.cluster.etcd_member:
     peer_urls: ["{{ __etcd_plan.by_host[__etcd_joiner].peer_url }}"]
   run_once: true
 
-- name: join | Start it
+- name: join | Start the learner
   ansible.builtin.include_tasks: main.yml
   when: inventory_hostname == __etcd_joiner
 
-- name: join | Give it a vote
+- name: join | Promote the learner
   flotilla.cluster.etcd_member:
     peer_urls: ["{{ __etcd_plan.by_host[__etcd_joiner].peer_url }}"]
     state: promoted
   run_once: true
   when: not ansible_check_mode
 
-- name: join | Note that it has one
+- name: join | Record the promotion
   ansible.builtin.file:
     path: "{{ __etcd_plan.unfinished_file }}"
     state: absent
   when: inventory_hostname == __etcd_joiner
 
-- name: join | Wait until it is a member like the others
+- name: join | Wait until the new member is healthy
   flotilla.cluster.etcd_cluster_info:
     members: ["{{ __etcd_plan.by_host[__etcd_joiner].name }}"]
     wait: true

@@ -1,5 +1,5 @@
 ---
-- name: look | Look for a cluster and for data
+- name: look | Check for an existing cluster and data
   flotilla.cluster.etcd_cluster_info:
     request_timeout: 2
     data_dir: "{{ etcd_data_dir }}"
@@ -8,5 +8,5 @@
     group/flotilla.cluster.etcd: "{{ __etcd_access.login }}"
   register: __etcd_seen
 
-- name: look | Decide anew
+- name: look | Plan again
   ansible.builtin.include_tasks: decide.yml

@@ -1,6 +1,6 @@
 ---
 # A member that runs by now was none when an earlier role looked.
-- name: plan | Look at the host
+- name: plan | Inspect the host
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: "{{ 'look' if __flotilla_services is defined else 'ask' }}"
@@ -8,5 +8,5 @@
   vars:
     bootstrap_asking_role: etcd
 
-- name: plan | Decide what it gets
+- name: plan | Plan the host
   ansible.builtin.include_tasks: decide.yml

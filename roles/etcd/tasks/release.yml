@@ -1,20 +1,20 @@
 ---
-- name: release | Look for the version on the host
+- name: release | Check whether the host has the version
   ansible.builtin.stat:
     path: "{{ __etcd_plan.release.directory }}/etcd"
   register: __etcd_unpacked
 
 # A version that is there may be an old one, or one that an upgrade which was killed has brought.
-- name: release | Make sure that members can go there
+- name: release | Check that members can run this version
   ansible.builtin.include_tasks: gate.yml
 
-- name: release | Fetch it
+- name: release | Fetch the release
   ansible.builtin.include_tasks: fetch.yml
   when:
     - not __etcd_unpacked.stat.exists
     - not ansible_check_mode
 
-- name: release | Install it
+- name: release | Install the release
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: install_release

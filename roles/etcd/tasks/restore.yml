@@ -1,10 +1,10 @@
 ---
 # Makes the whole cluster anew from one snapshot. The data are made beside the old ones while the cluster still runs, so
 # that whatever cannot be done is found out before anything stops.
-- name: restore | Look at all hosts
+- name: restore | Inspect all hosts
   ansible.builtin.include_tasks: whole.yml
 
-- name: restore | Decide about the new cluster, or refuse what nobody has confirmed
+- name: restore | Plan the restored cluster, and require confirmation
   flotilla.cluster.decision:
     about: etcd_restore
     given:
@@ -21,10 +21,10 @@
   become: false
   run_once: true
 
-- name: restore | Have etcd's programs on all hosts
+- name: restore | Install etcd's programs on all hosts
   ansible.builtin.include_tasks: install.yml
 
-- name: restore | Make folders for the new data
+- name: restore | Create folders for the new data
   ansible.builtin.file:
     path: "{{ item }}"
     state: directory
@@ -33,7 +33,7 @@
     mode: "0700"
   loop: ["{{ etcd_data_dir }}", "{{ etcd_data_dir }}/.new"]
 
-- name: restore | Bring the snapshot to all hosts
+- name: restore | Copy the snapshot to all hosts
   ansible.builtin.copy:
     src: "{{ etcd_restore_snapshot }}"
     dest: "{{ etcd_data_dir }}/.new/restore.snapshot"
@@ -41,12 +41,12 @@
     group: root
     mode: "0600"
 
-- name: restore | Drop what an earlier run left half done
+- name: restore | Remove leftovers of an interrupted run
   ansible.builtin.file:
     path: "{{ etcd_data_dir }}/.new/member"
     state: absent
 
-- name: restore | Make the data of each member
+- name: restore | Restore each member's data from the snapshot
   flotilla.cluster.etcd_snapshot:
     path: "{{ etcd_data_dir }}/.new/restore.snapshot"
     state: restored
@@ -57,11 +57,11 @@
     bump_revision: "{{ etcd_restore_bump_revision | default(omit) }}"
     programs: "{{ [__etcd_plan.programs ~ '/etcdutl', __etcd_plan.programs ~ '/etcdctl'] }}"
 
-- name: restore | Change the data over
+- name: restore | Switch to the restored data
   when: not ansible_check_mode
   block:
     # Some hosts have old data then, some new ones, and some none: no play may start or form anything of that.
-    - name: restore | Note that the data are being changed
+    - name: restore | Record that the switch has started
       ansible.builtin.copy:
         dest: "{{ __etcd_plan.unfinished_file }}"
         content: "etcd_restore.yml\n"
@@ -74,17 +74,17 @@
         name: etcd.service
         state: stopped
 
-    - name: restore | Keep the old data beside
+    - name: restore | Move the old data aside
       ansible.builtin.command:
         argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/member", "{{ etcd_data_dir }}/member.before-{{ __etcd_new.token }}"]
         removes: "{{ etcd_data_dir }}/member"
 
-    - name: restore | Put the new data in their place
+    - name: restore | Move the restored data into place
       ansible.builtin.command:
         argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/.new/member", "{{ etcd_data_dir }}/member"]
         creates: "{{ etcd_data_dir }}/member"
 
-    - name: restore | Note that they have been changed
+    - name: restore | Record that the switch has finished
       ansible.builtin.file:
         path: "{{ __etcd_plan.unfinished_file }}"
         state: absent
@@ -92,7 +92,7 @@
     - name: restore | Start all members
       ansible.builtin.include_tasks: start.yml
 
-    - name: restore | Clear away
+    - name: restore | Clean up
       ansible.builtin.file:
         path: "{{ etcd_data_dir }}/.new"
         state: absent

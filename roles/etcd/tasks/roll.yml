@@ -1,9 +1,9 @@
 ---
-- name: roll | Restart members that are due
+- name: roll | Restart members that need it
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __etcd_access.patient }}"
   block:
-    - name: roll | Refuse to touch a cluster that is not healthy
+    - name: roll | Require a healthy cluster
       flotilla.cluster.etcd_cluster_info:
         members: "{{ __etcd_access.names }}"
         wait: true

@@ -1,17 +1,17 @@
 ---
-- name: roll_member | Restart one member and see the cluster whole again
+- name: roll_member | Restart one member and wait for a healthy cluster
   when: __etcd_plan.by_host[inventory_hostname].name == __etcd_rolling
   any_errors_fatal: true
   block:
     # Others elect a leader only when they miss the old one; asked to, they have a new one at once.
-    - name: roll_member | Have another member lead
+    - name: roll_member | Transfer leadership
       flotilla.cluster.etcd_member:
         name: "{{ etcd_name }}"
         state: follower
 
     # A version to come cannot read what the one before the present one wrote. A member starts from its newest raft
     # snapshot and reads only what its log has after that.
-    - name: roll_member | Have it write a raft snapshot
+    - name: roll_member | Trigger a raft snapshot
       ansible.builtin.include_tasks: flush_member.yml
       when: __etcd_flush_first | default(false)
 

@@ -1,7 +1,7 @@
 ---
 # Makes the members those of the inventory: hosts that are no members join one by one, members that are no hosts of the
 # group leave if they are named.
-- name: scale | Look at all hosts
+- name: scale | Inspect all hosts
   ansible.builtin.include_tasks: whole.yml
 
 - name: scale | Change the members
@@ -10,12 +10,12 @@
   vars:
     __etcd_stopping: "{{ __etcd_reached.results | selectattr('ping', 'defined') | map(attribute='item') }}"
   block:
-    - name: scale | Look at the cluster
+    - name: scale | Inspect the cluster
       flotilla.cluster.etcd_cluster_info:
       register: __etcd_now
       run_once: true
 
-    - name: scale | Decide who joins and who leaves, or refuse what is not clear
+    - name: scale | Plan which members join and leave
       flotilla.cluster.decision:
         about: etcd_scale
         given:
@@ -25,7 +25,7 @@
       run_once: true
 
     # Nobody joins while one is missing.
-    - name: scale | Remove a member that is gone
+    - name: scale | Remove an unreachable member
       flotilla.cluster.etcd_member:
         name: "{{ item }}"
         state: absent
@@ -47,7 +47,7 @@
       loop: "{{ etcd_scale_remove }}"
       run_once: true
 
-    - name: scale | See which of the removed can be reached
+    - name: scale | Find the removed hosts that are reachable
       ansible.builtin.ping:
       delegate_to: "{{ item }}"
       loop: "{{ __etcd_scaled.stop }}"
@@ -58,7 +58,7 @@
       ignore_errors: true
 
     # It has ended by itself; it is kept from trying again, and its data from ever being taken for a member's.
-    - name: scale | Stop etcd where it is no member any more, and take away what it signed certificates with
+    - name: scale | Stop etcd on removed hosts, and remove their signing keys
       flotilla.cluster.host_service:
         services: "{{ __etcd_scaled.services }}"
       delegate_to: "{{ item }}"
@@ -66,7 +66,7 @@
       run_once: true
       when: not ansible_check_mode
 
-    - name: scale | Keep what it had beside
+    - name: scale | Move the removed member's data aside
       ansible.builtin.command:
         argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/member", "{{ etcd_data_dir }}/member.removed-{{ now(true, __etcd_time_format) }}"]
         removes: "{{ etcd_data_dir }}/member"
@@ -75,7 +75,7 @@
       run_once: true
       when: not ansible_check_mode
 
-    - name: scale | Say what would be done
+    - name: scale | Show what would be done
       ansible.builtin.debug:
         msg: "{{ __etcd_scaled.join | join(', ') }} would join."
       changed_when: true
@@ -92,6 +92,6 @@
       when: not ansible_check_mode
 
 # Endpoints and whatever else changed with the members, restarted one at a time.
-- name: scale | Keep the members as described
+- name: scale | Configure and run the members
   ansible.builtin.include_tasks: main.yml
   when: not ansible_check_mode

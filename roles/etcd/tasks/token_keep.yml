@@ -1,5 +1,5 @@
 ---
-- name: token_keep | Make the folder
+- name: token_keep | Create the folder
   ansible.builtin.file:
     path: "{{ etcd_discovery_token_file | dirname }}"
     state: directory
@@ -7,7 +7,7 @@
   delegate_to: localhost
   become: false
 
-- name: token_keep | Keep the token
+- name: token_keep | Store the token
   ansible.builtin.copy:
     content: "{{ __etcd_token_new }}\n"
     dest: "{{ etcd_discovery_token_file }}"

@@ -1,6 +1,6 @@
 ---
 # A failure is for the caller to judge; the module never shows the token.
-- name: token_read | Ask for the token
+- name: token_read | Look up the token
   flotilla.cluster.etcd_discovery:
     token: "{{ lookup('ansible.builtin.file', etcd_discovery_token_file) | trim }}"
     size: "{{ groups[etcd_group] | length }}"

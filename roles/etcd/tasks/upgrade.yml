@@ -1,24 +1,24 @@
 ---
 # Takes all members to the version that the inventory asks for, one after the other, the leader last.
-- name: upgrade | Go by what the inventory asks for, not by what is installed
+- name: upgrade | Target the version in the inventory, not the installed one
   ansible.builtin.set_fact:
     __etcd_upgrading: true
 
-- name: upgrade | Look at all members
+- name: upgrade | Inspect all members
   ansible.builtin.include_tasks: whole.yml
 
-- name: upgrade | Go to the version
+- name: upgrade | Upgrade to the target version
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __etcd_access.patient }}"
   block:
-    - name: upgrade | Refuse to touch a cluster that is not healthy
+    - name: upgrade | Require a healthy cluster
       flotilla.cluster.etcd_cluster_info:
         members: "{{ __etcd_access.names }}"
         wait: true
       register: __etcd_whole
       run_once: true
 
-    - name: upgrade | Refuse a step that etcd does not take
+    - name: upgrade | Reject an unsupported version step
       flotilla.cluster.decision:
         about: etcd_upgrade
         given:
@@ -35,12 +35,12 @@
         __etcd_backup_before: "{{ __etcd_plan.wanted.version }}"
       when: __etcd_step.due | length > 0
 
-    - name: upgrade | Bring the release to all hosts
+    - name: upgrade | Copy the release to all hosts
       ansible.builtin.include_tasks: release.yml
       vars:
         __etcd_flushed: true
 
-    - name: upgrade | Take the next member there
+    - name: upgrade | Upgrade the next member
       ansible.builtin.include_tasks: roll_member.yml
       loop: "{{ __etcd_whole.restart_order | select('in', __etcd_step.due) }}"
       loop_control:
@@ -49,7 +49,7 @@
       vars:
         __etcd_flush_first: "{{ __etcd_step.flush }}"
 
-    - name: upgrade | Say what would be done
+    - name: upgrade | Show what would be done
       ansible.builtin.debug:
         msg: >-
           Would take {{ __etcd_access.names | join(', ') }} to etcd {{ __etcd_plan.wanted.version }}{{ ', after each has written a raft snapshot'
@@ -61,7 +61,7 @@
       run_once: true
 
 # Everything else that the inventory asks for, and whatever a run that was killed left half done.
-- name: upgrade | Keep the members as described
+- name: upgrade | Configure and run the members
   ansible.builtin.include_tasks: main.yml
   vars:
     __etcd_flushed: true

@@ -1,10 +1,10 @@
 ---
 # Entry point for a play that runs several services in one go: everything that comes after the unit. It was not waited
 # for when Ansible has too few forks for all members of etcd, because then its etcd may have come up on other hosts later.
-- name: after | Let each part of fleet write its own keys only
+- name: after | Restrict each fleet component to its own keys
   when: __flotilla_plan.users_later
   block:
-    - name: after | Make their users and roles
+    - name: after | Create fleet's users and roles
       flotilla.cluster.etcd_auth:
         roles: "{{ __fleet_users.option.roles | default([]) }}"
         users: "{{ __fleet_users.option.users | default([]) }}"
@@ -15,7 +15,7 @@
       delegate_to: "{{ __fleet_users.asker }}"
       when: not ansible_check_mode
 
-    - name: after | Take their users from machines that left
+    - name: after | Remove the users of machines that left
       flotilla.cluster.fleet_etcd_users:
         machines: "{{ __fleet_users.option.machines }}"
         prefix: "{{ fleet_etcd_key_prefix }}"
@@ -29,7 +29,7 @@
         # where root's password is known there have been users before
         - not ansible_check_mode or __fleet_users.known
 
-- name: after | Forget the passwords of machines that left
+- name: after | Remove the passwords of machines that left
   ansible.builtin.file:
     path: "{{ __fleet_plan.passwords }}/fleet-machine-{{ item }}"
     state: absent
@@ -47,6 +47,6 @@
     - not __flotilla_services.services['fleet.service'].ready
     - not ansible_check_mode
 
-- name: after | Provide what old units expect of CoreOS
+- name: after | Install CoreOS compatibility
   ansible.builtin.include_tasks: "{{ 'coreos' if __fleet_plan.coreos_wanted else 'coreos_absent' }}.yml"
   when: __fleet_plan.coreos_due

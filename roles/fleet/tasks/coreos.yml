@@ -1,16 +1,16 @@
 ---
 # What old unit files expect of a CoreOS machine.
-- name: coreos | Keep the distribution's etcdctl under another name
+- name: coreos | Divert the distribution's etcdctl
   ansible.builtin.command:
     argv: [dpkg-divert, --local, --rename, --divert, /usr/bin/etcdctl.distrib, --add, /usr/bin/etcdctl]
   register: __fleet_coreos_diverted
   changed_when: __fleet_coreos_diverted.stdout is match('Adding')
 
-- name: coreos | Provide a user, commands and units
+- name: coreos | Install a user, commands and units
   flotilla.cluster.host_service:
     services: ["{{ __fleet_plan.coreos }}"]
 
-- name: coreos | Tell units the machine's address
+- name: coreos | Export the machine's address to units
   ansible.builtin.blockinfile:
     path: /etc/environment
     create: true

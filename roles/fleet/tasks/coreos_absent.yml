@@ -5,13 +5,13 @@
   flotilla.cluster.host_service:
     services: ["{{ __fleet_plan.coreos_removed }}"]
 
-- name: coreos_absent | Give the distribution's etcdctl its name back
+- name: coreos_absent | Restore the distribution's etcdctl
   ansible.builtin.command:
     argv: [dpkg-divert, --local, --rename, --remove, /usr/bin/etcdctl]
   register: __fleet_coreos_undiverted
   changed_when: __fleet_coreos_undiverted.stdout is match('Removing')
 
-- name: coreos_absent | Leave the environment of units as it was
+- name: coreos_absent | Restore the environment of units
   ansible.builtin.blockinfile:
     path: /etc/environment
     create: true

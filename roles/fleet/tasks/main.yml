@@ -1,5 +1,5 @@
 ---
-- name: Look at the host, and decide what it gets
+- name: Inspect and plan the host
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: plan
@@ -14,7 +14,7 @@
     rolespec_validate: false
   when: __flotilla_plan.hosts[inventory_hostname].packages | length > 0
 
-- name: Make a virtual environment
+- name: Create a virtual environment
   ansible.builtin.include_tasks: venv.yml
   when: __fleet_plan.venv != ''
 
@@ -23,5 +23,5 @@
     services: ["{{ __fleet_plan.service }}"]
   register: __flotilla_services # noqa: var-naming[no-role-prefix] a play may run several roles' services in one task
 
-- name: Make its users of etcd, wait for it, and provide what old units expect
+- name: Create etcd users, wait for fleet, and install CoreOS compatibility
   ansible.builtin.import_tasks: after.yml

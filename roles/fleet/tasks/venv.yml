@@ -1,5 +1,5 @@
 ---
-- name: venv | Make the folder
+- name: venv | Create the folder
   ansible.builtin.file:
     path: "{{ __fleet_plan.venv | dirname }}"
     state: directory
@@ -7,7 +7,7 @@
     group: root
     mode: "0755"
 
-- name: venv | Bring the list of packages and their hashes
+- name: venv | Copy the list of packages and their hashes
   ansible.builtin.copy:
     src: requirements.txt
     dest: "{{ __fleet_plan.venv }}.txt"
@@ -16,7 +16,7 @@
     mode: "0644"
 
 # The folder's name changes with the list, so an environment is made once and never changed.
-- name: venv | Install them
+- name: venv | Install the packages
   ansible.builtin.pip:
     requirements: "{{ __fleet_plan.venv }}.txt"
     virtualenv: "{{ __fleet_plan.venv }}"
@@ -26,7 +26,7 @@
   register: __fleet_venv
 
 # fleetd runs on in the one that its program names until it restarts.
-- name: venv | Remove old ones
+- name: venv | Remove old virtual environments
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: prune_versions

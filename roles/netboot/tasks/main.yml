@@ -1,12 +1,12 @@
 ---
-- name: Look at the host
+- name: Inspect the host
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: look
     rolespec_validate: false
   when: __flotilla_look is not defined
 
-- name: Look what is there and what machines have told
+- name: Inspect the server and the machines' reports
   ansible.builtin.command:
     argv:
       - find
@@ -24,7 +24,7 @@
   failed_when: false
   check_mode: false
 
-- name: Decide what it gets
+- name: Plan the host
   flotilla.cluster.decision:
     about: netboot
     given:
@@ -41,7 +41,7 @@
     bootstrap_extra_packages: []
   when: __netboot_plan.packages | length > 0
 
-- name: Bring kernel, initramfs and image
+- name: Install kernel, initramfs and image
   ansible.builtin.include_tasks: asset.yml
   loop: "{{ __netboot_plan.assets }}"
   loop_control:
@@ -52,6 +52,6 @@
   flotilla.cluster.host_service:
     services: "{{ __netboot_plan.services }}"
 
-- name: Say what machines have told
+- name: Show the machines' reports
   ansible.builtin.debug:
     msg: "{{ __netboot_plan.told }}"

@@ -1,5 +1,5 @@
 ---
-- name: install | Keep what was signed on the host
+- name: install | Install the signed certificates on the host
   flotilla.cluster.pki_request:
   module_defaults:
     flotilla.cluster.pki_request: "{{ __pki_plan.installation }}"

@@ -1,5 +1,5 @@
 ---
-- name: Look at the host, and decide what it gets
+- name: Inspect and plan the host
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: plan
@@ -12,7 +12,7 @@
   ansible.builtin.include_tasks: make.yml
   when: __flotilla_plan.hosts[inventory_hostname].prepare
 
-- name: Have the host renew its certificates, or leave that to plays
+- name: Enable or disable certificate renewal on the host
   flotilla.cluster.host_service:
     services: "{{ __pki_plan.services }}"
   when: __pki_plan.services | length > 0

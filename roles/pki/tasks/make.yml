@@ -6,8 +6,8 @@
     rolespec_validate: false
   when: __flotilla_plan.hosts[inventory_hostname].packages | length > 0
 
-- name: make | Ask for certificates and sign them
+- name: make | Request and sign certificates
   ansible.builtin.import_tasks: sign.yml
 
-- name: make | Install what was signed
+- name: make | Install the signed certificates
   ansible.builtin.import_tasks: install.yml

@@ -6,7 +6,7 @@
     flotilla.cluster.pki_request: "{{ __pki_plan.options }}"
   register: __pki_result
 
-- name: sign | Sign for all hosts, with authorities that are made if they are missing
+- name: sign | Sign for all hosts, and create missing CAs
   flotilla.cluster.pki_authority:
     directory: "{{ pki_directory }}"
     authorities: "{{ __pki_plan.authorities }}"
@@ -18,7 +18,7 @@
   register: __pki_signed
   run_once: true
 
-- name: sign | See who gets what
+- name: sign | Plan the certificates
   flotilla.cluster.cluster_plan:
     roles: "{{ __flotilla_roles | default(['pki']) }}"
     by_group: "{{ __flotilla_roles is defined }}"

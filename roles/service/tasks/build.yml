@@ -1,13 +1,13 @@
 ---
 # First, so that none is removed as unused between the look for it and its unit.
-- name: build | Have machines remove built images when no unit needs them any more
+- name: build | Mark built images for removal once no unit needs them
   ansible.builtin.command:
     argv: "{{ ['/usr/lib/flotilla/docker-images'] + __service_compose.builds | map(attribute='name') }}"
   changed_when: false
   failed_when: false
   ignore_unreachable: true
 
-- name: build | Look who has the images
+- name: build | Check which machines have the images
   ansible.builtin.command:
     argv: "{{ ['sh', '-c', __service_script, 'sh'] + __service_compose.builds | map(attribute='name') }}"
   register: __service_has
@@ -18,7 +18,7 @@
   vars:
     __service_script: for image; do docker image inspect "$image" >/dev/null && echo "$image"; done
 
-- name: build | Decide who builds which
+- name: build | Choose a build machine for each image
   flotilla.cluster.decision:
     about: build
     given:
@@ -27,7 +27,7 @@
   register: __service_builds
   run_once: true
 
-- name: build | Bring those to all that a machine lacks
+- name: build | Build and distribute missing images
   ansible.builtin.include_tasks: image.yml
   loop: "{{ __service_builds.due }}"
   loop_control:
@@ -35,7 +35,7 @@
     label: "{{ __service_build.name }}"
 
 # Replicas go nowhere else. A host that could not load an image has left the play.
-- name: build | Tell fleet which machines have them
+- name: build | Record in fleet which machines have the images
   flotilla.cluster.fleet_machine:
     metadata: "{{ __service_builds.metadata }}"
   ignore_unreachable: true

@@ -1,5 +1,5 @@
 ---
-- name: decide | Make units of the services, or refuse what cannot be deployed
+- name: decide | Validate the services and plan their units
   flotilla.cluster.decision:
     about: service
     given:

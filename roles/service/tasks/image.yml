@@ -1,7 +1,7 @@
 ---
-- name: image | Build it on one machine, and bring it to all
+- name: image | Build the image on one machine, and copy it to all
   block:
-    - name: image | Build it, unless a machine has it
+    - name: image | Build the image, unless a machine has it
       flotilla.cluster.image_build:
         name: "{{ __service_build.name }}"
         src: "{{ __service_build.src }}"
@@ -12,7 +12,7 @@
       register: __service_built
       run_once: true
 
-    - name: image | Bring it to those that lack it
+    - name: image | Copy the image to machines that lack it
       flotilla.cluster.image_load:
         src: "{{ __service_built.archive }}"
       when: not ansible_check_mode

@@ -1,5 +1,5 @@
 ---
-- name: machines | Ask for volumes, ports, containers and host names
+- name: machines | Check volumes, ports, containers and host names
   ansible.builtin.command:
     argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'machine.sh'), 'sh'] + __service_sites }}"
   register: __service_machine

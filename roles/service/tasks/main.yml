@@ -1,6 +1,6 @@
 ---
-# Units belong to the whole fleet: one host speaks for all, the first if it can.
-- name: Ask fleet what there is
+# Units belong to the whole fleet: one host deploys for all, the first if it can.
+- name: Read the deployed units
   flotilla.cluster.fleet_unit_info:
     fields: [content, desired_state]
   register: __service_stored
@@ -8,8 +8,8 @@
   ignore_unreachable: true
   ignore_errors: true # noqa: ignore-errors another host is asked then
 
-- name: Have another host speak
-  ansible.builtin.include_tasks: speaker.yml
+- name: Fall back to another host
+  ansible.builtin.include_tasks: delegate.yml
   run_once: true
   when: __service_stored.units is undefined
 
@@ -17,7 +17,7 @@
   ansible.builtin.include_tasks: compose.yml
   when: service_compose | length > 0
 
-- name: Decide what it takes
+- name: Plan the deployment
   ansible.builtin.import_tasks: decide.yml
 
 - name: Check the machines, install programs, store files
@@ -26,16 +26,16 @@
 
 - name: Deploy
   run_once: true
-  delegate_to: "{{ __service_speaker | default(inventory_hostname) }}"
+  delegate_to: "{{ __service_delegate | default(inventory_hostname) }}"
   block:
     # Neither a condition nor a result that is kept: with hundreds of units each of them costs as much as the rest.
-    - name: Bring the units to fleet and wait until they are up
+    - name: Submit the units and wait until they are up
       flotilla.cluster.fleet_unit:
         units: "{{ __service_plan.units }}"
         timeout: "{{ __service_plan.timeout }}"
   rescue:
-    # Without a failed task the host was lost that spoke. fleet goes on with what it was told.
-    - name: Bring back what there was
+    # Without a failed task the deploying host was lost. fleet goes on with what it was told.
+    - name: Roll back
       flotilla.cluster.fleet_unit:
         units: "{{ __service_plan.back }}"
         timeout: "{{ __service_plan.timeout }}"
@@ -49,7 +49,7 @@
         - ansible_failed_task.action == 'flotilla.cluster.fleet_unit'
         - __service_plan.back | length > 0
 
-    - name: Remove the certificates of hosts that were taken back
+    - name: Remove the certificates of hosts that were rolled back
       flotilla.cluster.fleet_file:
         remove: "{{ __service_plan.certificates.new }}"
       failed_when: false
@@ -57,7 +57,7 @@
         - __service_returned.units is defined
         - __service_plan.certificates.new | length > 0
 
-    - name: Tell why
+    - name: Report the failure
       ansible.builtin.fail:
         msg: |-
           {% for line in __service_lines[:1] + __service_lines[1:][-3:] %}
@@ -80,11 +80,11 @@
       loop: "{{ __service_plan.file_groups }}"
       changed_when: false
 
-- name: Replace certificates, and restart what has new environment files
+- name: Replace certificates, and restart replicas with new environment files
   ansible.builtin.include_tasks: finish.yml
   when: __service_plan.finish
 
-- name: Tell where services answer
+- name: Show the services' addresses
   ansible.builtin.debug:
     msg: "{{ __service_plan.report + __service_absent }}"
   run_once: true

@@ -1,5 +1,5 @@
 ---
-- name: names | Try whether containers reach their machine
+- name: names | Test that containers can reach their machine
   ansible.builtin.command:
     argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'names.sh'), 'sh', __service_image] + __service_plan.names }}"
   register: __service_way
@@ -10,7 +10,7 @@
   vars:
     __service_image: "{{ docker_probe_image | default('flotilla/busybox:1') }}"
 
-- name: names | Refuse to deploy where a firewall drops that
+- name: names | Fail if a firewall blocks containers
   ansible.builtin.fail:
     msg: >-
       No service was changed. A firewall on {{ inventory_hostname }} drops traffic from containers to their host, which they need

@@ -1,18 +1,18 @@
 ---
 # Entry point for playbooks that prepare hosts for services, too. Hosts that do not answer are left out from here on.
-- name: packages | Look at the hosts
+- name: packages | Inspect the hosts
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: look
     rolespec_validate: false
   when: __flotilla_look is not defined
 
-- name: packages | Remember who has to have them
+- name: packages | Record the hosts that need the packages
   ansible.builtin.set_fact:
     __service_hosts: "{{ ansible_play_hosts }}"
   run_once: true
 
-- name: packages | Install them
+- name: packages | Install the packages
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: packages
@@ -22,7 +22,7 @@
     bootstrap_extra_packages: []
 
 # Units may go to any of the hosts, and would fail there.
-- name: packages | Refuse to deploy where they are missing
+- name: packages | Fail if packages are missing
   ansible.builtin.fail:
     msg: >-
       No service was changed. The services require {{ service_packages | join(', ') }} on all hosts; see the errors above from
@@ -32,21 +32,21 @@
   vars:
     __service_without: "{{ __service_hosts | difference(ansible_play_hosts) }}"
 
-- name: packages | Decide what is left to do
+- name: packages | Plan the remaining steps
   flotilla.cluster.decision:
     about: service_packages
     given:
       packages: "{{ service_packages }}"
   register: __service_installed
 
-- name: packages | Have site.yml install them on machines that join
+- name: packages | Register the packages for machines that join later
   ansible.builtin.copy:
     content: "{{ __service_installed.listed }}"
     dest: /etc/fleet/service.packages
     mode: "0644"
   when: __service_installed.listed != ''
 
-- name: packages | Let fleet alone start HAProxy
+- name: packages | Leave starting HAProxy to fleet
   ansible.builtin.systemd_service:
     name: haproxy.service
     state: stopped

@@ -1,11 +1,11 @@
 ---
-- name: prepare | Look for data, and for what is in the way
+- name: prepare | Check for existing data and conflicts
   ansible.builtin.include_tasks: machines.yml
   vars:
     __service_sites: "{{ __service_plan.sites }}"
   when: __service_plan.look
 
-- name: prepare | Decide with what machines have
+- name: prepare | Plan with the machines' state
   ansible.builtin.include_tasks: decide.yml
   vars:
     __service_asked: true
@@ -17,7 +17,7 @@
     service_packages: "{{ __service_plan.packages }}"
   when: __service_plan.packages | length > 0
 
-- name: prepare | See that containers can reach others by name
+- name: prepare | Check that containers can reach others by name
   ansible.builtin.include_tasks: names.yml
   when: __service_plan.names | length > 0
 
@@ -26,10 +26,10 @@
     files: "{{ __service_plan.files }}"
   register: __service_files
   run_once: true
-  delegate_to: "{{ __service_speaker | default(omit) }}"
+  delegate_to: "{{ __service_delegate | default(omit) }}"
   when: __service_plan.files | length > 0
 
-- name: prepare | Give the units the new versions of their files
+- name: prepare | Plan with the new versions of the files
   ansible.builtin.include_tasks: decide.yml
   vars:
     __service_asked: true

@@ -1,5 +1,5 @@
 ---
-- name: read | Have docker compose read the files
+- name: read | Parse the files with docker compose
   flotilla.cluster.decision:
     about: compose
     given:
