@@ -43,9 +43,14 @@ def rebalance(snapshot: Snapshot, most: int) -> tuple[Move, ...]:
     return tuple(moves.values())
 
 
+def _load(host: Host) -> tuple[int, int, str]:
+    """Of machines with as many units, the one with more replicas of one service counts as fuller."""
+    return len(host.holds), max(host.groups.values(), default=0), host.machine.id
+
+
 def _best_move(planner: Planner, moved: Collection[str]) -> tuple[Move, list[str]] | None:
     """The next one, with all units that go; replicas first that share a machine with others of their service."""
-    order = sorted(planner.hosts.values(), key=lambda host: (len(host.holds), host.machine.id))
+    order = sorted(planner.hosts.values(), key=_load)
     for source in reversed(order):
         if len(source.holds) - len(order[0].holds) < 2:
             break

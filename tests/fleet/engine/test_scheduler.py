@@ -762,6 +762,19 @@ def test_rebalance_parts_replicas_and_moves_what_runs_beside_them() -> None:
     assert rebalance(w.snapshot(), 99) == ()
 
 
+@pytest.mark.parametrize(("crowded", "other"), [(A, B), (B, A)])
+def test_rebalance_parts_replicas_whichever_of_two_equal_machines_has_them(crowded: str, other: str) -> None:
+    places = {"web@1.service": crowded, "web@2.service": crowded, "web@3.service": other, "db.service": other}
+    w = world(*map(unit, places), machines="ab")
+    w.settle()
+    w.moves = dict(places)
+    w.settle()
+    assert {name: w.where(name) for name in places} == places
+    w.machines[C] = Machine(C)
+    w.settle()
+    assert [(move.source, move.target) for move in rebalance(w.snapshot(), 99)] == [(crowded, C)]
+
+
 def test_rebalance_respects_its_limit_and_what_units_ask_for() -> None:
     w = world(*(unit(f"u{n}.service", MachineMetadata="az=a") for n in range(4)), unit("v.service"), unit("w.service"))
     w.machines[C] = replace(w.machines[C], draining=True)
