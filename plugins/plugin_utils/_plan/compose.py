@@ -20,7 +20,6 @@ from .._service import data as _data
 from .._service import https as _https
 from .._service import ports as _service_ports
 from .._service import problems as _service_problems
-from .._service import turns as _turns
 from .._service import units as _service_units
 from .._service.description import Service
 from .hosts import Cluster, Controller, Host
@@ -60,26 +59,6 @@ class Plan:
 def _settled(stored: t.Iterable[t.Mapping[str, t.Any]]) -> set[str]:
     """Services whose units are not where another one is."""
     return {re.split(r"@|\.service$", unit["name"])[0] for unit in stored if "\nMachineOf=" not in unit["content"]}
-
-
-def _own_ports(stored: t.Iterable[t.Mapping[str, t.Any]], name: str) -> set[int]:
-    """Ports that the deployment has already, of its proxy or of containers."""
-    own = [_turns.options_of(unit["content"]) for unit in stored if _service_units.owner_of(unit) == name]
-    held = _turns.held_by(*(option.value for options in own for option in options))
-    return {int(thing.partition(" ")[2]) for thing in held if thing.startswith("port ")}
-
-
-def _listening(machines: t.Mapping[str, t.Sequence[str]], own: t.Collection[int]) -> dict[int, str]:
-    """Ports that programs have, with where and who that is."""
-    # of several the first is told
-    hosts = sorted(machines.items(), reverse=True)
-    listeners = [(host, *line.split(" ", 1)) for host, lines in hosts for line in lines if re.match("[0-9]+ ", line)]
-    made = ', which "docker compose down" removes if docker compose has made it'
-    return {
-        int(port): f"on {host} by {program}{made if program.startswith('container ') else ''}"
-        for host, port, program in listeners
-        if int(port) not in own
-    }
 
 
 def _published(stored: t.Sequence[t.Mapping[str, t.Any]], name: str) -> dict[int, str]:
@@ -189,9 +168,12 @@ def plan(
     commands = {text for service in model["services"] for text in source.commands(service).values()}
     taken = {port for proxy in fronts for _address, port in _https.ports(proxy)}
     own, machines = (
-        _own_ports(stored, model["name"]),
+        _service_units.ports_of(stored, model["name"]),
         _data.said(gathered or {}, cluster.group(host.values["fleet_group"])),
     )
+    listening = {
+        port: _service_ports.holder(on) for port, on in _service_ports.listeners(machines).items() if port not in own
+    }
     project = Project(model, compose.folder, known, compose.filled(commands, model["name"], source.env_files), given)
     imported = services.read(
         project,
@@ -200,7 +182,7 @@ def plan(
             images or {},
             _settled(stored),
             taken,
-            {**_listening(machines, own), **_published(stored, model["name"])},
+            {**listening, **_published(stored, model["name"])},
             {entry.service for proxy in fronts for entry in proxy.listen},
             _mounted(stored, model["name"]),
             set().union(*machines.values()) if machines and all(machines.values()) else None,

@@ -10,7 +10,7 @@ import dataclasses
 import typing as t
 
 from ...module_utils._unit.records import FILES
-from .._service import changes, data, problems, units
+from .._service import changes, data, ports, problems, units
 from .hosts import Cluster, Controller, Host
 
 Record = t.Mapping[str, t.Any]
@@ -58,6 +58,16 @@ def _in_the_way(needed: t.Collection[str], machines: Said) -> list[str]:
         for host, lines in machines.items()
         for words in _told(lines, "container")
         if (taken := [word for word in words if word in needed])
+    ]
+
+
+def _ports_in_use(needed: t.Iterable[tuple[str, int, int]], machines: Said, count: int) -> list[str]:
+    """Sentences about ports that are free on too few of so many machines."""
+    listeners = ports.listeners(machines)
+    return [
+        f"{who} needs port {port}, which is taken {ports.holder(listeners[port])}: free it, or use another port"
+        for who, port, least in needed
+        if port in listeners and count - len(listeners[port]) < least
     ]
 
 
@@ -124,11 +134,22 @@ def plan(
         return Plan(wanted.problems)
     last = [file for file in wanted.files if file["name"] in wanted.certificates["replaced"]]
     first = [file for file in wanted.files if file not in last]
-    look = not asked and bool(wanted.volumes or wanted.containers or wanted.sites)
+    count = len({*machines, *cluster.group(values["fleet_group"])})
+    needed = ports.needed(services, proxies, count)
+    # A clash with another deployment's proxy is among the problems already.
+    known = units.ports_of(stored, group) if needed else set()
+    known.update(port for proxy in units.proxies_of_others(stored, group) for port in ports.answering(*proxy))
+    needed = [need for need in needed if need[1] not in known]
+    look = not asked and bool(wanted.volumes or wanted.containers or wanted.sites or needed)
     environment_files = any(service.environment_files for service in services)
     return dataclasses.replace(
         Plan(**vars(wanted)),
-        problems=wanted.problems + _in_the_way(wanted.containers, machines) + _without_address(wanted.sites, machines),
+        problems=[
+            *wanted.problems,
+            *_in_the_way(wanted.containers, machines),
+            *_ports_in_use(needed, machines, count),
+            *_without_address(wanted.sites, machines),
+        ],
         files=first,
         file_groups=sorted({*wanted.file_groups, *([f"{group}/"] if wanted.files else [])}),
         group=group,

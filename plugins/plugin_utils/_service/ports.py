@@ -107,6 +107,34 @@ def taken(
     return _clashes(itertools.product(here, [_ports_of_unit(*other) for other in others]))
 
 
+def listeners(machines: t.Mapping[str, t.Sequence[str]]) -> dict[int, dict[str, str]]:
+    """The program that listens on a TCP port, by port and host, from the lines of C(machine.sh) by host."""
+    programs: dict[int, dict[str, str]] = {}
+    for host, lines in machines.items():
+        for port, _blank, program in (line.partition(" ") for line in lines if re.match("[0-9]+ ", line)):
+            programs.setdefault(int(port), {})[host] = program
+    return programs
+
+
+def holder(programs: t.Mapping[str, str]) -> str:
+    """Where and by what a port is taken, for the first of several hosts."""
+    host, program = min(programs.items())
+    made = ', which "docker compose down" removes if docker compose has made it'
+    return f"on {host} by {program}{made if program.startswith('container ') else ''}"
+
+
+def needed(services: t.Sequence[Service], proxies: t.Sequence[Proxy], machines: int) -> list[tuple[str, int, int]]:
+    """Who needs which TCP port on all addresses, and on how many of so many machines at least."""
+    takers = [(_ports_of(one), one.replicas or 1) for one in services]
+    takers += [(_ports_of_proxy(one), 1) for one in proxies]
+    return [
+        (taker.who, int(port), (1 if taker.metadata else machines) if taker.everywhere else replicas)
+        for taker, replicas in takers
+        for address, port, protocol in sorted(taker.ports)
+        if not address and protocol == "tcp"
+    ]
+
+
 def _clashes(pairs: t.Iterable[tuple[_Ports, _Ports]]) -> list[str]:
     return [
         f"port {port} of the machines is wanted by {one.who} and by {other.who}, which may have to share a machine:"

@@ -173,3 +173,10 @@ def proxies_of_others(
         for unit in stored
         if f"[{_proxy.TEMPLATE_SECTION}]" in unit["content"] and (owner := owner_of(unit)) != group
     ]
+
+
+def ports_of(stored: t.Iterable[t.Mapping[str, t.Any]], group: str) -> set[int]:
+    """Ports that a deployment has already, of its proxies or of containers."""
+    own = [_turns.options_of(unit["content"]) for unit in stored if owner_of(unit) == group]
+    held = _turns.held_by(*(option.value for options in own for option in options))
+    return {int(thing.partition(" ")[2]) for thing in held if thing.startswith("port ")}

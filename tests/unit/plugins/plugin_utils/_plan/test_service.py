@@ -160,3 +160,23 @@ def test_quadlets_are_started_or_destroyed_and_all_that_is_wrong_is_told(tmp_pat
     for folder in ("", "file"):
         problems = decided(folder, "gone", check_mode=True).problems
         assert [problem.split()[0] for problem in problems] == ["quadlets", "quadlets_state", "--check"]
+
+
+def test_a_port_has_to_be_free_on_as_many_machines_as_need_it() -> None:
+    machines = {"core-01": [ID, "8000 docker-proxy", "8000 container own"], "core-02": [ID, "22 sshd"]}
+    proxies = {"service_proxies": [{"name": "front", "listen": [{"service": "web", "port": 8000}]}]}
+    (problem,) = planned([WEB], proxies, machines=machines).problems
+    assert problem.startswith("proxy front needs port 8000, which is taken on core-01 by container own")
+    published = {**WEB, "ports": ["8000:80"]}
+    assert planned([published], machines=machines).problems == []
+    (problem,) = planned([{**published, "replicas": 2}], machines=machines).problems
+    assert problem.startswith("service web needs port 8000, which is taken on core-01")
+
+
+def test_machines_are_asked_for_a_new_port_and_not_for_one_that_the_deployment_has() -> None:
+    def front(port: int) -> dict[str, t.Any]:
+        return {"service_proxies": [{"name": "front", "listen": [{"service": "web", "port": port}]}]}
+
+    before = stored(planned([WEB], front(8000)))
+    assert [planned([WEB], front(port), stored=before).look for port in (8000, 8001)] == [False, True]
+    assert planned([WEB], front(8000), stored=before, machines={"core-01": [ID, "8000 haproxy"]}).problems == []
