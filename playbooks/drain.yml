@@ -12,6 +12,7 @@
         about: drain
         given:
           hosts: "{{ drain_hosts | default('') }}"
+          timeout: "{{ drain_timeout | default(0) }}"
       register: __drain
       run_once: true
 

@@ -1,6 +1,6 @@
 ---
 # Matches the members to the inventory: new hosts join one by one. A member that has left the group is removed when
-# it is named: -e '{"etcd_scale_remove": ["core-05"]}'.
+# it is named: -e etcd_scale_remove=core-05 (several with commas).
 - name: Grow or shrink etcd
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false

@@ -119,8 +119,12 @@
 
     - name: Report
       ansible.builtin.debug:
-        msg: "{{ lookup('ansible.builtin.template', 'status.txt.j2') }}"
+        msg: "{{ __status_text if __status_format == 'yaml' else __status_text.splitlines() }}"
       run_once: true
+      vars:
+        __status_text: "{{ lookup('ansible.builtin.template', 'status.txt.j2') }}"
+        # JSON, which is Ansible's default, shows a text on one line.
+        __status_format: "{{ lookup('ansible.builtin.config', 'result_format', plugin_type='callback', plugin_name='default') }}"
 
     - name: Fail if something is wrong
       ansible.builtin.fail:

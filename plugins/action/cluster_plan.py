@@ -13,6 +13,7 @@ import typing as t
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils import _cache
+from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight
 from ..plugin_utils._plan.etcd_programs import Release
 from ..plugin_utils._plan.hosts import Cluster, Host
@@ -119,7 +120,8 @@ class ActionModule(ActionBase):
             check_mode=check_mode,
             ordered=action._task.get_play().order in (None, "inventory"),
         )
-        disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode, compiled=_cache.templates())
+        # A play that is refused leaves no passwords behind.
+        disk = controller.Disk(variables.get("playbook_dir", "."), keep=False, compiled=_cache.templates())
         current = "" if asked["by_group"] else variables["inventory_hostname"]
         # ansible-core 2.18 makes "" of a template that gives none
         only = [name for name in asked["only"] or () if name] or None
@@ -136,6 +138,8 @@ class ActionModule(ActionBase):
                     mirrors[wanted.url] = not warnings
                 options = dataclasses.replace(options, obtainable=mirrors[wanted.url])
                 plan = cluster.plan(hosts, disk, asked["roles"], current, options)
+            if not check_mode and not (plan.problems and asked["refuse"]) and disk.commit():
+                plan = cluster.plan(hosts, disk, asked["roles"], current, options)
             if asked["by_group"] and asked["refuse"] and not plan.problems:
                 self._write_way(hosts, disk, variables["hostvars"], variables["inventory_hostname"])
         except (OSError, ValueError) as error:
@@ -143,14 +147,15 @@ class ActionModule(ActionBase):
         if plan.problems and asked["refuse"]:
             return {"failed": True, "msg": preflight.refusal(plan.problems, begun="__flotilla_plan" in variables)}
         # among the files of services are passwords
-        return {
-            "changed": False,
-            "warnings": warnings + plan.warnings if asked["refuse"] else [],
-            "advice": plan.warnings,
-            "hosts": {name: dataclasses.asdict(host) for name, host in plan.hosts.items()},
-            "users": dataclasses.asdict(plan.users) if plan.users else None,
-            "users_later": plan.users_later,
-            "steps": plan.steps,
-            "mirrors": mirrors,
-            "_ansible_no_log": True,
-        }
+        return hidden(
+            {
+                "changed": False,
+                "warnings": warnings + plan.warnings if asked["refuse"] else [],
+                "advice": plan.warnings,
+                "hosts": {name: dataclasses.asdict(host) for name, host in plan.hosts.items()},
+                "users": dataclasses.asdict(plan.users) if plan.users else None,
+                "users_later": plan.users_later,
+                "steps": plan.steps,
+                "mirrors": mirrors,
+            }
+        )

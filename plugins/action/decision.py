@@ -13,6 +13,7 @@ import typing as t
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils import _variables
+from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import controller, preflight
 from ..plugin_utils._plan.hosts import Cluster, Host
 
@@ -87,4 +88,4 @@ class ActionModule(ActionBase):
         if problems and asked["refuse"]:
             return {"failed": True, "msg": preflight.refusal(problems, begun="__flotilla_plan" in variables)}
         # among the files of services are secrets
-        return {"changed": False, **dataclasses.asdict(plan), "problems": problems, "_ansible_no_log": True}
+        return hidden({"changed": False, **dataclasses.asdict(plan), "problems": problems})

@@ -12,8 +12,9 @@ import typing as t
 from ansible.module_utils.parsing.convert_bool import boolean
 
 from ..plugin_utils._cache import CachedAction
+from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import look
-from ..plugin_utils._variables import ROLES, defaults, read
+from ..plugin_utils._variables import ROLES, defaults, misspelt, read
 
 # Ansible imports this before it forks a worker for each host, so the files are parsed once.
 for _role in ROLES:
@@ -31,7 +32,7 @@ class ActionModule(CachedAction):
         action: t.Any = self  # ansible-core's plugins have no annotations
         arguments = dict(self._task.args)
         if results := arguments.pop("installed", None):
-            return {**look.with_installed((task_vars or {})["__flotilla_look"], results), "_ansible_no_log": True}
+            return hidden(look.with_installed((task_vars or {})["__flotilla_look"], results))
         assumed, role = arguments.pop("assumed", None), arguments.pop("role", "")
         if not boolean(arguments.pop("settings", False)):
             return {**super().run(tmp, task_vars), **action._execute_module(module_args=arguments, task_vars=task_vars)}
@@ -53,11 +54,13 @@ class ActionModule(CachedAction):
         else:
             result = {"changed": False, "host": {**look.NEW, **assumed}}
         # among the values are passwords
-        return {
-            **result,
-            "answered_at": time.time(),
-            "settings": values,
-            "errors": errors,
-            "role": role,
-            "_ansible_no_log": True,
-        }
+        return hidden(
+            {
+                **result,
+                "warnings": [*result.get("warnings", ()), *misspelt(task_vars or {})],
+                "answered_at": time.time(),
+                "settings": values,
+                "errors": errors,
+                "role": role,
+            }
+        )

@@ -40,7 +40,10 @@ except ImportError:
 if t.TYPE_CHECKING:
     from ansible.module_utils.basic import AnsibleModule
 
-MISSING = "python3-requests is not installed on this host: run site.yml or role bootstrap, which install it"
+MISSING = (
+    "python3-requests is not installed on this host: run site.yml or role bootstrap, which install it; on the"
+    " controller, run 'pip install requests' for Ansible's Python"
+)
 
 _MEGABYTE = 1_000_000
 # 45 bytes of answer are enough to tell a proxy's page from a truncated reply
@@ -53,12 +56,16 @@ _SOCKET_ROOT = "http+unix://localhost"
 def require_requests(module: AnsibleModule) -> None:
     """Ends the module with one sentence where C(requests) is missing."""
     if REQUESTS_ERROR is not None:
-        module.fail_json(msg=f"{missing_required_lib('requests')} {MISSING}", exception=REQUESTS_ERROR)
+        module.fail_json(msg=f"{missing_required_lib('requests')}. {MISSING}", exception=REQUESTS_ERROR)
 
 
-def answer(module: AnsibleModule, work: t.Callable[[], dict[str, t.Any]]) -> t.NoReturn:
-    """Ends a module with the result of its work, or with the one sentence that says why there is none."""
-    require_requests(module)
+def answer(module: AnsibleModule, work: t.Callable[[], dict[str, t.Any]], online: bool = True) -> t.NoReturn:
+    """Ends a module with the result of its work, or with the one sentence that says why there is none.
+
+    :param online: whether the work needs C(requests)
+    """
+    if online:
+        require_requests(module)
     try:
         result = work()
     except ClusterError as error:

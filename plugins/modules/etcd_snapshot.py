@@ -217,7 +217,7 @@ def main() -> None:
         required_if=[("state", "restored", ("data_dir", "name", "initial_cluster", "token"))],
         supports_check_mode=True,
     )
-    answer(module, lambda: run(module))
+    answer(module, lambda: run(module), online=module.params["state"] == "saved")
 
 
 if __name__ == "__main__":

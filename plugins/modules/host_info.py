@@ -108,6 +108,11 @@ host:
     python:
       description: Version of the Python that runs modules.
       type: str
+    python_lacks:
+      description:
+        - Those of C(cryptography) and C(requests) that this Python lacks, unless it is the distribution's.
+      type: list
+      elements: str
     machine_id:
       description: Content of C(/etc/machine-id); can be empty.
       type: str

@@ -43,6 +43,8 @@ LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 TYPE = re.compile(r"<class '(?:\w+\.)*(?:_AnsibleTagged)?(\w+)'>|_AnsibleTagged(\w+)")
 #: A default that is a path below the value of another variable.
 BELOW = re.compile(r"\{\{ (\w+)(?: \| default\('[^']*'\))? \}\}([^{]*)")
+#: Types whose values are no secrets, in the user's words.
+SCALARS = {"int": "a whole number", "float": "a number", "bool": "true or false"}
 PROSE = ("description", "short_description", "version_added", "default", "required")
 
 Values = t.Mapping[str, t.Any]
@@ -110,6 +112,10 @@ def validated(options: Values, values: Values) -> tuple[dict[str, t.Any], list[s
         result = ArgumentSpecValidator({name: option}).validate({name: value})
         problems = [plain_types(str(message)) for message in result.error_messages]
         typed = result.validated_parameters.get(name)
+        if problems and "choices" not in option and option.get("type") in SCALARS:
+            problems = [f"{name} is {json.dumps(value, default=str)}: give {SCALARS[option['type']]}"]
+        if not problems and name.endswith("_port") and isinstance(typed, int) and typed > 65535:
+            problems.append(f"{name} is {typed}: ports end at 65535")
         if not problems and option.get("type") in ("int", "float") and typed is not None and typed < 0:
             problems.append(f"{name} is {typed}: must be 0 or greater")
         if not problems and name in ON_HOSTS and typed and not typed.startswith("/"):
@@ -176,7 +182,7 @@ def _number(name: str, kind: str, given: t.Any) -> float:
         number = float(given)
         if not isinstance(given, bool) and math.isfinite(number) and (kind == "float" or number.is_integer()):
             return number if kind == "float" else int(number)
-    raise ValueError(f"{name} is {json.dumps(given, default=str)}: give a {'whole ' if kind == 'int' else ''}number")
+    raise ValueError(f"{name} is {json.dumps(given, default=str)}: give {SCALARS[kind]}")
 
 
 def _list(name: str, kind: str, given: t.Any) -> list[t.Any]:
@@ -207,6 +213,17 @@ def _strange_key(value: t.Any) -> t.Any:
         return odd[0] if odd else _strange_key(list(value.values()))
     inner = map(_strange_key, value) if isinstance(value, list) else ()
     return next((key for key in inner if key is not None), None)
+
+
+def misspelt(names: t.Iterable[str]) -> list[str]:
+    """Sentences about variables that no role reads, but that are nearly called as one of theirs."""
+    known = {*MORE, *(name for role in ROLES for name in defaults(role))}
+    unknown = sorted(name for name in names if name.partition("_")[0] in ROLES and name not in known)
+    return [
+        f"{name} is not a variable of flotilla.cluster: did you mean {near}?"
+        for name in unknown
+        for near in difflib.get_close_matches(name, known, 1, 0.93)
+    ]
 
 
 def _plain(value: t.Any) -> bool:

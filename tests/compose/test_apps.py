@@ -197,7 +197,7 @@ def test_what_docker_refuses_leaves_all_as_it_is(machines: Machines) -> None:
     assert f"services.web.ports: port 22 is taken on {machines.hosts[0]} by sshd: free it, or" in said
     taken = ", ports: [{target: 80, published: 22, mode: host}]"
     said = deploy(taken, fails=True)
-    assert re.search("refused-web@1.service was not started: docker: .* address already in use", said)
+    assert re.search("refused-web@1.service was not started on machine c-0.: docker: .* address already in use", said)
     assert "refused" not in machines.on(machines.hosts[0], "fleetctl list-unit-files")
     deploy()
     before = machines.containers(*machines.hosts)

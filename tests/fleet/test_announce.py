@@ -389,7 +389,9 @@ def test_a_container_whose_check_has_passed_before_the_engine_has_run_it() -> No
     starting = {**changed(State={"Health": {"Status": "starting"}}), "Id": "ab12"}
     assert whereabouts(starting, 80, {"ab12"}) == Place("", 8085)
     assert whereabouts(starting, 80, {"ab11"}) == "the container is starting"
-    assert isinstance(whereabouts({**starting, **changed(State={"Health": {"Status": "unhealthy"}})}, 80, {"ab12"}), str)
+    assert isinstance(
+        whereabouts({**starting, **changed(State={"Health": {"Status": "unhealthy"}})}, 80, {"ab12"}), str
+    )
 
 
 class FakeEngine(socketserver.ThreadingMixIn, socketserver.UnixStreamServer):

@@ -117,6 +117,27 @@ def test_status_is_told(run: Run) -> None:
     assert "rel-01" in run.play("status.yml")
 
 
+def test_status_has_lines_in_ansibles_default_format(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("ANSIBLE_CALLBACK_RESULT_FORMAT", "json")
+    assert '\n        "etcd",\n' in Lab.play(run, "status.yml", tree=run.installed)
+
+
+def test_a_controller_without_the_authorities_is_refused_and_makes_none(run: Run) -> None:
+    lost = run.folder / "lost"
+    said = run.play("site.yml", pki_directory=str(lost), fleet_metdata={}, fails=True)
+    assert "Nothing was changed. Preflight failed" in said
+    assert " ".join(said.split()).count("did you mean fleet_metadata") == 1
+    assert not lost.exists()
+
+
+def test_a_backup_is_verified_on_a_controller_without_requests(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    (run.folder / "bare").mkdir()
+    (run.folder / "bare/requests.py").write_text("raise ImportError('not installed')")
+    monkeypatch.setenv("PYTHONPATH", str(run.folder / "bare"), prepend=os.pathsep)
+    run.play("etcd_backup.yml", etcd_backup_fetch_to=str(run.folder / "bare"))
+    assert len(list(run.folder.glob("bare/*.snapshot"))) == 1
+
+
 def test_modules_are_packed_and_compiled_once_until_a_source_changes(run: Run) -> None:
     def packs() -> bool:
         said = Lab.play(run, "site.yml", more=["-vvvvv"], tree=run.installed, docker_registries=[REGISTRY])

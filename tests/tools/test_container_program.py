@@ -325,7 +325,7 @@ def test_it_is_ready_when_it_is_healthy_and_a_late_one_is_told_of_once(engine: E
     late = state("running", health="unhealthy", said="connection refused\n")
     engine.looks(state("running", health="starting"), late, late, state("running", health="healthy"), state("exited"))
     status, _out, said = engine.run("web-1", "healthy", "image")
-    reason = "is not healthy yet; its last check said: 1 connection refused"
+    reason = "is not healthy yet; its check exits with 1: connection refused"
     assert (status, said) == (0, f"container web-1: {reason}\n")
     assert engine.ready() == f"ERRNO=0\nSTATUS=the container {reason}"
     assert engine.ready() == "READY=1\nERRNO=0\nSTATUS=container is healthy"
@@ -335,7 +335,7 @@ def test_who_waits_for_one_that_stays_unhealthy_hears_why(engine: Engine) -> Non
     late = state("running", health="unhealthy", said="connection refused\n")
     engine.looks(*[late] * 8, state("running", health="healthy"), state("exited"))
     assert engine.run("web-1", "healthy", "image")[0] == 0
-    reason = "the container is not healthy yet; its last check said: 1 connection refused"
+    reason = "the container is not healthy yet; its check exits with 1: connection refused"
     assert engine.ready() == f"ERRNO=0\nSTATUS={reason}"
     assert engine.ready() == f"ERRNO=5\nSTATUS={reason}"
     assert engine.ready() == "READY=1\nERRNO=0\nSTATUS=container is healthy"
@@ -536,7 +536,7 @@ def test_a_version_whose_checks_fail_goes_at_once_and_the_old_one_was_never_stop
     engine.looks(state("running", health="starting"), state("running", health="unhealthy", said="no answer"))
     status, _out, said = engine.run("--update", "beside", "7")
     assert status == 1
-    reason = "is not healthy yet; its last check said: 1 no answer"
+    reason = "is not healthy yet; its check exits with 1: no answer"
     assert reason in said
     assert engine.ready() == f"ERRNO=0\nSTATUS=the new version {reason}"
     assert "the old one still runs" in said

@@ -127,6 +127,6 @@ def test_a_first_version_that_never_gets_healthy_ends_the_play_with_its_reason(
     sick = {**SERVICE, "name": "sick", "command": ["sleep", "1000000"], "health": health}
     begun = time.monotonic()
     refused = deploy(cluster, tmp_path, "sick", sick, fails=True)
-    assert "the container is not healthy yet; its last check said: 1 no stock" in refused.output
+    assert "the container is not healthy yet; its check exits with 1: no stock" in refused.output
     assert time.monotonic() - begun < 120
     deploy(cluster, tmp_path, "sick")

@@ -393,7 +393,10 @@ def _is_over(client: FleetClient, action: Action, step: Progress, left: float | 
 
 
 def _told(client: FleetClient, steps: t.Collection[Progress]) -> str:
-    texts = (step.text.rstrip(".") + (f" on machine {step.machine}" if step.machine else "") for step in steps)
+    texts = []
+    for step in steps:
+        what, colon, why = step.text.rstrip(".").partition(": ")
+        texts.append(f"{what}{f' on machine {step.machine}' if step.machine else ''}{colon}{why}")
     return _with_names(client, "; ".join(texts), 1000 * len(steps))
 
 

@@ -10,8 +10,10 @@ the rest is read. The parsers are pure, so that tests can feed them files of oth
 
 from __future__ import annotations
 
+import importlib.util
 import os
 import re
+import site
 import socket
 import struct
 import subprocess
@@ -411,6 +413,13 @@ def read_client_address() -> str:
     return client_address(environment)
 
 
+def read_unreachable_libraries() -> list[str]:
+    """Libraries that modules need, and that this Python lacks and would not get from the distribution's packages."""
+    if any(folder.startswith("/usr/lib") for folder in site.getsitepackages()):
+        return []
+    return [name for name in ("cryptography", "requests") if importlib.util.find_spec(name) is None]
+
+
 def read_path(path: str) -> dict[str, str]:
     """What is at a path: its kind, one of absent, file, directory, other, the beginning of a file's text, and where a
     symbolic link points."""
@@ -452,6 +461,7 @@ def read_host(
         "package_format": package_format(release),
         "arch": os.uname().machine,
         "python": ".".join(str(part) for part in sys.version_info[:3]),
+        "python_lacks": read_unreachable_libraries(),
         "machine_id": _read("/etc/machine-id").strip(),
         "boot_id": _read("/proc/sys/kernel/random/boot_id").strip(),
         "hostname": os.uname().nodename,

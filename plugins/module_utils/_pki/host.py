@@ -287,9 +287,9 @@ def _refuse_stranger(
         return  # what cannot be read protects nothing
     if not trusted & {_pki.public_bytes(item) for item in bundle}:
         raise PkiError(
-            f"{path} on this host is another authority {name} than the controller's. If revoke.yml has shut it"
-            " out, install the machine again. Otherwise restore the"
-            " directory of authorities that this cluster was made with, or allow the replacement"
+            f"{path} on this host is another authority {name} than the controller's. Point pki_directory at the CAs"
+            " that this cluster was made with. If revoke.yml has shut the machine out, install it again."
+            " Or allow the replacement"
             " (replace_authorities, in role pki pki_replace_authorities) and accept that members do"
             " not trust one another until all have it"
         )

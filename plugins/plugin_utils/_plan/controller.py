@@ -141,6 +141,15 @@ class Disk:
             self._passwords[path] = kept(path, self._keep)
         return self._passwords[path]
 
+    def commit(self) -> bool:
+        """Keeps the passwords made so far, and all that is written from now on. Raises as M(password) does.
+
+        :returns: whether another play was faster with a password, so that decisions have to be made again
+        """
+        self._keep, used = True, self._passwords
+        self._passwords = {path: kept(path, True) if path.exists() else _made(path, new) for path, new in used.items()}
+        return self._passwords != used
+
     def host_keys(self, host: str, path: str) -> str:
         """The lines of a file of known hosts that are about a host. Raises OSError without ssh-keygen."""
         done = subprocess.run(["ssh-keygen", "-F", host, "-f", path], capture_output=True, text=True, check=False)

@@ -10,6 +10,7 @@ import dataclasses
 import json
 import typing as t
 
+from .._variables import validated
 from .hosts import Cluster, Controller, Host, Values, address
 
 
@@ -22,13 +23,21 @@ class Plan:
 
 
 def plan(
-    _host: Host, cluster: Cluster, _controller: Controller, hosts: t.Any, machines: t.Sequence[Values] | None = None
+    _host: Host,
+    cluster: Cluster,
+    _controller: Controller,
+    hosts: t.Any,
+    machines: t.Sequence[Values] | None = None,
+    timeout: t.Any = 0,
 ) -> Plan:
     """Decide for all hosts.
 
     :arg hosts: C(drain_hosts), a list or names with commas
     :arg machines: those of the fleet, of which one has to stay in use; None where that does not matter
+    :arg timeout: C(drain_timeout)
     """
+    if wrong := validated({"drain_timeout": {"type": "float"}}, {"drain_timeout": timeout})[1]:
+        return Plan(wrong, [])
     names = [str(name).strip() for name in (hosts if isinstance(hosts, list) else str(hosts).split(","))]
     chosen = [name for name in names if name]
     if not chosen or not set(chosen) <= set(cluster.playing):

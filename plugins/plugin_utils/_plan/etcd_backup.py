@@ -26,6 +26,8 @@ def plan(host: Host, cluster: Cluster, controller: Controller, gathered: Values,
     :arg time: the present one, as it stands in names
     :arg before: the version that members are about to get
     """
+    if wrong := [text for text in host.errors.get("etcd", ()) if text.startswith("etcd_backup_")]:
+        return Plan(wrong, "", "")
     reached = [name for name in cluster.playing if not gathered[name]["__etcd_reached"].get("unreachable")]
     if not reached:
         return Plan([f"none of {', '.join(cluster.playing)} can be reached: see above for why"], "", "")

@@ -23,13 +23,16 @@ class Plan:
 
     :ivar first: members that leave before any host joins: they do not answer, and only a whole cluster takes new ones
     :ivar join: hosts of the group that have no vote yet
+    :ivar remove: members that leave when all have joined
     :ivar stop: hosts outside of the group whose member leaves, or has left
     :ivar services: what these hosts lose, as M(flotilla.cluster.host_service) takes it
     """
 
     problems: list[str]
+    warnings: list[str]
     first: list[str]
     join: list[str]
+    remove: list[str]
     stop: list[str]
     services: list[dict[str, t.Any]]
 
@@ -69,10 +72,18 @@ def plan(
     voting = {url for item in running if item["joined"] and not item["learner"] for url in item["peer_urls"]}
     leaving = [item for item in running if item["joined"] and item["name"] in remove]
     left = {url for item in leaving for url in item["peer_urls"]}
+    names = sorted(item["name"] for item in running if item["joined"])
     return Plan(
         problems=list(problems_of(members, running, port, remove, group)),
+        # no problem: a run before this one may have removed it
+        warnings=[
+            f"etcd_scale_remove names {name}, which is not a member; the members are {', '.join(names)}"
+            for name in remove
+            if name not in names
+        ],
         first=[item["name"] for item in leaving if not item["version"]],
         join=[member["host"] for member in members if peer_url(member, port) not in voting],
+        remove=remove,
         # the name is all that is left of one that a run which was killed has removed
         stop=[other["host"] for other in others if other["host"] in remove or peer_url(other, port) in left],
         services=[

@@ -51,7 +51,7 @@ def strangers(
         if item["joined"] and item["name"] not in [*names, *remove]:
             yield (
                 f"{item['name']} is a member and not in the group {group}: put it back into the group, or remove it"
-                f""" with etcd_scale.yml -e '{{"etcd_scale_remove": ["{item["name"]}"]}}'"""
+                f" with etcd_scale.yml -e etcd_scale_remove={item['name']}"
             )
 
 

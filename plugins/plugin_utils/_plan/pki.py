@@ -25,6 +25,8 @@ LONGEST_DAYS = 365
 LASTING = ("docker-ca",)
 #: Authorities that members of etcd sign for by default.
 OF_CLUSTER = ("etcd-peer-ca", "etcd-client-ca", "fleet-api-ca")
+#: The one that every host of a cluster trusts.
+OF_ALL_HOSTS = "etcd-client-ca"
 #: BasicConstraints of an authority that may have none below it, as all had before machines renewed certificates.
 CHILDLESS = bytes.fromhex("30060101ff020100")
 #: When a certificate begins and ends. Years from 2050 on have four digits.
@@ -75,6 +77,17 @@ def key_problems(keys: t.Iterable[str], encrypted: bool, directory: str) -> t.It
         yield (
             f"pki_ca_passphrase is set, but keys in {directory} are not encrypted: encrypt each with"
             ' "openssl pkey -in KEY -aes256 -out KEY.new" and rename it'
+        )
+
+
+def lost_problems(host: Host, settings: Pki, controller: Controller) -> t.Iterator[str]:
+    """A host of a cluster whose authorities the controller does not have, and would make anew."""
+    has_any = any(controller.text(f"{settings.directory}/{OF_ALL_HOSTS}.{suffix}") for suffix in ("crt", "key"))
+    if host.path("pki_authority")["kind"] == "file" and not has_any and not settings.replace_authorities:
+        yield (
+            f"already in a cluster, but pki_directory ({settings.directory}) does not have that cluster's CAs: restore"
+            " the folder from your backup, or set pki_directory to where it is. To start over and lose all data, run"
+            " reset.yml first"
         )
 
 
@@ -288,7 +301,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
     # one that is to be renewed is as good as missing
     texts |= {name: "" for name in authorities if keys[name] and is_ending(texts[name], host.answered_at)}
     # A host has one timer, which is the cluster's: certificates that a play makes beside those leave it alone.
-    beside = "etcd-client-ca" not in authorities
+    beside = OF_ALL_HOSTS not in authorities
     by_machines = members and settings.renewal == "machines" and not beside
     renewable = [one for one in authorities if one not in LASTING and by_machines]
     old = [name for name in renewable if not may_delegate(texts[name])]
@@ -333,6 +346,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
             *day_problems(settings.days, renew_days, settings.ca_days),
             *([] if own else [unknown]),
             *authority_problems(certificates, authorities),
+            *([] if beside else lost_problems(host, settings, controller)),
             *key_problems(filter(None, keys.values()), settings.ca_passphrase != "", settings.directory),
         ],
         packages=settings.packages,

@@ -22,6 +22,8 @@ Problem = tuple[str, str]  # host, sentence
 LABEL = re.compile(r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", re.IGNORECASE)
 # the lowest on which the modules run
 PYTHON = "3.9"
+#: What the modules of a role import on hosts.
+LIBRARIES = {"pki": "cryptography", "etcd": "requests", "fleet": "requests"}
 MACHINE_ID = re.compile(r"^[0-9a-f]{32}$")
 
 
@@ -56,6 +58,16 @@ def python_problems(host: Host, lowest: str) -> t.Iterator[str]:
         yield (
             f"Python is {host.facts['python']}, but modules need {lowest} or newer;"
             " point ansible_python_interpreter at a newer one."
+        )
+
+
+def library_problems(host: Host, roles: t.Collection[str]) -> t.Iterator[str]:
+    """A Python of the user's own, which packages of the distribution do not reach."""
+    needed = {LIBRARIES.get(role) for role in roles}
+    if lacking := [name for name in host.facts.get("python_lacks", ()) if name in needed]:
+        yield (
+            f"ansible_python_interpreter is not the distribution's Python, and lacks {' and '.join(lacking)};"
+            f" set it to /usr/bin/python3, or run 'pip install {' '.join(lacking)}' for it."
         )
 
 
@@ -341,6 +353,7 @@ def problems(
         for host in hosts
         for sentence in _host_problems(host, cluster, addresses[host.name], systems, errors.get(host.name, ()))
     ]
+    of_hosts += [(host.name, sentence) for host in hosts for sentence in library_problems(host, roles)]
     of_hosts += other_etcd_problems(hosts, cluster.group(group))
     clocks = list(clock_problems(hosts, float(asked.clock_tolerance)))
     of_hosts += [problem for problem in clocks if not isinstance(problem, str)]

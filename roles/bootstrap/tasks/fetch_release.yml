@@ -24,10 +24,10 @@
   become: false
   throttle: 1
 
-- name: fetch_release | Verify the archive's checksum
+- name: fetch_release | Fail without an archive that has the right checksum
   ansible.builtin.fail:
     msg: >-
       cannot get an archive with the SHA-256 {{ bootstrap_release.sha256 }} at {{ bootstrap_release.url }}
       ({{ __bootstrap_fetched.msg }}): nothing was installed; correct {{ bootstrap_release.name }}_release_url or
-      {{ bootstrap_release.name }}_release_sha256
+      {{ bootstrap_release.name }}_release_sha256, or check that the controller can reach the mirror
   when: __bootstrap_fetched.state | default('') != 'file' or 'did not match' in __bootstrap_fetched.msg

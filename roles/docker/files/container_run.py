@@ -260,7 +260,7 @@ class Container:
                 break
             if health == "unhealthy" and time.monotonic() > again:
                 last = (state["Health"].get("Log") or [{}])[-1]
-                words = f"is not healthy yet; its last check said: {last.get('ExitCode')} {last.get('Output')}".strip()
+                words = f"is not healthy yet; its check exits with {last.get('ExitCode')}: {last.get('Output')}".strip()
                 if "/bin/sh" in words and ("exec failed" in words or "executable file" in words):  # docker, podman
                     words = "has no /bin/sh for its health check: give its command as a list of words (CMD)"
                 self.say(words)

@@ -44,7 +44,7 @@
       flotilla.cluster.etcd_member:
         name: "{{ item }}"
         state: absent
-      loop: "{{ etcd_scale_remove }}"
+      loop: "{{ __etcd_scaled.remove }}"
       run_once: true
 
     - name: scale | Find the removed hosts that are reachable

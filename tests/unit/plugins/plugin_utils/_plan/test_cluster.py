@@ -106,7 +106,7 @@ def test_what_is_wrong_comes_at_once():
     assert len(problems) == 4
     for part in (
         "core-02, core-03: they share the host name",
-        "core-01: argument 'etcd_client_port' is of type str",
+        'core-01: etcd_client_port is "many": give a whole number',
         "core-01, core-02: fleet_agent_ttl is 'soon'",
         "core-01: docker_registry_mirrors has 'x'",
     ):
@@ -127,7 +127,8 @@ def test_whatever_variables_are_set_to_ends_in_sentences(wrong):
     [
         ("fleet_metadata", ["rack"], "argument 'fleet_metadata' is of type list"),
         ("fleet_engine_reconcile_interval", -2, "fleet_engine_reconcile_interval is -2.0: must be 0 or greater"),
-        ("firewall_enabled", "enabled", "argument 'firewall_enabled' is of type str"),
+        ("firewall_enabled", "enabled", 'firewall_enabled is "enabled": give true or false'),
+        ("etcd_client_port", 99999, "etcd_client_port is 99999: ports end at 65535"),
         ("etcd_data_dir", "etcd", "etcd_data_dir is 'etcd': give an absolute path"),
         ("etcd_heartbeat_interval", 0, "etcd_heartbeat_interval is 0: give milliseconds"),
         ("docker_log_max_size", "ten", 'docker_log_max_size is "ten": give a number of bytes'),
@@ -324,7 +325,7 @@ def test_what_a_host_still_runs_of_a_group_that_it_has_left_is_told():
     hosts = dataclasses.replace(cluster(host(1, etcd_allow_even=True), member, machine), groups=groups)
     of_etcd, of_fleet = plans.plan(hosts, Memory(), ROLES).warnings
     assert of_etcd.startswith("core-02 is a member and not in the group etcd: put it back into the group, or")
-    assert """etcd_scale.yml -e '{"etcd_scale_remove": ["core-02"]}'""" in of_etcd
+    assert "etcd_scale.yml -e etcd_scale_remove=core-02" in of_etcd
     assert of_fleet.startswith("core-03 runs fleet and is not in the group machines: put it back")
     assert "systemctl disable --now fleet.socket fleet.service" in of_fleet
     # whoever runs a role on hosts of his choice needs no groups
@@ -376,3 +377,26 @@ def test_no_member_waits_for_one_whose_turn_comes_after_its_own():
     assert waits == [{"192.0.2.12"}, {"192.0.2.11"}, {"192.0.2.11", "192.0.2.12"}]
     shuffled = decided(dataclasses.replace(three(), forks=2, ordered=False)).values()
     assert not any(check["type"] == "tcp" for plan in shuffled for check in plan.services[0]["ready"])
+
+
+def test_hosts_of_a_cluster_whose_authorities_are_lost_are_refused():
+    seen = {"paths": {"pki_authority": {"kind": "file", "text": "-----BEGIN", "target": ""}}}
+    (problem,) = plans.plan(three(seen, pki_directory="/ca"), Memory(), ROLES).problems
+    assert problem.startswith("core-01, core-02, core-03: already in a cluster, but pki_directory (/ca) does not have")
+    with_key = Memory(**{"/ca/etcd-client-ca.key": "a key"})
+    assert plans.plan(three(seen, pki_directory="/ca"), with_key, ROLES).problems == []
+    assert plans.plan(three(seen, pki_replace_authorities=True), Memory(), ROLES).problems == []
+
+
+def test_a_python_of_the_user_has_to_have_the_libraries_of_the_roles_that_run():
+    hosts = three({"python_lacks": ["cryptography", "requests"]})
+    (problem,) = plans.plan(hosts, Memory(), ROLES).problems
+    assert "lacks cryptography and requests; set it to /usr/bin/python3" in problem
+    assert plans.plan(hosts, Memory(), ["bootstrap", "docker"], "core-01").problems == []
+
+
+def test_a_misspelt_variable_is_told_and_those_of_others_are_not():
+    names = ["fleet_metdata", "fleet_metadata", "fleet_group", "docker_users", "docker_edition", "etcd_replace_host"]
+    assert _variables.misspelt(names) == [
+        "fleet_metdata is not a variable of flotilla.cluster: did you mean fleet_metadata?"
+    ]

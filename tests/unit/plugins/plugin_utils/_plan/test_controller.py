@@ -86,3 +86,12 @@ def test_the_sum_of_a_file(tmp_path):
     disk = Disk(str(tmp_path), keep=False)
     assert disk.sha256("image") == "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
     assert disk.sha256("other") == ""
+
+
+def test_passwords_of_a_trial_are_kept_when_it_is_committed(tmp_path):
+    one, other = Disk(str(tmp_path), False), Disk(str(tmp_path), False)
+    first, second = one.password("users", "root"), other.password("users", "root")
+    assert not (tmp_path / "users").exists()
+    assert not one.commit()
+    assert other.commit(), "it has decided with a password that does not count"
+    assert (tmp_path / "users/root").read_text().strip() == other.password("users", "root") == first != second

@@ -172,3 +172,10 @@ def test_the_first_host_that_can_be_reached_saves_a_snapshot():
     assert backup() == etcd_backup.Plan([], "core-01", "blue-noon.snapshot")
     assert backup("core-01", before="3.7.1") == etcd_backup.Plan([], "core-02", "before-3.7.1-noon.snapshot")
     assert backup(*NAMES).problems == ["none of core-01, core-02, core-03 can be reached: see above for why"]
+
+
+def test_a_backup_is_refused_for_its_own_variables_only():
+    gathered = {name: {"__etcd_reached": {"ping": "pong"}} for name in NAMES}
+    variables = {"etcd_backup_keep": "many", "etcd_allow_even": "maybe"}
+    plan = decided(etcd_backup.plan, variables=variables, gathered=gathered, time="noon")
+    assert plan.problems == ['etcd_backup_keep is "many": give a whole number']

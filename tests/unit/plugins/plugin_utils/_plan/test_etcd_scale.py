@@ -10,9 +10,9 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import etcd
 from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
 
 
-def decided(group, running, remove=(), others=()):
+def decided(group, running, remove=None, others=()):
     """What becomes of a cluster whose inventory has hosts of these numbers in the group, and others."""
-    known = [planned.host(number, etcd_scale_remove=list(remove)) for number in (*group, *others)]
+    known = [planned.host(number, etcd_scale_remove=remove) for number in (*group, *others)]
     names = [one.name for one in known]
     groups = {"all": names, "etcd": names[: len(group)]}
     cluster = hosts.Cluster({one.name: one for one in known}, groups, names)
@@ -83,7 +83,7 @@ def test_hosts_on_which_etcd_stops():
     assert found.stop == ["core-02"]
     assert found.problems == [
         "core-03 is a member and not in the group etcd: put it back into the group, or remove it with"
-        """ etcd_scale.yml -e '{"etcd_scale_remove": ["core-03"]}'"""
+        " etcd_scale.yml -e etcd_scale_remove=core-03"
     ]
     # a run that was killed has removed it already
     assert decided([1], [member(1)], remove=["core-02"], others=[2]).stop == ["core-02"]
@@ -91,3 +91,10 @@ def test_hosts_on_which_etcd_stops():
 
 def test_nothing_is_decided_where_nobody_answers():
     assert decided(THREE, []).problems == ["no member of the cluster answers: bring it up with site.yml first"]
+
+
+def test_members_to_remove_may_have_commas_and_one_that_is_none_is_told():
+    plan = decided(THREE, [*RUNNING, member(4)], "core-04,core-07")
+    assert (plan.problems, plan.remove) == ([], ["core-04", "core-07"])
+    (warning,) = plan.warnings
+    assert warning.startswith("etcd_scale_remove names core-07, which is not a member; the members are core-01, ")

@@ -133,7 +133,7 @@ def test_nobody_joins_in_the_place_of_a_member_that_may_come_back():
     seen = {"core-03": host(members=[entry(1), entry(2), entry(4)])}
     assert decide(MEMBERS, seen, token="t")["problems"] == [
         "core-04 is a member and not in the group etcd: put it back into the group, or remove it with"
-        """ etcd_scale.yml -e '{"etcd_scale_remove": ["core-04"]}'"""
+        " etcd_scale.yml -e etcd_scale_remove=core-04"
     ]
     # that play has the new one join first
     assert decide(MEMBERS, seen, token="t", remove=["core-04"])["join"] == ["core-03"]

@@ -153,3 +153,8 @@ def test_the_demo_calls_machines_as_the_inventory_does():
 def test_a_failover_takes_two_machines():
     (problem,) = demo.plan(FIRST, cluster(FIRST), Memory(), MACHINES[:1], UNITS[:1]).problems
     assert problem.startswith("core-01 is the only machine")
+
+
+def test_a_drain_timeout_that_is_no_number():
+    plan = drain.plan(FIRST, THREE, Memory(), "core-01", timeout="soon")
+    assert plan == drain.Plan(['drain_timeout is "soon": give a number'], [])

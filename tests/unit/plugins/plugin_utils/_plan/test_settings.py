@@ -51,7 +51,7 @@ def test_what_is_wrong_is_named_and_counts_as_not_given():
     )
     assert (one.values["etcd_client_port"], one.values["docker_restart"]) == (2379, "auto")
     for role, parts in {
-        "etcd": ["'etcd_client_port' is of type str", "etcd_name cannot be templated: "],
+        "etcd": [": give a whole number", "etcd_name cannot be templated: "],
         "docker": ["docker_restart must be one of: auto, defer, never, got: soon", "missing required arguments: name"],
     }.items():
         assert len(one.errors[role]) == len(parts)
