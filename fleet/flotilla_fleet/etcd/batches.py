@@ -28,11 +28,14 @@ async def follow(client: Etcd, prefix: str, revision: int) -> AsyncIterator[tupl
 
     Ends with :class:`Compacted`, or with :class:`ForeignCluster` when it is another etcd or an older state of it.
     """
-    delay, broken = 0.2, False
+    delay, broken, generation = 0.2, False, client.cluster.generation
     while True:
         try:
             if broken:
                 await client.confirm()
+            # A restored etcd would take the revision, and say nothing until it has come as far again.
+            if client.cluster.generation != generation:
+                raise e.ForeignCluster(f"another registry was accepted since revision {revision} of {prefix}")
             broken = True
             async for batch in client.watch(prefix, revision):
                 delay = 0.2

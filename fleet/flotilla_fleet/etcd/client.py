@@ -106,6 +106,8 @@ class Cluster:
     """The highest revision seen; an answer below it is an error."""
     refusal: str = ""
     """Why nothing may be asked at all but to renew leases, or "". Only an operator takes it back."""
+    generation: int = 0
+    """How often an operator has accepted a registry; revisions and tokens of an earlier one mean nothing."""
     requests: int = 0
     """Requests sent, for the metrics."""
     session: aiohttp.ClientSession | None = None
@@ -145,6 +147,8 @@ class Etcd:
         self._username = username
         self._password = password
         self._token = ""
+        self._generation = 0
+        """The one that the token belongs to."""
         self._login = asyncio.Lock()
         self._login_failed: e.Unreachable | None = None
         self._anonymous = False
@@ -332,11 +336,14 @@ class Etcd:
         """Forget which cluster and revision were seen: what answers next counts."""
         known = self.cluster
         known.id, known.revision, known.refusal, known.doubt, known.unsure = 0, 0, "", "", True
+        known.generation += 1
 
     async def _prepare(self, path: str) -> None:
         """What has to be done before a request: to refuse it, to log in, or to look which etcd would be written to."""
         if self.cluster.refusal and path != _RENEW:
             raise e.ForeignCluster(self.cluster.refusal)
+        if self._generation != self.cluster.generation:
+            self._generation, self._token, self._anonymous = self.cluster.generation, "", False
         if self._username and not self._token and not self._anonymous and path != _LOGIN:
             await self._authenticate()
         if self.cluster.unsure and path in _WRITES:

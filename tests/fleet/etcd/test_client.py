@@ -25,6 +25,7 @@ from flotilla_fleet.etcd import (
     EtcdError,
     ForeignCluster,
     Unreachable,
+    follow,
     nearest_first,
     op_put,
 )
@@ -124,6 +125,36 @@ async def test_a_token_that_an_emptied_etcd_holds_back_is_replaced(behind: tuple
     with pytest.raises(Unreachable):
         await anext(client.watch("/a", 1))
     assert client._token == ""
+
+
+async def test_no_user_keeps_a_token_from_before_a_registry_was_accepted(behind: tuple[Behind, Etcd]) -> None:
+    etcd, client = behind
+    twin = client.as_user("api", "secret")
+    twin._token = "past"
+    client.accept()
+    await twin.range("/a")
+    await twin.range("/a")
+    assert etcd.asked == ["/v3/auth/authenticate", "/v3/kv/range new", "/v3/kv/range new"]
+
+
+async def test_a_watch_does_not_go_on_at_a_revision_from_before_a_registry_was_accepted(
+    etcd_process: EtcdProcess, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A restored etcd takes such a watch, and tells it nothing until it has come as far again."""
+    client = Etcd([etcd_process.url])
+
+    async def restored_meanwhile(_prefix: str, _revision: int) -> AsyncIterator[tuple[object, ...]]:
+        yield ()
+        monkeypatch.undo()
+        client.accept()
+        raise Unreachable("the watch broke")
+
+    monkeypatch.setattr(client, "watch", restored_meanwhile)
+    batches = follow(client, "/a", await revision_of(etcd_process.url) + 1000)
+    await anext(batches)
+    with pytest.raises(ForeignCluster, match="accepted"):
+        await anext(batches)
+    await client.close()
 
 
 async def test_who_waited_for_a_token_that_nobody_gives_does_not_wait_once_more(behind: tuple[Behind, Etcd]) -> None:
