@@ -10,5 +10,6 @@
     - role: flotilla.cluster.service
       vars:
         # paths begin where the command is called
-        service_compose: "{{ [here] | product(compose.split(',')) | map('path_join') }}"
+        service_compose: "{{ [here] | product(given.split(',')) | map('path_join') }}"
+        given: "{{ compose | default(undef(hint='compose is not set: name the file with -e compose=shop/compose.yaml')) }}"
         here: "{{ '.' | realpath }}"

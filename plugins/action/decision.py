@@ -87,5 +87,8 @@ class ActionModule(ActionBase):
         problems = errors.get(about) or plan.problems
         if problems and asked["refuse"]:
             return {"failed": True, "msg": preflight.refusal(problems, begun="__flotilla_plan" in variables)}
+        result = {"changed": False, **dataclasses.asdict(plan), "problems": problems}
+        if about in _variables.BESIDE:
+            result["warnings"] = [*result.get("warnings", ()), *_variables.misspelt(variables, [about])]
         # among the files of services are secrets
-        return hidden({"changed": False, **dataclasses.asdict(plan), "problems": problems})
+        return hidden(result)

@@ -215,14 +215,14 @@ def _strange_key(value: t.Any) -> t.Any:
     return next((key for key in inner if key is not None), None)
 
 
-def misspelt(names: t.Iterable[str]) -> list[str]:
-    """Sentences about variables that no role reads, but that are nearly called as one of theirs."""
-    known = {*MORE, *(name for role in ROLES for name in defaults(role))}
-    unknown = sorted(name for name in names if name.partition("_")[0] in ROLES and name not in known)
+def misspelt(names: t.Iterable[str], roles: t.Sequence[str] = ROLES) -> list[str]:
+    """Sentences about variables that these roles do not read, but that are nearly called as one of theirs."""
+    known = {*MORE, *(name for role in roles for name in defaults(role))}
+    unknown = sorted(name for name in names if name.startswith(tuple(role[:4] for role in roles)) and name not in known)
     return [
         f"{name} is not a variable of flotilla.cluster: did you mean {near}?"
         for name in unknown
-        for near in difflib.get_close_matches(name, known, 1, 0.93)
+        for near in difflib.get_close_matches(name, known, 1, 0.89)
     ]
 
 

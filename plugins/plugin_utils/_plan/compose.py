@@ -171,9 +171,8 @@ def plan(
         _service_units.ports_of(stored, model["name"]),
         _data.said(gathered or {}, cluster.group(host.values["fleet_group"])),
     )
-    listening = {
-        port: _service_ports.holder(on) for port, on in _service_ports.listeners(machines).items() if port not in own
-    }
+    listeners = _service_units.listeners_of_others(machines, stored, model["name"])
+    listening = {port: _service_ports.holder(programs) for port, programs in listeners.items()}
     project = Project(model, compose.folder, known, compose.filled(commands, model["name"], source.env_files), given)
     imported = services.read(
         project,

@@ -61,13 +61,15 @@ def _in_the_way(needed: t.Collection[str], machines: Said) -> list[str]:
     ]
 
 
-def _ports_in_use(needed: t.Iterable[tuple[str, int, int]], machines: Said, count: int) -> list[str]:
-    """Sentences about ports that are free on too few of so many machines."""
-    listeners = ports.listeners(machines)
+def _ports_in_use(
+    needed: t.Iterable[tuple[str, int, bool]], listeners: t.Mapping[int, t.Mapping[str, str]], machines: set[str]
+) -> list[str]:
+    """Sentences about ports that are taken where a unit may run; fleet does not know of them."""
     return [
-        f"{who} needs port {port}, which is taken {ports.holder(listeners[port])}: free it, or use another port"
-        for who, port, least in needed
-        if port in listeners and count - len(listeners[port]) < least
+        f"{who} needs port {port}, which is taken {ports.holder(listeners[port])}: free it, use another port, or keep"
+        " it off that machine (metadata)"
+        for who, port, anywhere in needed
+        if port in listeners and (anywhere or machines <= listeners[port].keys())
     ]
 
 
@@ -134,12 +136,12 @@ def plan(
         return Plan(wanted.problems)
     last = [file for file in wanted.files if file["name"] in wanted.certificates["replaced"]]
     first = [file for file in wanted.files if file not in last]
-    count = len({*machines, *cluster.group(values["fleet_group"])})
-    needed = ports.needed(services, proxies, count)
+    needed = ports.needed(services, proxies)
     # A clash with another deployment's proxy is among the problems already.
     known = units.ports_of(stored, group) if needed else set()
     known.update(port for proxy in units.proxies_of_others(stored, group) for port in ports.answering(*proxy))
     needed = [need for need in needed if need[1] not in known]
+    listeners = units.listeners_of_others(machines, stored, group)
     look = not asked and bool(wanted.volumes or wanted.containers or wanted.sites or needed)
     environment_files = any(service.environment_files for service in services)
     return dataclasses.replace(
@@ -147,7 +149,7 @@ def plan(
         problems=[
             *wanted.problems,
             *_in_the_way(wanted.containers, machines),
-            *_ports_in_use(needed, machines, count),
+            *_ports_in_use(needed, listeners, {*machines, *cluster.group(values["fleet_group"])}),
             *_without_address(wanted.sites, machines),
         ],
         files=first,

@@ -20,6 +20,7 @@ from .description import Service
 from .https import Proxy
 
 _BOUND = re.compile(r"(?:@ipv6 )?bind (?P<address>\S*):(?P<port>[0-9]+)\b")
+_ANY = ("*", "::", "0.0.0.0")
 _BEHIND = re.compile(r"default_backend (?P<service>\S+)-(?P<port>[0-9]+)")
 
 
@@ -63,16 +64,14 @@ def _ports_of(service: Service) -> _Ports:
 
 
 def _ports_of_proxy(proxy: Proxy) -> _Ports:
-    listened = {(address, str(port), "tcp") for address, port in _https.ports(proxy)}
+    listened = {("" if address in _ANY else address, str(port), "tcp") for address, port in _https.ports(proxy)}
     return _Ports(f"proxy {proxy.name}", frozenset(listened), _by_key(proxy.metadata), "", True)
 
 
 def _ports_of_unit(name: str, deployment: str, options: t.Sequence[UnitOption]) -> _Ports:
     """The same for a proxy that fleet has, by the lines of its configuration."""
     matches = [match for option in options if option.name == "Line" and (match := _BOUND.match(option.value))]
-    ports = {
-        ("" if match["address"] in ("*", "::", "0.0.0.0") else match["address"], match["port"]) for match in matches
-    }
+    ports = {("" if match["address"] in _ANY else match["address"], match["port"]) for match in matches}
     metadata = _by_key(option.value for option in options if option.name == "MachineMetadata")
     who = f"{name} of the deployment {deployment}"
     return _Ports(who, frozenset((*port, "tcp") for port in ports), metadata, "", True)
@@ -123,13 +122,13 @@ def holder(programs: t.Mapping[str, str]) -> str:
     return f"on {host} by {program}{made if program.startswith('container ') else ''}"
 
 
-def needed(services: t.Sequence[Service], proxies: t.Sequence[Proxy], machines: int) -> list[tuple[str, int, int]]:
-    """Who needs which TCP port on all addresses, and on how many of so many machines at least."""
-    takers = [(_ports_of(one), one.replicas or 1) for one in services]
-    takers += [(_ports_of_proxy(one), 1) for one in proxies]
+def needed(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -> list[tuple[str, int, bool]]:
+    """Who needs which TCP port on all addresses, and whether it may run on any machine."""
+    takers = [(_ports_of(one), one.constraints.conflicts) for one in services]
+    takers += [(_ports_of_proxy(one), []) for one in proxies]
     return [
-        (taker.who, int(port), (1 if taker.metadata else machines) if taker.everywhere else replicas)
-        for taker, replicas in takers
+        (taker.who, int(port), not (taker.metadata or taker.machine_id or conflicts))
+        for taker, conflicts in takers
         for address, port, protocol in sorted(taker.ports)
         if not address and protocol == "tcp"
     ]

@@ -175,8 +175,28 @@ def proxies_of_others(
     ]
 
 
+def _held(stored: t.Iterable[t.Mapping[str, t.Any]], group: str) -> frozenset[str]:
+    own = [_turns.options_of(unit["content"]) for unit in stored if owner_of(unit) == group]
+    return _turns.held_by(*(option.value for options in own for option in options))
+
+
 def ports_of(stored: t.Iterable[t.Mapping[str, t.Any]], group: str) -> set[int]:
     """Ports that a deployment has already, of its proxies or of containers."""
-    own = [_turns.options_of(unit["content"]) for unit in stored if owner_of(unit) == group]
-    held = _turns.held_by(*(option.value for options in own for option in options))
-    return {int(thing.partition(" ")[2]) for thing in held if thing.startswith("port ")}
+    return {int(thing.partition(" ")[2]) for thing in _held(stored, group) if thing.startswith("port ")}
+
+
+def listeners_of_others(
+    machines: t.Mapping[str, t.Sequence[str]], stored: t.Sequence[t.Mapping[str, t.Any]], group: str
+) -> dict[int, dict[str, str]]:
+    """As :func:`ports.listeners`, without what may be the deployment's own.
+
+    A container in the network of its machine looks like any program there.
+    """
+    if not machines:
+        return {}
+    own, in_host = ports_of(stored, group), "host" in _held(stored, group)
+    return {
+        port: programs
+        for port, programs in _ports.listeners(machines).items()
+        if port not in own and (not in_host or any(one.startswith("container ") for one in programs.values()))
+    }

@@ -7,7 +7,7 @@ cat /etc/machine-id
 docker volume ls --quiet
 ss -Hltnp | awk '{ count = split($4, address, ":"); split($6, user, "\""); print address[count], user[2] }' | sort -u
 docker ps --format '{{.Names}} {{.Ports}}' |
-    awk '{ for (number = 2; number <= NF; number++) if (match($number, /:[0-9]+->/)) print substr($number, RSTART + 1, RLENGTH - 3), "container", $1 }'
+    awk '{ for (number = 2; number <= NF; number++) if ($number ~ /tcp/ && match($number, /:[0-9]+->/)) print substr($number, RSTART + 1, RLENGTH - 3), "container", $1 }'
 # podman writes no slash before a name
 docker ps --all --quiet | xargs --no-run-if-empty docker inspect --type=container --format \
     '{{.Name}}{{if .State.Running}}{{range .Mounts}}{{if and .RW .Name}} {{.Name}}{{end}}{{end}}{{end}} | {{json .Config.Labels}}' |

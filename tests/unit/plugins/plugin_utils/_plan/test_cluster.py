@@ -400,3 +400,5 @@ def test_a_misspelt_variable_is_told_and_those_of_others_are_not():
     assert _variables.misspelt(names) == [
         "fleet_metdata is not a variable of flotilla.cluster: did you mean fleet_metadata?"
     ]
+    assert len(_variables.misspelt(["firewal_enabled"])) == 1
+    assert len(_variables.misspelt(["service_proxys", "service_name", "service_port"], ["service"])) == 1

@@ -162,15 +162,26 @@ def test_quadlets_are_started_or_destroyed_and_all_that_is_wrong_is_told(tmp_pat
         assert [problem.split()[0] for problem in problems] == ["quadlets", "quadlets_state", "--check"]
 
 
-def test_a_port_has_to_be_free_on_as_many_machines_as_need_it() -> None:
+def test_a_port_has_to_be_free_wherever_its_unit_may_run() -> None:
     machines = {"core-01": [ID, "8000 docker-proxy", "8000 container own"], "core-02": [ID, "22 sshd"]}
     proxies = {"service_proxies": [{"name": "front", "listen": [{"service": "web", "port": 8000}]}]}
     (problem,) = planned([WEB], proxies, machines=machines).problems
     assert problem.startswith("proxy front needs port 8000, which is taken on core-01 by container own")
     published = {**WEB, "ports": ["8000:80"]}
-    assert planned([published], machines=machines).problems == []
-    (problem,) = planned([{**published, "replicas": 2}], machines=machines).problems
+    (problem,) = planned([published], machines=machines).problems
     assert problem.startswith("service web needs port 8000, which is taken on core-01")
+    at_the_edge = {**published, "constraints": {"metadata": ["role=edge"]}}
+    assert planned([at_the_edge], machines=machines).problems == []
+    assert len(planned([at_the_edge], machines=dict.fromkeys(machines, machines["core-01"])).problems) == 1
+    proxies["service_proxies"][0]["listen"][0]["address"] = "0.0.0.0"
+    assert len(planned([WEB], proxies, machines=machines).problems) == 1
+
+
+def test_a_container_in_the_network_of_its_machine_is_not_in_its_own_way() -> None:
+    before = stored(planned([{**WEB, "arguments": ["--network=host"]}]))
+    after = [{**WEB, "ports": ["80:80"]}]
+    assert planned(after, stored=before, machines={"core-01": [ID, "80 httpd"]}).problems == []
+    assert len(planned(after, stored=before, machines={"core-01": [ID, "80 container own"]}).problems) == 1
 
 
 def test_machines_are_asked_for_a_new_port_and_not_for_one_that_the_deployment_has() -> None:
