@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from .._http import base_url
 from .._http_errors import ClusterError, OptionError, printable
 from .cluster import EtcdClusterClient, Member, OpenMember, Status, View, look
-from .refusal import FAILED_PRECONDITION, NOT_FOUND, UNAVAILABLE, EtcdError, EtcdUncertain
+from .refusal import FAILED_PRECONDITION, NOT_FOUND, UNAVAILABLE, EtcdError, EtcdUnavailable, EtcdUncertain
 
 _PAUSE = 0.3
 
@@ -228,6 +228,7 @@ class Members:
                 "/cluster/member/promote",
                 {"ID": str(member.id)},
                 lambda now: not self._must(now, Wanted("", id=member.id)).is_learner,
+                of_leader=view,
             )
         return True
 
@@ -292,15 +293,36 @@ class Members:
                     raise
                 time.sleep(_PAUSE)
 
-    def _insist(self, path: str, body: dict[str, t.Any], done: t.Callable[[View], bool], *, gone: bool = False) -> None:
+    def _write(self, path: str, body: dict[str, t.Any], of_leader: View | None) -> None:
+        """Asks the leader of this view if it answers, and else any endpoint."""
+        leader = leader_of(of_leader) if of_leader else None
+        if of_leader and leader and _answers(of_leader, leader):
+            # nothing has arrived at one that has gone since
+            with suppress(EtcdUnavailable), closing(self._open(leader.client_urls)) as own:
+                own.call(path, body, write=True)
+                return
+        self._client.call(path, body, write=True)
+
+    def _insist(
+        self,
+        path: str,
+        body: dict[str, t.Any],
+        done: t.Callable[[View], bool],
+        *,
+        gone: bool = False,
+        of_leader: View | None = None,
+    ) -> None:
         """Asks until it is done, or the time is up, or etcd refuses for good.
 
         Members count as unhealthy for some seconds after a start, and a learner takes its time to catch up.
+
+        :param of_leader: the present view, for a request to the leader itself, which may be none of the endpoints.
+            A follower hands a promotion on without its user, so that it fails with authentication on.
         """
         last: ClusterError | None = None
         while True:
             try:
-                self._client.call(path, body, write=True)
+                self._write(path, body, of_leader)
                 return
             except EtcdUncertain as error:
                 last = error
@@ -315,8 +337,10 @@ class Members:
                 if not passing and not (last is not None and done(self.view())):
                     raise
                 last = error
-            if done(self.view()):
+            now = self.view()
+            if done(now):
                 return
+            of_leader = now if of_leader else None
             if self._client.deadline.left() < _PAUSE:
                 raise ClusterError(f"{last}; tried again for {self._client.deadline.seconds:g} s") from last
             time.sleep(_PAUSE)

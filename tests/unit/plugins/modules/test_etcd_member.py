@@ -171,6 +171,15 @@ def test_a_learner_is_promoted_when_it_has_caught_up(run_module, serve, monkeypa
     assert (result["changed"], result["member"]["learner"]) == (True, False)
 
 
+def test_the_leader_is_asked_to_promote_though_it_is_no_endpoint(run_module, serve):
+    follower, leader = serve(), serve()
+    learner = {**NEW, "name": "m2", "clientURLs": ["http://127.0.0.1:1"]}
+    follower._script += [listing(leader.url, learner), listing(leader.url, {**learner, "isLearner": False})]
+    leader._script += [saying(), Exchange("POST", "/v3/cluster/member/promote", {"ID": "6"}, answer={}), saying()]
+    result = run_module("etcd_member", endpoints=[follower.url], name="m2", state="promoted")
+    assert (result["changed"], result["member"]["learner"]) == (True, False)
+
+
 @pytest.mark.parametrize(
     ("options", "words"),
     [
