@@ -1,18 +1,24 @@
 ---
-# For plays in which hosts join etcd: new machines get packages, keys and certificates first, as site.yml would do it.
+# For plays in which hosts join etcd: new machines get packages, keys and certificates first, and the members let them in,
+# as site.yml would do it.
 - name: etcd_hosts | Inspect the hosts and plan the cluster
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: check
     rolespec_validate: false
   vars:
-    __flotilla_roles: [bootstrap, pki, etcd]
+    __flotilla_roles: [bootstrap, pki, etcd, firewall]
 
 - name: etcd_hosts | Install packages and set host names
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: change
     rolespec_validate: false
+
+- name: etcd_hosts | Restrict the cluster's ports to its hosts
+  flotilla.cluster.host_service:
+    services: ["{{ __flotilla_plan.hosts[inventory_hostname].firewall.service }}"]
+  when: __flotilla_plan.hosts[inventory_hostname].due.firewall
 
 - name: etcd_hosts | Create keys and certificates
   ansible.builtin.include_role:

@@ -55,6 +55,10 @@ def read_hosts(playing: t.Sequence[str], groups: t.Mapping[str, t.Sequence[str]]
     hosts = {name: read_host(name, hostvars) for name in playing}
     named = {host.values.get(variable) for host in hosts.values() for variable in ("etcd_group", "fleet_group")}
     others = [name for group in sorted(filter(None, named)) for name in groups.get(group, ()) if name not in hosts]
+    # members that are to be removed are in neither group, if they are no machines
+    remove = {name for host in hosts.values() for name in host.values.get("etcd_scale_remove") or ()}
+    rest = [name for name in groups.get("all", ()) if remove and name not in hosts]
+    others += [name for name in rest if name in remove or hostvars[name].get("etcd_name") in remove]
     return {**hosts, **{name: read_host(name, hostvars) for name in dict.fromkeys(others)}}
 
 

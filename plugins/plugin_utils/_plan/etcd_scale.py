@@ -11,6 +11,7 @@ import typing as t
 
 from .etcd import members_of
 from .etcd_start import Member, Running, member_of, moved, peer_url, strangers
+from .firewall import admission
 from .hosts import Cluster, Controller, Host
 from .member import REMOVED
 from .pki import without_issuers
@@ -23,6 +24,7 @@ class Plan:
 
     :ivar first: members that leave before any host joins: they do not answer, and only a whole cluster takes new ones
     :ivar join: hosts of the group that have no vote yet
+    :ivar admit: C(host) of a member that leaves, and C(argv) that lets one that joins through its firewall
     :ivar remove: members that leave when all have joined
     :ivar stop: hosts outside of the group whose member leaves, or has left
     :ivar services: what these hosts lose, as M(flotilla.cluster.host_service) takes it
@@ -32,6 +34,7 @@ class Plan:
     warnings: list[str]
     first: list[str]
     join: list[str]
+    admit: list[dict[str, t.Any]]
     remove: list[str]
     stop: list[str]
     services: list[dict[str, t.Any]]
@@ -73,6 +76,9 @@ def plan(
     leaving = [item for item in running if item["joined"] and item["name"] in remove]
     left = {url for item in leaving for url in item["peer_urls"]}
     names = sorted(item["name"] for item in running if item["joined"])
+    joining = [member for member in members if peer_url(member, port) not in voting]
+    answering = {url for item in leaving if item["version"] for url in item["peer_urls"]}
+    guarded = [other for other in others if host.values["firewall_enabled"] and peer_url(other, port) in answering]
     return Plan(
         problems=list(problems_of(members, running, port, remove, group)),
         # no problem: a run before this one may have removed it
@@ -82,7 +88,8 @@ def plan(
             if name not in names
         ],
         first=[item["name"] for item in leaving if not item["version"]],
-        join=[member["host"] for member in members if peer_url(member, port) not in voting],
+        join=[member["host"] for member in joining],
+        admit=[{"host": other["host"], "argv": admission(new["address"])} for other in guarded for new in joining],
         remove=remove,
         # the name is all that is left of one that a run which was killed has removed
         stop=[other["host"] for other in others if other["host"] in remove or peer_url(other, port) in left],

@@ -14,7 +14,7 @@ import typing as t
 
 from .hosts import Cluster, Controller, Host, address
 from .removal import removed
-from .settings import Firewall
+from .settings import Etcd, Firewall
 
 UNIT = "flotilla-firewall.service"
 RULES = "/etc/flotilla/firewall.nft"
@@ -107,12 +107,25 @@ def ruleset(allowed: t.Sequence[Network], ports: t.Iterable[int], of_containers:
     return HEAD + sets + containers + TAIL % (", ".join(map(str, sorted(set(ports)))), rules)
 
 
+def admission(source: str) -> list[str]:
+    """A command that lets one more address in, until the rules are loaded again."""
+    family = "ip6" if ":" in source else "ip"
+    return ["nft", "insert", "rule", "inet", "flotilla", "guarded", family, "saddr", source, "accept"]
+
+
+def _leaving(host: Host, cluster: Cluster) -> list[str]:
+    """Known addresses of members that have left the group: they vote until they are removed."""
+    remove = Etcd.of(host.values).scale_remove
+    named = [one for one in cluster.hosts.values() if one.name in remove or one.values.get("etcd_name") in remove]
+    return list(filter(None, (address(one, "etcd_address") for one in named)))
+
+
 def _hosts(host: Host, cluster: Cluster) -> list[str]:
     """Addresses of the cluster's hosts, "" for one that is not known."""
     members, machines = (cluster.group(host.values[name]) for name in ("etcd_group", "fleet_group"))
     addresses = [address(cluster.hosts[name], "etcd_address") for name in members]
     addresses += [address(cluster.hosts[name], "fleet_public_ip") for name in machines]
-    return list(dict.fromkeys(addresses))
+    return list(dict.fromkeys([*addresses, *_leaving(host, cluster)]))
 
 
 def _ports(host: Host) -> list[int]:

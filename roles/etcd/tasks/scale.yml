@@ -32,6 +32,21 @@
       loop: "{{ __etcd_scaled.first }}"
       run_once: true
 
+    # They are not in the play, which has given the others new rules.
+    - name: scale | Let the new hosts through the firewall of members that leave
+      ansible.builtin.command:
+        argv: "{{ item.argv }}"
+      delegate_to: "{{ item.host }}"
+      loop: "{{ __etcd_scaled.admit }}"
+      loop_control:
+        label: "{{ item.host }}"
+      register: __etcd_admitted
+      changed_when: __etcd_admitted.rc | default(1) == 0
+      # one without rules lets them in as it is
+      failed_when: false
+      ignore_unreachable: true
+      run_once: true
+
     - name: scale | Join the next host
       ansible.builtin.include_tasks: join.yml
       loop: "{{ __etcd_scaled.join }}"

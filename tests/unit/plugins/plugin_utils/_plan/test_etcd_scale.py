@@ -10,9 +10,9 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import etcd
 from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
 
 
-def decided(group, running, remove=None, others=()):
+def decided(group, running, remove=None, others=(), **variables):
     """What becomes of a cluster whose inventory has hosts of these numbers in the group, and others."""
-    known = [planned.host(number, etcd_scale_remove=remove) for number in (*group, *others)]
+    known = [planned.host(number, etcd_scale_remove=remove, **variables) for number in (*group, *others)]
     names = [one.name for one in known]
     groups = {"all": names, "etcd": names[: len(group)]}
     cluster = hosts.Cluster({one.name: one for one in known}, groups, names)
@@ -98,3 +98,12 @@ def test_members_to_remove_may_have_commas_and_one_that_is_none_is_told():
     assert (plan.problems, plan.remove) == ([], ["core-04", "core-07"])
     (warning,) = plan.warnings
     assert warning.startswith("etcd_scale_remove names core-07, which is not a member; the members are core-01, ")
+
+
+def test_a_member_that_leaves_lets_in_the_host_that_joins():
+    (one,) = decided([1, 2, 4], RUNNING, "core-03", [3], firewall_enabled=True).admit
+    assert one["host"] == "core-03"
+    assert " ".join(one["argv"]) == "nft insert rule inet flotilla guarded ip saddr 192.0.2.14 accept"
+    assert decided([1, 2, 4], RUNNING, "core-03", [3]).admit == []
+    gone = [member(1), member(2), member(3, version="")]
+    assert decided([1, 2, 4], gone, "core-03", [3], firewall_enabled=True).admit == []

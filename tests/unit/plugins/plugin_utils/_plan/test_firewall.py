@@ -134,3 +134,10 @@ def test_a_switch_that_is_neither_on_nor_off_is_told():
 def test_ports_of_containers_are_a_span(span):
     (problem,) = planned(container_ports=span).problems
     assert "give the first and the last port, as 32768-60999" in problem
+
+
+@pytest.mark.parametrize(("remove", "allowed"), [("core-05", True), ("old", True), ("", False)])
+def test_a_member_that_has_left_the_group_is_let_in_until_it_is_removed(remove: str, allowed: bool) -> None:
+    first, leaving = host(1, etcd_scale_remove=remove), host(5, etcd_name="old")
+    hosts = dataclasses.replace(cluster(first), hosts={one.name: one for one in (first, leaving)})
+    assert ("192.0.2.15" in rules(firewall.plan(first, hosts, Memory()))) == allowed
