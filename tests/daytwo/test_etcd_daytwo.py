@@ -130,6 +130,9 @@ def test_a_cluster_is_restored(lab: Lab) -> None:
     restore = {"etcd_restore_snapshot": str(snapshot)}
     assert "etcd_restore_snapshot is not set" in words(lab.play("etcd_restore.yml", fails=True))
     assert "set etcd_confirm to flotilla" in words(lab.play("etcd_restore.yml", fails=True, **restore))
+    assert "is intact" in words(lab.play("etcd_restore.yml", more=["--check"], etcd_confirm="flotilla", **restore))
+    assert lab.etcdctl("get --print-value-only /marker").strip() == "after"
+    assert ".new" not in lab.on(HOSTS[0], "ls -A /var/lib/etcd")
     begun = time.monotonic()
     lab.play("etcd_restore.yml", etcd_confirm="flotilla", **restore)
     lab.measured["restore"] = {"seconds": round(time.monotonic() - begun, 1)}

@@ -24,38 +24,50 @@
 - name: restore | Install etcd's programs on all hosts
   ansible.builtin.include_tasks: install.yml
 
-- name: restore | Create folders for the new data
-  ansible.builtin.file:
-    path: "{{ item }}"
-    state: directory
-    owner: etcd
-    group: etcd
-    mode: "0700"
-  loop: ["{{ etcd_data_dir }}", "{{ etcd_data_dir }}/.new"]
+- name: restore | Show what would be done
+  ansible.builtin.debug:
+    msg: >-
+      {{ etcd_restore_snapshot }} is intact. etcd would stop on {{ ansible_play_hosts | join(', ') }}, and start with the data of this
+      snapshot. The present data would stay in {{ etcd_data_dir }}.
+  changed_when: true
+  when: ansible_check_mode
+  run_once: true
 
-- name: restore | Copy the snapshot to all hosts
-  ansible.builtin.copy:
-    src: "{{ etcd_restore_snapshot }}"
-    dest: "{{ etcd_data_dir }}/.new/restore.snapshot"
-    owner: root
-    group: root
-    mode: "0600"
+- name: restore | Prepare the new data
+  when: not ansible_check_mode
+  block:
+    - name: restore | Create folders for the new data
+      ansible.builtin.file:
+        path: "{{ item }}"
+        state: directory
+        owner: etcd
+        group: etcd
+        mode: "0700"
+      loop: ["{{ etcd_data_dir }}", "{{ etcd_data_dir }}/.new"]
 
-- name: restore | Remove leftovers of an interrupted run
-  ansible.builtin.file:
-    path: "{{ etcd_data_dir }}/.new/member"
-    state: absent
+    - name: restore | Copy the snapshot to all hosts
+      ansible.builtin.copy:
+        src: "{{ etcd_restore_snapshot }}"
+        dest: "{{ etcd_data_dir }}/.new/restore.snapshot"
+        owner: root
+        group: root
+        mode: "0600"
 
-- name: restore | Restore each member's data from the snapshot
-  flotilla.cluster.etcd_snapshot:
-    path: "{{ etcd_data_dir }}/.new/restore.snapshot"
-    state: restored
-    data_dir: "{{ etcd_data_dir }}/.new"
-    name: "{{ etcd_name }}"
-    initial_cluster: "{{ __etcd_new.initial_cluster }}"
-    token: "{{ __etcd_new.token }}"
-    bump_revision: "{{ etcd_restore_bump_revision | default(omit) }}"
-    programs: "{{ [__etcd_plan.programs ~ '/etcdutl', __etcd_plan.programs ~ '/etcdctl'] }}"
+    - name: restore | Remove leftovers of an interrupted run
+      ansible.builtin.file:
+        path: "{{ etcd_data_dir }}/.new/member"
+        state: absent
+
+    - name: restore | Restore each member's data from the snapshot
+      flotilla.cluster.etcd_snapshot:
+        path: "{{ etcd_data_dir }}/.new/restore.snapshot"
+        state: restored
+        data_dir: "{{ etcd_data_dir }}/.new"
+        name: "{{ etcd_name }}"
+        initial_cluster: "{{ __etcd_new.initial_cluster }}"
+        token: "{{ __etcd_new.token }}"
+        bump_revision: "{{ etcd_restore_bump_revision | default(omit) }}"
+        programs: "{{ [__etcd_plan.programs ~ '/etcdutl', __etcd_plan.programs ~ '/etcdctl'] }}"
 
 - name: restore | Switch to the restored data
   when: not ansible_check_mode
