@@ -7,29 +7,45 @@
 from __future__ import annotations
 
 import dataclasses
+import os
 
-from .hosts import Cluster, Controller, Host, Values
+from .hosts import Cluster, Controller, Host, Values, on_controller
 
 
 @dataclasses.dataclass(frozen=True)
 class Plan:
-    """The host that saves a snapshot, and the name of its file."""
+    """The host that saves a snapshot, and the name of its file.
+
+    :ivar fetch_to: the folder on the controller that gets a copy, "" for none
+    :ivar report: where the snapshot is afterwards, in words
+    """
 
     problems: list[str]
-    host: str
-    name: str
+    host: str = ""
+    name: str = ""
+    fetch_to: str = ""
+    report: str = ""
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, gathered: Values, time: str, before: str = "") -> Plan:
+def plan(
+    host: Host, cluster: Cluster, controller: Controller, gathered: Values, time: str, here: str, before: str = ""
+) -> Plan:
     """The first host that can be reached will do: a backup counts most while another one is down.
 
     :arg time: the present one, as it stands in names
+    :arg here: the folder in which the command was called
     :arg before: the version that members are about to get
     """
     if wrong := [text for text in host.errors.get("etcd", ()) if text.startswith("etcd_backup_")]:
-        return Plan(wrong, "", "")
+        return Plan(wrong)
     reached = [name for name in cluster.playing if not gathered[name]["__etcd_reached"].get("unreachable")]
     if not reached:
-        return Plan([f"none of {', '.join(cluster.playing)} can be reached: see above for why"], "", "")
+        return Plan([f"none of {', '.join(cluster.playing)} can be reached: see above for why"])
     occasion = f"before-{before}" if before else host.values["etcd_token"]
-    return Plan([], reached[0], f"{occasion}-{time}.snapshot")
+    name, fetch_to = f"{occasion}-{time}.snapshot", on_controller(host.values["etcd_backup_fetch_to"], here)
+    saved = f"{os.path.join(host.values['etcd_backup_directory'], name)} on {reached[0]}"
+    copy = f"and {os.path.join(fetch_to, name)} on the controller"
+    if not fetch_to:
+        copy = "and nowhere else: set etcd_backup_fetch_to for a copy on the controller"
+    report = f"The snapshot {'would be' if cluster.check_mode else 'is'} {saved}, {copy}."
+    return Plan([], reached[0], name, fetch_to, report)

@@ -11,7 +11,7 @@ import typing as t
 
 from .etcd_start import Member
 from .etcd_values import unconfirmed
-from .hosts import Cluster, Controller, Host
+from .hosts import Cluster, Controller, Host, on_controller
 
 
 @dataclasses.dataclass(frozen=True)
@@ -19,24 +19,29 @@ class Plan:
     """The new cluster, as M(flotilla.cluster.etcd_snapshot) takes it.
 
     :ivar token: a name that no cluster had, so that no member of the old one can join
+    :ivar snapshot: its file on the controller
     """
 
     problems: list[str]
     initial_cluster: dict[str, str]
     token: str
+    snapshot: str
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, members: t.Sequence[Member], time: str) -> Plan:
+def plan(
+    host: Host, cluster: Cluster, controller: Controller, members: t.Sequence[Member], time: str, here: str
+) -> Plan:
     """All hosts of the group become its members.
 
     :arg members: those that the inventory names, from M(cluster_plan)
     :arg time: the present one, as it stands in names
+    :arg here: the folder in which the command was called
     """
-    snapshot, token = host.values["etcd_restore_snapshot"], host.values["etcd_token"]
+    snapshot, token = on_controller(host.values["etcd_restore_snapshot"], here), host.values["etcd_token"]
     problems = [] if snapshot else ["etcd_restore_snapshot is not set: give the path of a snapshot on the controller"]
     loss = (
         f"this replaces all data of the etcd cluster {token} by those of {snapshot}, and units of fleet that are not in"
         " there stop"
     )
     peers = {member["name"]: member["peer_url"] for member in members}
-    return Plan(problems or unconfirmed(host, loss), peers, f"{token}-{time}")
+    return Plan(problems or unconfirmed(host, loss), peers, f"{token}-{time}", snapshot)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import ipaddress
+import os
 import typing as t
 
 from . import distributions
@@ -165,3 +166,8 @@ def in_url(address: str) -> str:
 def address(host: Host, variable: str) -> str:
     """Where other hosts reach a host, by the rule that all roles follow."""
     return address_of(host.name, host.values, variable, host.facts)
+
+
+def on_controller(path: str, here: str) -> str:
+    """A path that a user gave, as modules take it: a relative one begins where the command was called. "" stays."""
+    return path if not path or path.startswith("~") else os.path.join(here, path)

@@ -197,8 +197,9 @@ argument_specs:
         type: int
         default: 7
       etcd_backup_fetch_to:
-        description: 'Folder on the controller that gets a copy of each snapshot. It has to exist. "" copies none, and snapshots
-          are lost with the one host that has them: set it for a cluster that matters.'
+        description: 'Folder on the controller that gets a copy of each snapshot. It is created if it is missing; a relative path
+          begins where ansible-playbook is called. "" copies none, and snapshots are lost with the one host that has them: set it
+          for a cluster that matters.'
         type: str
         default: ''
       etcd_backup_fetch_keep:
@@ -230,7 +231,8 @@ argument_specs:
         type: bool
         default: true
       etcd_restore_snapshot:
-        description: Snapshot on the controller from which etcd_restore.yml restores the cluster.
+        description: Snapshot on the controller from which etcd_restore.yml restores the cluster. A relative path begins where
+          ansible-playbook is called.
         type: str
         default: ''
       etcd_restore_bump_revision:

@@ -16,6 +16,7 @@
     gather: [__etcd_reached]
     given:
       time: "{{ now(true, __etcd_time_format) }}"
+      here: "{{ '.' | realpath }}"
       before: "{{ __etcd_backup_before | default('') }}"
   register: __etcd_backup
   run_once: true
@@ -44,31 +45,35 @@
 
     - name: backup | Keep a copy on the controller
       when:
-        - etcd_backup_fetch_to != ''
+        - __etcd_backup.fetch_to != ''
         - not ansible_check_mode
       block:
         - name: backup | Copy the snapshot to the controller
           ansible.builtin.fetch:
             src: "{{ __etcd_saved.path }}"
-            dest: "{{ etcd_backup_fetch_to }}/"
+            dest: "{{ __etcd_backup.fetch_to }}/"
             flat: true
 
         - name: backup | Restrict the copy's permissions
           ansible.builtin.file:
-            path: "{{ etcd_backup_fetch_to }}/{{ __etcd_backup.name }}"
+            path: "{{ __etcd_backup.fetch_to }}/{{ __etcd_backup.name }}"
             mode: "0600"
           delegate_to: localhost
           become: false
 
         - name: backup | Verify the copy, and remove the oldest copies
           flotilla.cluster.etcd_snapshot:
-            path: "{{ etcd_backup_fetch_to }}/{{ __etcd_backup.name }}"
+            path: "{{ __etcd_backup.fetch_to }}/{{ __etcd_backup.name }}"
             state: verified
             keep: "{{ etcd_backup_fetch_keep | int or omit }}"
             # the folder may hold more than this cluster's
             keep_patterns: ["{{ etcd_token }}-*.snapshot", before-*.snapshot]
           delegate_to: localhost
           become: false
+
+    - name: backup | Show where the snapshot is
+      ansible.builtin.debug:
+        msg: "{{ __etcd_backup.report }}"
 
     # Only what is worth it: a member does not answer meanwhile.
     - name: backup | Defragment the databases

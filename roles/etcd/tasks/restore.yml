@@ -10,12 +10,13 @@
     given:
       members: "{{ __etcd_plan.members }}"
       time: "{{ now(true, __etcd_time_format) }}"
+      here: "{{ '.' | realpath }}"
   register: __etcd_new
   run_once: true
 
 - name: restore | Verify the snapshot
   flotilla.cluster.etcd_snapshot:
-    path: "{{ etcd_restore_snapshot }}"
+    path: "{{ __etcd_new.snapshot }}"
     state: verified
   delegate_to: localhost
   become: false
@@ -27,7 +28,7 @@
 - name: restore | Show what would be done
   ansible.builtin.debug:
     msg: >-
-      {{ etcd_restore_snapshot }} is intact. etcd would stop on {{ ansible_play_hosts | join(', ') }}, and start with the data of this
+      {{ __etcd_new.snapshot }} is intact. etcd would stop on {{ ansible_play_hosts | join(', ') }}, and start with the data of this
       snapshot. The present data would stay in {{ etcd_data_dir }}.
   changed_when: true
   when: ansible_check_mode
@@ -47,7 +48,7 @@
 
     - name: restore | Copy the snapshot to all hosts
       ansible.builtin.copy:
-        src: "{{ etcd_restore_snapshot }}"
+        src: "{{ __etcd_new.snapshot }}"
         dest: "{{ etcd_data_dir }}/.new/restore.snapshot"
         owner: root
         group: root

@@ -64,7 +64,7 @@ def replacement(running, name="core-02", data=True):
 
 
 def restoration(**variables):
-    return decided(etcd_restore.plan, variables=variables, members=MEMBERS, time="noon")
+    return decided(etcd_restore.plan, variables=variables, members=MEMBERS, time="noon", here="/ops")
 
 
 @pytest.mark.parametrize("running", [[], [member(2)]])
@@ -163,19 +163,33 @@ def test_findings_name_their_host_and_one_that_did_not_answer():
     assert plan.problems == ["no leader", "core-02: it cannot be inspected, see above", "core-03: full"]
 
 
-def backup(*down, **given):
+def backup(*down, fetch_to="", **given):
     gathered = {name: {"__etcd_reached": {"unreachable": True} if name in down else {"ping": "pong"}} for name in NAMES}
-    return decided(etcd_backup.plan, variables={"etcd_token": "blue"}, gathered=gathered, time="noon", **given)
+    variables = {"etcd_token": "blue", "etcd_backup_fetch_to": fetch_to}
+    return decided(etcd_backup.plan, variables=variables, gathered=gathered, time="noon", here="/ops", **given)
 
 
 def test_the_first_host_that_can_be_reached_saves_a_snapshot():
-    assert backup() == etcd_backup.Plan([], "core-01", "blue-noon.snapshot")
-    assert backup("core-01", before="3.7.1") == etcd_backup.Plan([], "core-02", "before-3.7.1-noon.snapshot")
+    first, second = backup(), backup("core-01", before="3.7.1")
+    assert (first.problems, first.host, first.name) == ([], "core-01", "blue-noon.snapshot")
+    assert (second.problems, second.host, second.name) == ([], "core-02", "before-3.7.1-noon.snapshot")
     assert backup(*NAMES).problems == ["none of core-01, core-02, core-03 can be reached: see above for why"]
 
 
 def test_a_backup_is_refused_for_its_own_variables_only():
     gathered = {name: {"__etcd_reached": {"ping": "pong"}} for name in NAMES}
     variables = {"etcd_backup_keep": "many", "etcd_allow_even": "maybe"}
-    plan = decided(etcd_backup.plan, variables=variables, gathered=gathered, time="noon")
+    plan = decided(etcd_backup.plan, variables=variables, gathered=gathered, time="noon", here="/ops")
     assert plan.problems == ['etcd_backup_keep is "many": give a whole number']
+
+
+@pytest.mark.parametrize(("given", "meant"), [("snaps", "/ops/snaps"), ("/a", "/a"), ("~/a", "~/a"), ("", "")])
+def test_relative_paths_begin_where_the_command_was_called(given, meant):
+    assert backup(fetch_to=given).fetch_to == meant
+    assert restoration(etcd_restore_snapshot=given).snapshot == meant
+
+
+def test_a_backup_says_where_the_snapshot_is():
+    saved = "The snapshot is /var/backups/flotilla/etcd/blue-noon.snapshot on core-01, and"
+    assert backup(fetch_to="snaps/").report == f"{saved} /ops/snaps/blue-noon.snapshot on the controller."
+    assert backup().report.startswith(f"{saved} nowhere else: set etcd_backup_fetch_to")
