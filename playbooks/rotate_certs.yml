@@ -16,7 +16,13 @@
   vars: &roles
     __flotilla_roles: [pki, etcd]
   tasks:
-    - name: Start or resume, and require all hosts in the play
+    # Before the cluster is planned, which writes into pki_directory.
+    - name: Find the hosts that are in a cluster
+      flotilla.cluster.host_info:
+        settings: true
+      register: __flotilla_look
+
+    - name: Start or resume, and require the CAs and all hosts in the play
       flotilla.cluster.decision:
         about: rotation
         given:

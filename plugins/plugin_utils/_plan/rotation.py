@@ -10,6 +10,9 @@ import dataclasses
 
 from .._variables import validated
 from .hosts import Cluster, Controller, Host, Values
+from .pki import lost_problems
+from .preflight import together
+from .settings import Pki
 
 TYPES = {"rotate_certs_authorities": {"type": "bool"}, "rotate_certs_keep_old": {"type": "bool"}}
 
@@ -45,8 +48,12 @@ def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now:
         " as all hosts must trust one another throughout"
     )
     note = f"{host.values['pki_directory']}/.rotation"
+    settings = Pki.of(host.values)
+    lost = (
+        (name, text) for name in cluster.playing for text in lost_problems(cluster.hosts[name], settings, controller)
+    )
     return Plan(
-        problems=[*problems, partial] if left_out else problems,
+        problems=[*problems, *([partial] if left_out else []), *together(lost)],
         since=before or controller.text(note).strip() or now,
         note=note,
         authorities=bool(asked.get("rotate_certs_authorities")),
