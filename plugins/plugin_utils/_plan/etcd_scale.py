@@ -79,14 +79,16 @@ def plan(
     joining = [member for member in members if peer_url(member, port) not in voting]
     answering = {url for item in leaving if item["version"] for url in item["peer_urls"]}
     guarded = [other for other in others if host.values["firewall_enabled"] and peer_url(other, port) in answering]
+    problems = list(problems_of(members, running, port, remove, group))
+    # No problem by itself: a run before this one may have removed it. A refusal shows no warnings.
+    unknown = [
+        f"etcd_scale_remove names {name}, which is not a member; the members are {', '.join(names)}"
+        for name in remove
+        if names and name not in names
+    ]
     return Plan(
-        problems=list(problems_of(members, running, port, remove, group)),
-        # no problem: a run before this one may have removed it
-        warnings=[
-            f"etcd_scale_remove names {name}, which is not a member; the members are {', '.join(names)}"
-            for name in remove
-            if name not in names
-        ],
+        problems=problems + unknown if problems else [],
+        warnings=[] if problems else unknown,
         first=[item["name"] for item in leaving if not item["version"]],
         join=[member["host"] for member in joining],
         admit=[{"host": other["host"], "argv": admission(new["address"])} for other in guarded for new in joining],

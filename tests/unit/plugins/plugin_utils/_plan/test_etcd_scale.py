@@ -107,3 +107,10 @@ def test_a_member_that_leaves_lets_in_the_host_that_joins():
     assert decided([1, 2, 4], RUNNING, "core-03", [3]).admit == []
     gone = [member(1), member(2), member(3, version="")]
     assert decided([1, 2, 4], gone, "core-03", [3], firewall_enabled=True).admit == []
+
+
+def test_a_refusal_tells_of_a_name_that_is_no_member():
+    stranger, misspelt = decided([1, 2, 4], RUNNING, "core-3").problems
+    assert stranger.startswith("core-03 is a member and not in the group etcd")
+    assert misspelt.startswith("etcd_scale_remove names core-3, which is not a member; the members are core-01, ")
+    assert len(decided(THREE, [], "core-3").problems) == 1, "who is a member is not known where nobody answers"
