@@ -93,3 +93,25 @@ def test_a_reboot_that_was_killed(lab: Lab) -> None:
     assert f"{HOSTS[0]} was drained by the run" in said
     lab.play("reboot.yml")
     assert "draining" not in lab.play("status.yml")
+
+
+def test_fleet_follows_a_snapshot_that_is_far_behind(lab: Lab) -> None:
+    """Debian's etcd cannot bump revisions, and the play accepts the registry before watches have noticed."""
+
+    def nap_is(state: str) -> None:
+        reached = f'[ "$(systemctl is-active nap)" = {state} ]'
+        for host in HOSTS:
+            lab.on(host, f"for _ in $(seq 90); do {reached} && exit; sleep 1; done; exit 1")
+
+    lab.play("site.yml")
+    lab.play("etcd_backup.yml", etcd_backup_fetch_to=str(lab.folder / "copies"))
+    (snapshot,) = lab.folder.glob("copies/*.snapshot")
+    lab.on(HOSTS[0], r"printf '[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nGlobal=true\n' >nap.service")
+    lab.on(HOSTS[0], f"for number in $(seq 100); do fleetctl metadata {HOSTS[0]} n=$number; done; fleetctl start nap")
+    nap_is("active")
+    lab.play("etcd_restore.yml", etcd_restore_snapshot=str(snapshot), etcd_confirm="flotilla")
+    nap_is("inactive")
+    for host in HOSTS:
+        lab.on(host, "fleetctl list-units")
+    lab.on(HOSTS[0], "fleetctl start nap")
+    nap_is("active")
