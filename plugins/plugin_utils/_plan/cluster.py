@@ -309,6 +309,8 @@ def plan(
             for role in _variables.ROLES
             if role in checked and _concerned(role, host, cluster, current, options.report)
         ]
+        if "firewall" in mine and not current and "fleet" not in roles and firewall.lacks_addresses(host, cluster):
+            mine.remove("firewall")  # a repair of etcd does not look at machines, and must not wait for that
         parts[host.name] = _parts(host, cluster, controller, [one for one in mine if one in roles], users, options)
         wrong[host.name] = []
         if "fleet" in roles and not current:

@@ -128,6 +128,11 @@ def _hosts(host: Host, cluster: Cluster) -> list[str]:
     return list(dict.fromkeys([*addresses, *_leaving(host, cluster)]))
 
 
+def lacks_addresses(host: Host, cluster: Cluster) -> bool:
+    """Whether new rules would shut out a host of the cluster, as only a look at it tells its address."""
+    return Firewall.of(host.values).hosts is None and "" in _hosts(host, cluster)
+
+
 def _ports(host: Host) -> list[int]:
     """The ports of etcd, of who renews certificates, and of fleet's and docker's API; 0 for what is no port."""
     listening = [str(host.values[name]).rpartition(":")[2] for name in ("fleet_listen", "docker_listen")]

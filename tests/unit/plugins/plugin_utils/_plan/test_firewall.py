@@ -141,3 +141,13 @@ def test_a_member_that_has_left_the_group_is_let_in_until_it_is_removed(remove: 
     first, leaving = host(1, etcd_scale_remove=remove), host(5, etcd_name="old")
     hosts = dataclasses.replace(cluster(first), hosts={one.name: one for one in (first, leaving)})
     assert ("192.0.2.15" in rules(firewall.plan(first, hosts, Memory()))) == allowed
+
+
+def test_a_repair_of_etcd_leaves_the_rules_when_a_machine_is_known_by_name_only() -> None:
+    member = host(1, firewall_enabled=True)
+    machine = dataclasses.replace(host(2), values={"ansible_host": "two.example"}, facts={})
+    known = {one.name: one for one in (member, machine)}
+    hosts = dataclasses.replace(cluster(member), hosts=known, groups={"etcd": ["core-01"], "machines": list(known)})
+    repair = plans.plan(hosts, Memory(), ["bootstrap", "pki", "etcd", "firewall"])
+    assert (repair.problems, repair.hosts["core-01"].due.firewall) == ([], False)
+    assert "would be shut out" in "".join(plans.plan(hosts, Memory(), ["bootstrap", "fleet", "firewall"]).problems)
