@@ -195,8 +195,10 @@ def test_what_docker_refuses_leaves_all_as_it_is(machines: Machines) -> None:
 
     said = deploy(", ports: ['22:80']", fails=True)
     assert f"services.web.ports: port 22 is taken on {machines.hosts[0]} by sshd: free it, or" in said
-    taken = ", ports: [{target: 80, published: 22, mode: host}]"
-    said = deploy(taken, fails=True)
+    said = deploy(", ports: [{target: 80, published: 22, mode: host}]", fails=True)
+    assert f"service refused-web needs port 22, which is taken on {machines.hosts[0]} by sshd" in said
+    # the preflight leaves a port at one address to docker
+    said = deploy(", ports: [{target: 80, published: 22, mode: host, host_ip: 127.0.0.1}]", fails=True)
     assert re.search("refused-web@1.service was not started on machine c-0.: docker: .* address already in use", said)
     assert "refused" not in machines.on(machines.hosts[0], "fleetctl list-unit-files")
     deploy()
