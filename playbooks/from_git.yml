@@ -25,7 +25,7 @@
         about: from_git
         given:
           repository: "{{ repository }}"
-          branch: "{{ git_branch }}"
+          branch: "{{ git_branch | string }}"
           interval: "{{ git_interval | float }}"
           paths: {compose: "{{ compose }}", playbook: "{{ playbook }}", quadlets: "{{ quadlets }}"}
           variables: "{{ git_variables }}"
@@ -34,6 +34,8 @@
           name: "{{ service_group }}"
           docker_compose: "{{ __git_compose.stdout }}"
           state: "{{ git_state }}"
+          signed: "{{ git_signers is defined }}"
+          rollback: "{{ git_rollback | string }}"
       register: __git_plan
 
     - name: Disable deployment from git
@@ -90,7 +92,7 @@
         - name: Run the job on one machine
           flotilla.cluster.fleet_unit:
             name: "{{ __git_plan.job }}.service"
-            content: "{{ __git_plan.unit | replace('SETTINGS', __git_settings.files[0].path) }}"
+            content: "{{ __git_plan.unit | replace(' SETTINGS ', ' ' ~ __git_settings.files[0].path ~ ' ') }}"
             timeout: "{{ git_timeout }}"
           run_once: true
 
@@ -110,6 +112,7 @@
     git_timeout: 1800
     git_variables: {}
     git_token: ""
+    git_rollback: ""
     git_known_hosts: ~/.ssh/known_hosts
     # paths begin where the command is called; what ansible-vault has encrypted is read, too
     here: "{{ '.' | realpath }}"

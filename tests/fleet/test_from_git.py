@@ -38,6 +38,7 @@ A, B = "a" * 40 + "@1", "b" * 40 + "@1"
         (Record(good=A, failed=B), B, ""),
         (Record(failed=B), B, ""),
         (Record(good=A, failed=B), "c@1", "c@1"),
+        (Record(good=A, failed=B), A, A),
         # the same commit with other settings
         (Record(good=A), A.replace("@1", "@2"), A.replace("@1", "@2")),
     ],
@@ -63,6 +64,12 @@ def test_what_cannot_be_brought_back_is_told_once() -> None:
     record = after(after(Record(good=A, begun=B), B, B, "bad"), A, B, "worse")
     assert due(record, B) == ""
     assert record.reason.endswith("aaaaaaaa could not be brought back: worse")
+
+
+def test_the_good_version_is_remembered_when_deploying_it_again_fails() -> None:
+    """Otherwise any signed commit would be accepted after it."""
+    record = after(Record(good=A, begun=A), A, A, "no network")
+    assert (record.good, due(record, A)) == (A, "")
 
 
 def test_a_record_that_cannot_be_read_is_none() -> None:
@@ -116,7 +123,7 @@ class Shop:
         self.stored[file["name"]] = base64.b64decode(file["content"]).decode()
         return file
 
-    def machine(self, folder: Path, secrets: dict[str, Path] | None = None) -> Deployer:
+    def machine(self, folder: Path, secrets: dict[str, Path] | None = None, rollback: str = "") -> Deployer:
         """One that has not deployed this before, and knows what the cluster knows."""
         state = folder / "shop-state"
         state.mkdir(parents=True)
@@ -125,7 +132,7 @@ class Shop:
             (state / Path(name).name).write_text(text)
         repository = Repository(str(self.folder), "main", folder / "files", secrets or {})
         session: Any = SimpleNamespace(client=self)
-        return Deployer(session, repository, "deploy.yml", Path("settings@1"), state)
+        return Deployer(session, repository, "deploy.yml", Path(f"settings@1{rollback}"), state, rollback)
 
 
 @pytest.fixture
@@ -260,18 +267,111 @@ def test_a_token_reaches_git_by_its_file(tmp_path: Path) -> None:
     assert "username=bot\npassword=t0p\n" in done.stdout
 
 
-def test_only_signed_commits_are_deployed_where_that_is_asked_for(shop: Shop, tmp_path: Path) -> None:
-    key = tmp_path / "key"
-    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(key)], check=True)
-    signers = f"a@example.org {(tmp_path / 'key.pub').read_text()}"
-    secrets = prepare({"files": {"signers": signers}, "variables": {}}, tmp_path / "run")
-    assert (tmp_path / "run/signers").stat().st_mode & 0o777 == 0o600
-    shop.push("true")
-    machine = shop.machine(tmp_path / "first", secrets)
+@pytest.mark.parametrize(
+    "ref",
+    [
+        "refs/heads/feature/refs/heads/main",
+        "refs/heads/main\u2028/refs/heads/main",
+        "refs/changes/refs/heads/main",
+        "refs/tags/refs/heads/main",
+        "refs/tags/main",
+    ],
+)
+def test_no_other_ref_is_taken_for_the_branch(
+    shop: Shop, tmp_path: Path, deployed: Callable[[], list[str]], ref: str
+) -> None:
+    reviewed = shop.push(f"echo reviewed >>{tmp_path}/log")
+    shop.git("update-ref", ref, shop.push(f"echo other >>{tmp_path}/log"))
+    shop.git("update-ref", "refs/heads/main", reviewed)
+    machine = shop.machine(tmp_path / "first")
+    machine.look()
+    shop.git("update-ref", "-d", "refs/heads/main")
+    with pytest.raises(CtlError, match="has no branch main"):
+        machine.look()
+    assert deployed() == ["reviewed"]
+
+
+def signing_key(path: Path) -> str:
+    """Create an ssh key; return its line for a file of allowed signers."""
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(path)], check=True)
+    return f"a@example.org {path.with_suffix('.pub').read_text()}"
+
+
+@pytest.fixture
+def signers(shop: Shop, tmp_path: Path) -> dict[str, Path]:
+    """The secrets of a job that wants signed commits. The shop signs with an allowed key from now on."""
+    secrets = prepare({"files": {"signers": signing_key(tmp_path / "key")}, "variables": {}}, tmp_path / "run")
+    shop.git("config", "gpg.format", "ssh")
+    shop.git("config", "user.signingkey", str(tmp_path / "key"))
+    shop.git("config", "commit.gpgsign", "true")
+    return secrets
+
+
+def test_only_signed_commits_are_deployed_where_that_is_asked_for(
+    shop: Shop, tmp_path: Path, signers: dict[str, Path], deployed: Callable[[], list[str]]
+) -> None:
+    assert signers["signers"].stat().st_mode & 0o777 == 0o600
+    signing_key(tmp_path / "stranger")
+    machine = shop.machine(tmp_path / "first", signers)
+    for option in ("--no-gpg-sign", f"--gpg-sign={tmp_path / 'stranger'}"):
+        shop.push(f"echo untrusted >>{tmp_path}/log", option)
+        machine.look()
+        assert "is not signed with a key of git_signers" in machine.record.reason
+    shop.push(f"echo signed >>{tmp_path}/log")
+    machine.look()
+    assert (deployed(), machine.record.reason) == (["signed"], "")
+
+
+def test_a_key_in_the_key_ring_of_root_is_no_signer(shop: Shop, tmp_path: Path, signers: dict[str, Path]) -> None:
+    gpg = tmp_path / "bin/gpg"  # one that signs, and knows the key
+    gpg.write_text(
+        "#!/bin/sh\ncat >/dev/null\n"
+        "case $* in *--verify*) printf '[GNUPG:] NEWSIG\\n[GNUPG:] GOODSIG 0123456789ABCDEF a\\n'; exit; esac\n"
+        "printf '\\n[GNUPG:] SIG_CREATED \\n' >&2\n"
+        "printf -- '-----BEGIN PGP SIGNATURE-----\\n-----END PGP SIGNATURE-----\\n'\n"
+    )
+    gpg.chmod(0o755)
+    shop.git("config", "gpg.format", "openpgp")
+    shop.git("verify-commit", shop.push("true"))
+    machine = shop.machine(tmp_path / "first", signers)
     machine.look()
     assert "is not signed with a key of git_signers" in machine.record.reason
-    shop.git("config", "gpg.format", "ssh")
-    shop.git("config", "user.signingkey", str(key))
-    shop.push("true", "--gpg-sign")
+
+
+@pytest.mark.parametrize("diverged", [False, True])
+def test_an_older_signed_commit_is_refused_on_every_machine_unless_asked(
+    shop: Shop, tmp_path: Path, signers: dict[str, Path], deployed: Callable[[], list[str]], diverged: bool
+) -> None:
+    old = shop.push(f"echo old >>{tmp_path}/log")
+    new = shop.push(f"echo new >>{tmp_path}/log")
+    first = shop.machine(tmp_path / "first", signers)
+    first.look()
+    before = dict(shop.stored)
+    shop.git("reset", "--hard", old)
+    if diverged:
+        old = shop.push(f"echo old >>{tmp_path}/log; true")
+    # the next machine cannot fetch the commit that runs
+    shop.git("reflog", "expire", "--expire=now", "--all")
+    shop.git("prune")
+    step = f"{new[:8]}..{old[:8]}"
+    first.look()
+    shop.stored = before
+    for number, rollback in enumerate(("", f"{new[:8]}..0000000", f"0000000..{old[:8]}")):
+        machine = shop.machine(tmp_path / str(number), signers, rollback)
+        machine.look()
+        assert machine.record.reason == first.record.reason
+    assert first.record.reason.endswith(f"-e git_rollback={step}")
+    assert deployed() == ["new"]
+    machine = shop.machine(tmp_path / "asked", signers, step)
     machine.look()
-    assert machine.record.reason == ""
+    assert (deployed(), machine.record.reason) == (["new", "old"], "")
+
+
+def test_a_refused_commit_does_not_leave_an_interrupted_deployment_half_done(
+    shop: Shop, tmp_path: Path, signers: dict[str, Path], deployed: Callable[[], list[str]]
+) -> None:
+    good = shop.push(f"echo good >>{tmp_path}/log")
+    shop.stored["shop-state/record"] = json.dumps({"good": f"{good}@1", "begun": B})
+    shop.push("true", "--no-gpg-sign")
+    shop.machine(tmp_path / "second", signers).look()
+    assert deployed() == ["good"]

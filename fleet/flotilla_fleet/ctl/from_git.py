@@ -36,7 +36,6 @@ TASK_SECONDS = 3600  # a task that hangs must not keep the next commit waiting f
 _FAILED = re.compile(r"fatal: \[[^\]]*\](?: -> [^:]*)?: (?:FAILED|UNREACHABLE)! => (\{.*\})$")
 _ORIGIN = re.compile(r"Origin: (?:/var/tmp/[^/]+/)?(\S+)")
 _ERROR = re.compile(r"(?:ERROR! |\[ERROR\]: )(.+)")
-_NOT_SIGNED = "is not signed with a key of git_signers"
 _CURES = {
     "certificate": "give the server's own authority in git_ca",
     "could not read Username": "give git_token",
@@ -52,7 +51,7 @@ class Record:
     """What the cluster knows of the branch. A version is ``COMMIT@SETTINGS``, "" for none."""
 
     good: str = ""
-    """The version that came up last."""
+    """The version that came up last. With signers, the next one must have its commit in its history."""
     begun: str = ""
     """The version whose deployment has not ended: whoever finds that goes on with it."""
     failed: str = ""
@@ -73,7 +72,8 @@ def due(record: Record, head: str) -> str:
     """The version to deploy now, "" when there is nothing to do."""
     if head == record.failed:
         return record.begun and record.good
-    return head if record.begun or head != record.good else ""
+    # A branch that is set back to the good version is deployed again, which clears the reason.
+    return head if record.begun or record.failed or head != record.good else ""
 
 
 def after(record: Record, version: str, head: str, problem: str) -> Record:
@@ -83,8 +83,7 @@ def after(record: Record, version: str, head: str, problem: str) -> Record:
         return replace(record, begun="", reason=f"{record.reason}; {short(version)} {end}")
     if not problem:
         return Record(good=version)
-    good = record.good if record.good != version else ""
-    return Record(good, begun=good, failed=version, reason=problem)
+    return Record(record.good, begun=record.good if record.good != version else "", failed=version, reason=problem)
 
 
 def read_record(text: str) -> Record:
@@ -132,7 +131,7 @@ class Repository:
         self.url = url
         self.branch = branch
         self.folder = folder
-        self._signed = "signers" in secrets
+        self.has_signers = "signers" in secrets
         ssh = ["ssh", "-o BatchMode=yes", "-o StrictHostKeyChecking=yes", "-o ConnectTimeout=20"]
         ssh += [f"-o UserKnownHostsFile={secrets['known_hosts']}"] if "known_hosts" in secrets else []
         ssh += [f"-o IdentitiesOnly=yes -i {secrets['key']}"] if "key" in secrets else []
@@ -171,11 +170,15 @@ class Repository:
         return done.stdout
 
     def head(self) -> str:
-        """The commit of the branch."""
-        answer = self._git("ls-remote", self.url, f"refs/heads/{self.branch}").split()
-        if not answer:
-            raise CtlError(f"{self.url} has no branch {self.branch}")
-        return answer[0]
+        """Return the id of the branch's newest commit. Raises CtlError if there is no branch of exactly that name."""
+        wanted = f"refs/heads/{self.branch}"
+        # ls-remote takes a pattern, which also matches every branch and tag whose name ends like it.
+        # Only tabs and newlines separate its output: names may contain Unicode's other spaces and line breaks.
+        for line in self._git("ls-remote", self.url, wanted).split("\n"):
+            commit, _tab, ref = line.partition("\t")
+            if ref == wanted:
+                return commit
+        raise CtlError(f"{self.url} has no branch {self.branch}")
 
     def check_out(self, commit: str) -> str:
         """Have the files of a commit in the folder; its title."""
@@ -185,25 +188,37 @@ class Repository:
             self._git("cat-file", "-e", commit, at=self.folder)
         except CtlError:  # after a push by force; servers keep it for a while
             self._git("fetch", "--quiet", "--no-tags", self.url, commit, at=self.folder)
-        self._git("checkout", "--quiet", "--force", "--detach", commit, at=self.folder)
+        self._git("checkout", "--quiet", "--force", "--detach", commit, "--", at=self.folder)
         self._git("clean", "--quiet", "-ffdx", at=self.folder)
         return self._git("log", "-1", "--format=%s", at=self.folder).strip()
 
     def is_trusted(self, commit: str) -> bool:
-        """Whether somebody has signed the commit who may, if that is asked for."""
+        """Whether an allowed signer has signed the commit; always true without signers."""
+        # Otherwise git also accepts OpenPGP and X.509 signatures of every key in root's key rings.
+        only_ssh = ("-c", "gpg.openpgp.program=false", "-c", "gpg.x509.program=false")
         try:
-            if self._signed:
-                self._git("verify-commit", commit, at=self.folder)
+            if self.has_signers:
+                self._git(*only_ssh, "verify-commit", commit, at=self.folder)
         except CtlError:
             return False
         return True
+
+    def contains(self, commit: str, earlier: str) -> bool:
+        """Whether ``earlier`` is the checked-out ``commit`` or one of its ancestors. The server need not have it."""
+        return earlier in self._git("rev-list", commit, "--", at=self.folder).split()
 
 
 class Deployer:
     """Brings versions of a repository to the cluster, and remembers there how that went."""
 
-    def __init__(self, session: Session, repository: Repository, playbook: str, settings: Path, state: Path) -> None:
-        """``settings`` is the file whose name tells its version, ``state`` the folder of the record."""
+    def __init__(
+        self, session: Session, repository: Repository, playbook: str, settings: Path, state: Path, rollback: str = ""
+    ) -> None:
+        """``settings`` is the file whose name tells its version, ``state`` the folder of the record.
+
+        ``rollback`` is ``FROM..TO`` in abbreviated commits: the one step out of the signed history that is allowed.
+        """
+        self._rollback = rollback
         self._session = session
         self._repository = repository
         self._playbook = playbook
@@ -226,21 +241,46 @@ class Deployer:
         while version := due(self.record, head):
             commit = commit_of(version)
             title = self._repository.check_out(commit)
+            refusal = self._refusal(commit)
+            if refusal and version == head:
+                # Nothing was changed, so the good version is deployed again only after an interrupted deployment.
+                reason = f"commit {short(commit)} ({title[:60]}) {refusal}"
+                tell(reason)
+                self._remember(replace(self.record, failed=version, reason=reason))
+                continue
             self._remember(replace(self.record, begun=version))
             tell(f"deploys {commit}: {title}")
             again = f"{self.record.reason}; deploys {short(commit)} again" if version != head else ""
             status = again or f"deploys commit {short(commit)}"
             notify(f"RELOADING=1\nERRNO={int(bool(again))}\nSTATUS={sentence(status, MOST_TOLD)}")
-            problem = self._deploy(commit)
+            problem = refusal or self._deploy()
             tell(f"{commit} {f'failed: {problem}' if problem else 'came up'}")
             if problem and version == head:
                 problem = f"commit {short(commit)} ({title[:60]}) failed: {problem}"
             self._remember(after(self.record, version, head, problem))
 
-    def _deploy(self, commit: str) -> str:
-        """Run the playbook with the files that are checked out; why it failed, "" when it did not."""
+    def _refusal(self, commit: str) -> str:
+        """Return why the checked-out commit must not be deployed, or "" if it may.
+
+        A signature stays valid for ever. Without the check of the history, anybody who can push could bring back any
+        commit that was ever signed, on any branch.
+        """
         if not self._repository.is_trusted(commit):
-            return _NOT_SIGNED
+            return "is not signed with a key of git_signers"
+        running = commit_of(self.record.good)
+        if not self._repository.has_signers or not running or self._repository.contains(commit, running):
+            return ""
+        source, _dots, target = self._rollback.partition("..")
+        if source and target and running.startswith(source) and commit.startswith(target):
+            return ""
+        return (
+            f"is refused: it is older than commit {short(running)}, which runs, or from another history; push a signed"
+            f" commit on top of {short(running)}, or run from_git.yml with"
+            f" -e git_rollback={short(running)}..{short(commit)}"
+        )
+
+    def _deploy(self) -> str:
+        """Run the playbook with the files that are checked out; why it failed, "" when it did not."""
         runtime = Path(os.environ["RUNTIME_DIRECTORY"])
         words = ["ansible-playbook", f"--inventory={runtime / 'inventory.json'}", self._playbook]
         words += [f"--extra-vars=@{runtime / 'variables.json'}"]
@@ -299,12 +339,13 @@ def from_git(session: Session, arguments: list[str]) -> int:
     if len(arguments) != 4:
         raise UsageError("give REPOSITORY, PLAYBOOK, SETTINGS and STATE")
     url, playbook, settings, state = arguments[0], arguments[1], Path(arguments[2]), Path(arguments[3])
-    secrets = prepare(json.loads(settings.read_text()), Path(os.environ["RUNTIME_DIRECTORY"]))
+    given = json.loads(settings.read_text())
+    secrets = prepare(given, Path(os.environ["RUNTIME_DIRECTORY"]))
     if "vault" in secrets:
         os.environ["ANSIBLE_VAULT_PASSWORD_FILE"] = str(secrets["vault"])
     branch = session.options.text("branch")
     repository = Repository(url, branch, Path(mkdtemp(dir="/var/tmp")), secrets)
-    deployer = Deployer(session, repository, playbook, settings, state)
+    deployer = Deployer(session, repository, playbook, settings, state, given.get("rollback", ""))
     known = deployer.record.reason
     is_ready = False
     while True:

@@ -33,6 +33,8 @@ PLAYBOOKS = {"compose": "flotilla.cluster.compose", "quadlets": "flotilla.cluste
 _URL = re.compile(
     r"(?:(?P<scheme>[a-z+]+)://)?(?:(?P<user>[^@/]*)@)?(?P<host>\[[^]]+\]|[^:/]+)(?::(?P<port>\d+)(?=/))?"
 )
+#: What git-check-ref-format(1) forbids in the name of a branch, which includes all patterns.
+_NO_BRANCH = re.compile(r"[\x00-\x20\x7f~^:?*\[\\]|\.\.|@\{|//|(?:^|/)\.|\.lock(?:/|$)|^[-/]|[./]$|^@?$")
 
 UNIT = """\
 [Unit]
@@ -72,7 +74,7 @@ class Plan:
     :ivar service: files of a machine, as M(flotilla.cluster.host_service) takes them
     :ivar ansible: folder of the virtual environment with Ansible
     :ivar settings: the file of the job, as M(flotilla.cluster.fleet_file) takes it
-    :ivar unit: the unit's text, with C(SETTINGS) for the path of that file
+    :ivar unit: the unit's text, with the word C(SETTINGS) for the path of that file
     """
 
     problems: list[str]
@@ -82,6 +84,7 @@ class Plan:
     ansible: str = f"{ROOT}/ansible/{ANSIBLE}"
     settings: dict[str, t.Any] = dataclasses.field(default_factory=dict)
     unit: str = ""
+    warnings: list[str] = dataclasses.field(default_factory=list)
 
 
 def name_of(repository: str) -> str:
@@ -119,6 +122,29 @@ def _problems(
         yield f"the host key of {host} is not known: log in once to accept it, or name its file in git_known_hosts"
 
 
+def _commit_problems(branch: str, signed: bool, signers: str, rollback: str) -> t.Iterator[str]:
+    """Yield what is wrong with the variables that choose the commit to deploy."""
+    # Anybody who may create branches could create one that is called HEAD or refs/heads/main.
+    if _NO_BRANCH.search(branch) or branch == "HEAD" or branch.startswith("refs/"):
+        yield f"git_branch is {branch!r}: give the name of one branch, such as main; not HEAD, refs/... or a pattern"
+    if signed and not signers.strip():
+        yield "the file of git_signers is empty: list the allowed signers in it, or leave git_signers out"
+    if rollback and not re.fullmatch(r"[0-9a-f]{7,64}\.\.[0-9a-f]{7,64}", rollback):
+        yield f"git_rollback is {rollback!r}: give the commit that runs and the one to deploy, as in 3f665c46..8d5c7e3d"
+
+
+def _transport_warnings(repository: str, secrets: t.Mapping[str, str]) -> t.Iterator[str]:
+    """Yield the risks of a transport that neither authenticates the server nor encrypts."""
+    plain = re.match(r"(?i)(?:git|http|ftp)://", repository)
+    if plain and not secrets["signers"]:
+        yield (
+            f"repository uses {plain[0]}, which does not authenticate the server: anybody on the network path can have"
+            " their own commit deployed as root; use https:// or ssh, or set git_signers"
+        )
+    if plain and secrets["token"]:
+        yield f"repository uses {plain[0]}, so anybody on the network path can read git_token; use https://"
+
+
 def _compose_package(host: Host, version: str) -> tuple[list[str], str]:
     """The package with docker compose that a machine lacks, or why there is none."""
     if is_current(version):
@@ -147,6 +173,8 @@ def plan(
     name: str = "",
     docker_compose: str = "",
     state: str = "present",
+    signed: bool = False,
+    rollback: str = "",
 ) -> Plan:
     """Decide about one machine.
 
@@ -156,12 +184,15 @@ def plan(
     :arg known_hosts: path of a file on the controller
     :arg name: of the deployment, "" for that of the repository
     :arg docker_compose: its version on the machine, "" without it
+    :arg signed: whether a file of signers was named, even an empty one
+    :arg rollback: C(FROM..TO), two commits: allows that one step out of the signed history
     """
     name = name or name_of(repository)
     wanted = [kind for kind in PLAYBOOKS if paths.get(kind)]
     ssh = _ssh_host(repository)
     host_keys = controller.host_keys(ssh, known_hosts) if ssh else ""
     problems = list(_problems(repository, name, wanted, secrets, host_keys))
+    problems += _commit_problems(branch, signed, secrets["signers"], rollback)
     package, problem = _compose_package(host, docker_compose) if wanted == ["compose"] else ([], "")
     problems += [problem] if problem else []
     if state not in ("present", "absent"):
@@ -178,6 +209,7 @@ def plan(
     settings = {
         "files": {key: f"{text.rstrip()}\n" for key, text in texts.items() if text},
         "variables": {"service_builds": False, **own, **variables},
+        **({"rollback": rollback} if rollback else {}),
     }
     words = [_proxy.FLEETCTL, "from-git", f"--branch={branch}", f"--interval={interval:g}", repository, playbook]
     command = _command_line.command([word.replace("%", "%%") for word in words])
@@ -203,11 +235,12 @@ def plan(
         ansible,
         {"name": f"{job}/settings", "content": json.dumps(settings, sort_keys=True), "mode": "0400"},
         UNIT.format(
-            branch=branch,
+            branch=branch.replace("%", "%%"),
             repository=repository.replace("%", "%%"),
             ansible=ansible,
             collections=COLLECTIONS,
             command=f"{command} SETTINGS {FILES}/{job}-state/",
             job=job,
         ),
+        list(_transport_warnings(repository, secrets)) if state == "present" else [],
     )

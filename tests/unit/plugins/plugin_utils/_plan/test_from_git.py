@@ -25,12 +25,14 @@ def planned(
     one = host(1, seen)
     secrets = {**SECRETS, **given.pop("secrets", {})}
     known = {
+        "branch": "main",
+        "interval": 60,
         "paths": {"compose": "compose.yaml"},
         "variables": {},
         "known_hosts": "/dev/null",
         "docker_compose": "2.40",
     }
-    return from_git.plan(one, cluster(one), Memory(), repository, "main", 60, secrets=secrets, **{**known, **given})
+    return from_git.plan(one, cluster(one), Memory(), repository, secrets=secrets, **{**known, **given})
 
 
 def test_the_job_runs_on_one_machine_and_has_its_secrets_in_a_file():
@@ -71,12 +73,39 @@ def test_a_playbook_of_the_repository_gets_no_variables_of_ours():
             "[2001:db8::1]:2222 is not known",
         ),
         ({"repository": "--upload-pack=x", "name": "a"}, "give a URL that git clone takes"),
+        *(
+            ({"branch": branch}, "give the name of one branch")
+            for branch in ("", "HEAD", "refs/heads/main", "refs/tags/v1", "release/*", "ma?n", "a:b", "a\nb", "main^")
+        ),
+        ({"signed": True}, "the file of git_signers is empty"),
+        ({"rollback": "True"}, "give the commit that runs and the one to deploy"),
         ({"docker_compose": ""}, "core-01 has no docker compose 2 or later"),
         ({"docker_compose": "1.29.2"}, "core-01 has no docker compose 2 or later"),
     ],
 )
 def test_what_cannot_work_is_refused(given, problem):
     assert problem in " ".join(planned(**given).problems)
+
+
+@pytest.mark.parametrize(
+    ("scheme", "secrets", "risks"),
+    [
+        ("https", {"token": "t"}, []),
+        ("git", {}, ["does not authenticate the server"]),
+        ("git", {"signers": "s"}, []),
+        ("http", {"token": "t"}, ["does not authenticate the server", "can read git_token"]),
+        ("http", {"token": "t", "signers": "s"}, ["can read git_token"]),
+    ],
+)
+def test_a_transport_without_authentication_raises_a_warning(scheme, secrets, risks):
+    warnings = planned(f"{scheme}://git.example/shop.git", secrets=secrets).warnings
+    assert len(warnings) == len(risks)
+    assert all(risk in warning for risk, warning in zip(risks, warnings))
+
+
+def test_a_rollback_changes_the_settings_so_that_the_refused_commit_is_tried_again():
+    assert "rollback" not in json.loads(planned(branch="release/1.2").settings["content"])
+    assert json.loads(planned(rollback="3f665c46..8d5c7e3d").settings["content"])["rollback"] == "3f665c46..8d5c7e3d"
 
 
 def test_docker_compose_comes_from_where_docker_does():
