@@ -1,6 +1,7 @@
 ---
 # Moves all units off machines and waits until they run elsewhere; none is placed there until undrain.yml.
 #   ansible-playbook -i INVENTORY flotilla.cluster.drain -e drain_hosts=core-02      (several with commas)
+# It fails if a unit is down afterwards, such as one that sticks to the machine. Stop such a unit first if that is intended.
 # drain_timeout: seconds that one machine may take (300).
 - name: Drain machines
   hosts: "{{ fleet_group | default('machines') }}"
@@ -34,6 +35,10 @@
       ansible.builtin.include_tasks: tasks/unsaved_volumes.yml
       when: inventory_hostname in __drain.hosts
 
-    - name: Drain
-      ansible.builtin.import_tasks: tasks/drain_machine.yml
+    - name: Move the machine's units to other machines
+      flotilla.cluster.fleet_machine:
+        drained: true
+        timeout: "{{ drain_timeout | default(300) }}"
+      # one after the other, so that units move once
+      throttle: 1
       when: inventory_hostname in __drain.hosts

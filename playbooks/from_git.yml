@@ -81,6 +81,8 @@
         - name: Label the machine as able to deploy
           flotilla.cluster.fleet_machine:
             metadata: {deploys: git}
+            # the job may be failing with the settings that this play replaces
+            wait: false
 
         - name: Store the job's settings
           flotilla.cluster.fleet_file:

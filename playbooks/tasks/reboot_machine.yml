@@ -55,8 +55,30 @@
         - not __reboot_before.machine.draining
 
     - name: reboot_machine | Drain the machine
-      ansible.builtin.import_tasks: drain_machine.yml
       when: __reboot.machine
+      block:
+        # Units that stick to the machine are down until it is back.
+        - name: reboot_machine | Move the machine's units to other machines
+          flotilla.cluster.fleet_machine:
+            drained: true
+            allow_downtime: true
+            timeout: "{{ drain_timeout | default(300) }}"
+          register: __reboot_drain
+
+        - name: reboot_machine | List units that are down during the reboot
+          ansible.builtin.debug:
+            msg: "{{ __reboot_drain.homeless.values() | list }}"
+          when: __reboot_drain.homeless | length > 0
+      rescue:
+        # Otherwise the units that stick to it would stay down.
+        - name: reboot_machine | Return the machine to service without a reboot
+          ansible.builtin.import_tasks: reboot_undrain.yml
+          vars:
+            __reboot_wait: false
+
+        - name: reboot_machine | Report why the machine was not rebooted
+          ansible.builtin.fail:
+            msg: "{{ inventory_hostname }} was not rebooted, as it could not be drained: {{ __reboot_drain.msg }}"
 
     - name: reboot_machine | Transfer etcd leadership
       flotilla.cluster.etcd_member:
@@ -99,17 +121,10 @@
         - __reboot.machine
         - not ansible_check_mode
 
-    - name: reboot_machine | Undrain the machine
-      flotilla.cluster.fleet_machine:
-        drained: false
-      when:
-        - __reboot.machine
-        - not __reboot_before.machine.draining or __reboot.marked
-
-    - name: reboot_machine | Clear the record of the drain
-      flotilla.cluster.etcd_kv:
-        keys: ["{{ __reboot.mark }}"]
-        state: absent
+    - name: reboot_machine | Return the machine to service and wait until its units are up
+      ansible.builtin.import_tasks: reboot_undrain.yml
+      vars:
+        __reboot_wait: true
   # Also after a failure, so that the next run may finish this; not when the machine has not come back.
   always:
     - name: reboot_machine | Release the reboot lock

@@ -32,9 +32,18 @@ options:
     type: dict
     default: {}
   wait:
-    description: With O(drained=true), whether to wait until the machine has no unit.
+    description:
+      - Whether to wait until the units that leave the machine, or come to it, are up. The module fails if one is not.
+      - It also waits and fails if the machine is as wanted already.
     type: bool
     default: true
+  allow_downtime:
+    description:
+      - Whether to succeed although units are down, such as those that stick to a machine which is drained for a reboot.
+        They are returned in RV(homeless).
+      - A drained machine has to be empty in any case.
+    type: bool
+    default: false
   timeout:
     description: Timeout in seconds.
     type: float
@@ -74,11 +83,11 @@ machine:
     draining: false
     warnings: []
 homeless:
-  description: Units that have left the machine and found no other place, and why. Without waiting it is empty.
+  description: With O(allow_downtime=true), the units that are down, and why. Otherwise it is empty.
   returned: success
   type: dict
   sample:
-    db.service: no machine has metadata disk=ssd
+    db.service: "Unit db.service cannot be scheduled: sticks to machine core-01, which is being drained"
 """
 
 from ansible.module_utils.basic import AnsibleModule
@@ -97,6 +106,7 @@ def main() -> None:
             "drained": {"type": "bool"},
             "metadata": {"type": "dict", "default": {}},
             "wait": {"type": "bool", "default": True},
+            "allow_downtime": {"type": "bool", "default": False},
             "timeout": {"type": "float", "default": 300.0},
         },
         supports_check_mode=True,

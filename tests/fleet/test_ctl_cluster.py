@@ -150,15 +150,14 @@ async def test_a_machine_is_emptied_and_used_again(fleet: Fleet) -> None:
     assert len(machine.systemd.active) == 2
 
     status, out, err = await fleet.ctl("drain", machine.id[:8])
-    assert (status, out) == (0, f"Machine {machine.id[:8]}.../{machine.ip} is drained\n")
+    assert (status, out) == (1, f"Machine {machine.id[:8]}.../{machine.ip} is drained\n")
     assert not machine.systemd.active
-    assert "Unit pin.service has no other place: none of 3 machines fits" in err
+    assert "Unit pin.service cannot be scheduled: none of 3 machines fits" in err
     assert "is being drained" in (await fleet.ctl("list-units", "--fields=unit,reason"))[1]
     status, out, err = await fleet.ctl("restart", "pin")
     assert (status, out) == (1, "")
     assert err.startswith("Unit pin.service does not appear to be loaded: none of 3 machines fits")
 
     assert (await fleet.ctl("undrain", machine.id[:8]))[0] == 0
-    assert (await fleet.ctl("start", *names, "pin"))[0] == 0
     assert len(machine.systemd.active) == 2
     assert "REASON" not in (await fleet.ctl("list-units"))[1]

@@ -39,7 +39,7 @@ from flotilla_fleet.unit.file import parse_unit
 # -- drain ---------------------------------------------------------------------
 
 
-def test_drain_waits_until_nothing_is_left_and_tells_what_has_no_other_place(ctl: Ctl) -> None:
+def test_drain_waits_until_nothing_is_left_and_fails_for_what_has_no_other_place(ctl: Ctl) -> None:
     store = ctl.store
 
     def leave() -> None:
@@ -57,17 +57,18 @@ def test_drain_waits_until_nothing_is_left_and_tells_what_has_no_other_place(ctl
     for timer in timers:
         timer.join()
     assert 1.0 <= time.monotonic() - started < 4.5
-    assert (status, out) == (0, "Machine f2000000.../10.78.0.12 is drained\n")
+    assert (status, out) == (1, "Machine f2000000.../10.78.0.12 is drained\n")
     assert err == (
         "WARNING: f2000000.../10.78.0.12 has the only copy of these volumes, which do not move: text\n"
         "Machine f2000000.../10.78.0.12: 3 units left: g.service, u.service, up.service\n"
-        "Unit up.service has no other place: none of 3 machines fits\n"
+        "Unit up.service cannot be scheduled: none of 3 machines fits\n"
+        "The drain stays in effect. To end it: fleetctl undrain f2\n"
     )
     assert store.present[F2].draining
     assert ctl.ok("list-machines", "--fields=ip,state", "--no-legend") == (
         "10.78.0.11\tready\n10.78.0.12\tdraining\n10.78.0.13\tready\n"
     )
-    assert ctl.ok("undrain", "f2") == "Machine f2000000.../10.78.0.12 is used again\n"
+    assert ctl.ok("undrain", "--no-block", "f2") == "Machine f2000000.../10.78.0.12 is used again\n"
     assert not store.present[F2].draining
 
 
@@ -78,12 +79,12 @@ def test_drain_without_waiting_and_with_an_end(ctl: Ctl, monkeypatch: pytest.Mon
     monkeypatch.setattr(wait, "ROUND", 0.2)
     status, out, err = ctl("drain", "--block-attempts=2", "f3")
     assert (status, out) == (1, "")
-    assert err.splitlines()[-1] == "Gave up on machine f3000000.../10.78.0.13: 1 unit left: g.service"
+    assert err.splitlines()[-2] == "Gave up on machine f3000000.../10.78.0.13: 1 unit left: g.service"
 
 
 def test_undrain_of_a_machine_that_is_switched_off(ctl: Ctl) -> None:
     gone = "a" * 32
-    assert ctl.ok("undrain", gone) == "Machine aaaaaaaa... is used again\n"
+    assert ctl.ok("undrain", "--no-block", gone) == "Machine aaaaaaaa... is used again\n"
     assert ctl("undrain", "aaaa") == (1, "", "There is no machine aaaa: see fleetctl list-machines\n")
 
 

@@ -9,13 +9,13 @@ import math
 import re
 import sys
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing
 from typing import Any
 
-from ..unit.events import wait_until_up
 from ..unit.name import is_machine_id
-from ..unit.progress import DONE, ENDED, FAILED, GRACE, UNPLACED, WAITING, Goal, Progress, progress
-from ..unit.records import Unit, UnitState
+from ..unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Progress, progress
+from ..unit.records import Machine, Unit, UnitState
+from ..unit.relocation import POSSIBLE, Outcome, Relocation
 from . import wait
 from .errors import CtlError, UsageError
 from .session import Session, err, out
@@ -53,17 +53,27 @@ def _name_volumes(session: Session, machine: str) -> None:
         err(f"WARNING: volumes without a backup may stay behind: {session.with_names(str(exc))}")
 
 
+def _after(session: Session, ids: list[str], draining: bool) -> list[Machine]:
+    """The machines as they are when they are drained, or used again."""
+    known = session.machines()
+    return [known.get(one, Machine(one, "", {}))._replace(draining=draining) for one in ids]
+
+
 def drain(session: Session, arguments: list[str]) -> int:
     machines = _chosen(session, arguments)
     for machine in filter(session.machines().__contains__, machines):
         _name_volumes(session, machine)
+    relocation = Relocation(session.client, _after(session, machines, draining=True))
     for machine in machines:
         session.client.set_drain(machine, True)
     if session.options.on("no-block"):
         for machine in machines:
             out(f"Triggered drain of machine {session.machine_legend(machine)}")
         return 0
-    return _Drain(session, machines).run()
+    status = _wait(session, relocation)
+    if status:
+        err(f"The drain stays in effect. To end it: fleetctl undrain {' '.join(arguments)}")
+    return status
 
 
 def left_text(names: list[str]) -> str:
@@ -72,60 +82,54 @@ def left_text(names: list[str]) -> str:
     return f"{len(names)} unit{'s' * (len(names) != 1)} left: {', '.join(names[:_NAMES])}{more}"
 
 
-class _Drain:
-    """Waits until machines tell of no unit any more, and what they had is up elsewhere."""
+class _Reporter:
+    """Tells how far a change of machines is, with at most one line in ``_TELL`` seconds about what is not done."""
 
-    def __init__(self, session: Session, machines: list[str]) -> None:
+    def __init__(self, session: Session) -> None:
         self._session = session
-        self._pending = {machine: session.machine_legend(machine) for machine in machines}
-        self._end = time.monotonic() + (session.options.number("block-attempts") * wait.ROUND or math.inf)
-        self._left: dict[str, list[str]] = {}
-        self._told: dict[str, float] = {}
-        self._moved: set[str] = set()
+        self._drained: set[str] = set()
+        self._told = ""
+        self._told_at = -_TELL
+        self._begun = time.monotonic()
 
-    def run(self) -> int:
-        with closing(wait.Events(self._session.client)) as events:
-            while self._look():
-                if time.monotonic() >= self._end:
-                    for machine, legend in self._pending.items():
-                        err(f"Gave up on machine {legend}: {left_text(self._left[machine])}")
-                    return 1
-                events.pause({"state", "machine"}, max(self._end - time.monotonic(), 0.01))
-            self._tell_homeless(events)
-        return 0
+    def __call__(self, outcome: Outcome) -> None:
+        legend, now = self._session.machine_legend, time.monotonic()
+        for machine, names in outcome.left.items():
+            if not names and machine not in self._drained:
+                self._drained.add(machine)
+                out(f"Machine {legend(machine)} is drained")
+        lines = [f"Machine {legend(machine)}: {left_text(names)}" for machine, names in outcome.left.items() if names]
+        starting = [name for name, step in outcome.pending.items() if step.kind not in (UNPLACED, POSSIBLE)]
+        if not lines and starting and now - self._begun >= _TELL:
+            lines = [f"Waiting until they are up: {', '.join(starting[:_NAMES])}"]
+        text = "\n".join(lines)
+        if text and text != self._told and now - self._told_at >= _TELL:
+            self._told, self._told_at = text, now
+            err(text)
 
-    def _look(self) -> bool:
-        """Whether something is left to wait for."""
-        for machine, legend in list(self._pending.items()):
-            names = [state.name for state in self._session.client.states(machine=machine)]
-            self._moved.update(names)
-            if not names:
-                del self._pending[machine]
-                out(f"Machine {legend} is drained")
-            elif names != self._left.get(machine) and time.monotonic() - self._told.get(machine, -_TELL) >= _TELL:
-                self._told[machine] = time.monotonic()
-                err(f"Machine {legend}: {left_text(names)}")
-            self._left[machine] = names
-        return bool(self._pending)
 
-    def _tell_homeless(self, events: wait.Events) -> None:
-        """What has left is up elsewhere, or on its way there, or has no other place for longer than a moment."""
-        steps = wait_until_up(
-            self._session.client, self._moved, events, self._end, GRACE[UNPLACED], self._tell_starting
+def _wait(session: Session, relocation: Relocation) -> int:
+    """Wait for the units that a change of machines affects; 1 if one has not moved or is not up, with the reason."""
+    seconds = session.options.number("block-attempts") * wait.ROUND or math.inf
+    with ExitStack() as stack:
+        outcome = relocation.wait(
+            lambda: stack.enter_context(closing(wait.Events(session.client))), seconds, _Reporter(session)
         )
-        for name, step in steps.items():
-            err(f"Unit {name} {'has no other place' if step.kind == UNPLACED else 'is not up'}: {step.text}")
-
-    @staticmethod
-    def _tell_starting(names: list[str]) -> None:
-        err(f"Waiting until they are up elsewhere: {', '.join(names[:_NAMES])}")
+    for step in outcome.pending.values():
+        err(session.with_names(f"{step.text[0].upper()}{step.text[1:]}"))
+    for machine, names in outcome.left.items():
+        if names:
+            err(f"Gave up on machine {session.machine_legend(machine)}: {left_text(names)}")
+    return 1 if outcome.pending else 0
 
 
 def undrain(session: Session, arguments: list[str]) -> int:
-    for machine in _chosen(session, arguments):
+    machines = _chosen(session, arguments)
+    relocation = Relocation(session.client, _after(session, machines, draining=False))
+    for machine in machines:
         session.client.set_drain(machine, False)
         out(f"Machine {session.machine_legend(machine)} is used again")
-    return 0
+    return 0 if session.options.on("no-block") else _wait(session, relocation)
 
 
 # -- metadata ------------------------------------------------------------------
@@ -149,14 +153,18 @@ def metadata(session: Session, arguments: list[str]) -> int:
         raise UsageError("No machine given")
     changes = changes_of(arguments[1:])
     machine = session.machine(arguments[0])
-    if changes:
-        session.client.patch_metadata(machine.id, changes)
-        session.forget()
+    if not changes:
+        out(metadata_text(machine))
+        return 0
+    wanted = machine._replace(metadata={key: value for key, value in {**machine.metadata, **changes}.items() if value})
+    relocation = Relocation(session.client, [wanted], changes)
+    session.client.patch_metadata(machine.id, changes)
+    session.forget()
     after = session.machines().get(machine.id)
     if after is None:
         raise CtlError(f"Machine {machine.id} is not present any more")
     out(metadata_text(after))
-    return 0
+    return 0 if session.options.on("no-block") else _wait(session, relocation)
 
 
 # -- rebalance -----------------------------------------------------------------

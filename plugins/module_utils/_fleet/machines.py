@@ -10,22 +10,21 @@ Which machine is meant (C(choose)) and what to do (C(plan)) are pure functions; 
 from __future__ import annotations
 
 import re
-import time
 import typing as t
 from contextlib import closing
 from dataclasses import dataclass
 
-from .._http import Deadline, check_seconds
+from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
-from .._unit.events import Events, wait_until_up
+from .._unit.events import Events
 from .._unit.records import Machine
-from .client import FleetClient, describe_machine, fleet_client, with_names
+from .._unit.relocation import Outcome, Relocation
+from .client import describe_machine, fleet_client, with_names
 
 MACHINE_ID = "/etc/machine-id"
 # as fleet's API has it
 _KEY = re.compile(r"[A-Za-z0-9_.-]+")
-# a unit that has just left a machine may have no other place for a moment
-_GRACE_SECONDS = 3.0
+_MOST_TOLD = 10  # units that an error names
 
 
 @dataclass(frozen=True)
@@ -112,37 +111,30 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
         }
         if check_mode:
             return result
+        # Also when nothing changes: an earlier run may have failed, or not waited.
+        keys = None if params["drained"] is not None else list(params["metadata"])
+        relocation = Relocation(client, [wanted], keys) if params["wait"] and keys != [] else None
         if todo.metadata:
             client.patch_metadata(machine.id, todo.metadata)
         if todo.drain is not None:
             client.set_drain(machine.id, todo.drain)
-        if params["drained"] and params["wait"]:
-            # also when it was draining before: whoever began that may not have waited
-            homeless = wait_until_empty(client, machine.id, params["timeout"])
-            result["homeless"] = {unit: with_names(reason, machines) for unit, reason in homeless.items()}
+        if relocation is not None:
+            # what changes between the first look and the stream's beginning is seen by the next look, at once
+            outcome = relocation.wait(lambda: Events(client.events(), first_look=0), params["timeout"])
+            if error := failure(wanted, outcome, params["allow_downtime"]):
+                raise ClusterError(with_names(error, machines))
+            result["homeless"] = {name: with_names(step.text, machines) for name, step in outcome.pending.items()}
         return result
 
 
-def wait_until_empty(client: FleetClient, machine: str, seconds: float) -> dict[str, str]:
-    """Waits until a machine tells of no unit, and what it had is up elsewhere; returns what is not, and why.
-
-    :raises ClusterError: when units are left in the end
-    """
-    deadline = Deadline(seconds)
-    events: Events | None = None
-    moved: set[str] = set()
-    while left := {state.name for state in client.states(machine=machine)}:
-        moved |= left
-        if deadline.passed:
-            names = ", ".join(sorted(left))
-            fix = "look at why they do not stop, or raise timeout"
-            raise ClusterError(f"machine {machine[:8]} still has {names} after {seconds:g} s; {fix}")
-        # what ends between this look and the stream's beginning is seen by the next look, at once
-        events = events or Events(client.events(), first_look=0)
-        events.pause({"state", "machine"}, deadline.left())
-    if events is None:
-        return {}
-    time_left = deadline.left()
-    end, grace = time.monotonic() + time_left, min(_GRACE_SECONDS, time_left)
-    steps = wait_until_up(client, sorted(moved), events, end, grace, tell=lambda _names: None)
-    return {name: step.text for name, step in steps.items()}
+def failure(machine: Machine, outcome: Outcome, allow_downtime: bool) -> str:
+    """The error message for a change that has left units on a drained machine or down; "" if there is none."""
+    left = outcome.left.get(machine.id)
+    if not left and (allow_downtime or not outcome.pending):
+        return ""
+    texts = [printable(step.text, 1000) for step in outcome.pending.values()]
+    more = [f"and {len(texts) - _MOST_TOLD} more"] if len(texts) > _MOST_TOLD else []
+    what = f"still has {', '.join(left)}" if left else "is changed, but units that it had or got are not up"
+    fix = "correct that, stop the units that need not run (fleetctl stop), or raise timeout if they are only slow"
+    undo = ". The machine stays drained until undrain.yml or fleetctl undrain" if machine.draining else ""
+    return f"machine {machine.id} {what}: {'; '.join(texts[:_MOST_TOLD] + more)}; {fix}{undo}"

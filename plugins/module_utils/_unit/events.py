@@ -15,11 +15,10 @@ import math
 import queue
 import threading
 import time
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from typing import TypeVar
 
-from .api import FEW, FleetApi
-from .progress import WAITING, Progress, not_up
+from .api import FEW
 
 POLL = 0.25  # seconds between two looks at a server that has no event stream
 FIRST_LOOK = 0.5  # seconds after which to look again, in case a change came before the stream began
@@ -105,26 +104,3 @@ class Events:
                     end = min(end, time.monotonic() + settle)
                 happened = True
         return happened
-
-
-def wait_until_up(
-    api: FleetApi, moved: Collection[str], events: Events, end: float, grace: float, tell: Callable[[list[str]], object]
-) -> dict[str, Progress]:
-    """Waits until units that have left a machine are up elsewhere; those that are not in the end, and why.
-
-    :param end: when to give up, by ``time.monotonic``
-    :param grace: seconds for which a unit may fail or have no place, as it has just left
-    :param tell: gets the names of those that take longer, once
-    """
-    soon, told = time.monotonic() + grace, False
-    while steps := not_up(api.units_named(moved).values(), api.states_named(moved)):
-        starting = sorted(name for name, step in steps.items() if step.kind == WAITING)
-        now = time.monotonic()
-        left = (end if starting else soon) - now
-        if left <= 0:
-            break
-        if starting and not told and now >= soon:
-            tell(starting)
-            told = True
-        events.pause({"target", "state"}, left)
-    return steps

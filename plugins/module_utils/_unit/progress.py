@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from .file import runs_once
-from .records import HAS_RUN, Unit, UnitState
+from .file import Requirements
+from .records import BUILT, HAS_RUN, Machine, Unit, UnitState
 
 UP = "up"
 STARTING = "starting"
@@ -108,6 +108,11 @@ def _gone(name: str, unit: Unit | None, states: Iterable[UnitState]) -> Progress
     return Progress(DONE, reached=True)
 
 
+def fits(needs: Requirements, machine: Machine) -> bool:
+    """Whether a machine has the metadata that a unit asks for. Labels of built images move no unit and do not count."""
+    return all(machine.metadata.get(key) in values or key.startswith(BUILT) for key, values in needs.metadata)
+
+
 def everywhere(goal: Goal, unit: Unit, states: Iterable[UnitState], machines: Iterable[str] | None) -> Progress:
     """Judges a global unit, which has no machine of its own: what holds for it must hold on each that it is meant for.
 
@@ -115,6 +120,8 @@ def everywhere(goal: Goal, unit: Unit, states: Iterable[UnitState], machines: It
     """
     if goal.state == "inactive":
         return _gone(goal.name, unit, states)
+    if unit.has_no_place and not goal.stops:
+        return Progress(UNPLACED, f"Unit {goal.name} cannot be scheduled: {unit.reason}")
     told = {state.machine_id: state for state in states}
     unit = unit._replace(current_state=goal.state)  # fleet tells none, or one of all machines
     steps = [
@@ -132,22 +139,6 @@ def everywhere(goal: Goal, unit: Unit, states: Iterable[UnitState], machines: It
     # first what will not become better by itself; one that has ended is the last to matter
     worst = min(left, key=lambda step: (step.kind == ENDED, step.kind == WAITING))
     return _because(worst._replace(there=there), unit)
-
-
-def not_up(units: Iterable[Unit], states: Sequence[UnitState]) -> dict[str, Progress]:
-    """Of units that have left a machine, those that are not up elsewhere: not yet, as no machine can take them, or as
-    they fail there. A job that runs is up.
-    """
-    steps = {}
-    for unit in units:
-        if unit.desired_state != "launched" or not (unit.machine_id or unit.reason) or unit.reason == HAS_RUN:
-            continue  # among them global units, which go nowhere else
-        step = progress(Goal(unit.name, "launched"), unit, [state for state in states if state.name == unit.name])
-        if step.kind == UNPLACED:
-            steps[unit.name] = step._replace(text=unit.reason)
-        elif step.kind not in (DONE, ENDED) and not (step.kind == WAITING and step.reached and runs_once(unit.options)):
-            steps[unit.name] = step
-    return steps
 
 
 def _on_machine(goal: Goal, unit: Unit, state: UnitState | None) -> Progress:

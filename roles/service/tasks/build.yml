@@ -38,6 +38,7 @@
 - name: build | Record in fleet which machines have the images
   flotilla.cluster.fleet_machine:
     metadata: "{{ __service_builds.metadata }}"
+    wait: false
   ignore_unreachable: true
   ignore_errors: true # noqa: ignore-errors one whose fleetd is down holds up no deployment
   when: __service_has.rc is defined

@@ -12,6 +12,7 @@
   flotilla.cluster.fleet_machine:
     machine: "{{ item.key }}"
     metadata: "{{ item.value }}"
+    wait: false
   loop: "{{ __service_plan.outdated | dict2items }}"
   run_once: true
   delegate_to: "{{ __service_delegate | default(omit) }}"

@@ -17,7 +17,6 @@ import pytest
 pytest.importorskip("requests")
 
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import client as _fleet
-from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import machines as _fleet_machine
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import units as _fleet_unit
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import events as _events
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import progress as _progress
@@ -729,60 +728,84 @@ def one_machine(**more: t.Any) -> Exchange:
     return Exchange("GET", "/fleet/v1/machines", answer={"machines": [{"id": M1, "primaryIP": "192.0.2.1", **more}]})
 
 
-def on_machine(*names: str) -> Exchange:
-    found = {"states": [state(name) for name in names]} if names else {}
-    return Exchange("GET", f"/fleet/v1/state?machineID={M1}", answer=found)
+def look(units: t.Sequence[dict[str, t.Any]] = (), *found: dict[str, str]) -> list[Exchange]:
+    """One look at all units and states."""
+    return [
+        Exchange("GET", "/fleet/v1/units", answer={"units": list(units)}),
+        Exchange("GET", "/fleet/v1/state", answer={"states": list(found)}),
+    ]
 
 
-@pytest.mark.parametrize(
-    ("machine", "reason"), [("", "no machine has room"), (M1, f"sticks to machine {M1}, which is being drained")]
-)
-def test_a_drain_waits_until_the_machine_is_empty_and_names_what_has_no_place(
-    run_module, api, monkeypatch, machine, reason
-):
-    monkeypatch.setattr(_fleet_machine, "_GRACE_SECONDS", 0.0)
-    homeless = unit("b.service", currentState="inactive", reason=reason, machineID=machine)
+DRAIN = Exchange("POST", f"/fleet/v1/machines/{M1}/drain", status=204)
+HERE = placed("a.service", "launched", "launched")
+MOVED = {**HERE, "machineID": M2, "moved": f"leaves machine {M1}, which is being drained"}
+STICKS = {**HERE, "currentState": "inactive", "reason": f"sticks to machine {M1}, which is being drained"}
+FAILS = state("a.service", "failed", "failed", M2)
+
+
+@pytest.fixture
+def at_once(monkeypatch):
+    """What is down counts at the first look, so that the number of requests is known."""
+    for kind in _progress.GRACE:
+        monkeypatch.setitem(_progress.GRACE, kind, 0.0)
+
+
+def test_a_drain_waits_until_the_machine_is_empty_and_its_units_are_up(run_module, api):
     server = api(
         one_machine(name="core-01"),
-        Exchange("POST", f"/fleet/v1/machines/{M1}/drain", status=204),
-        on_machine("a.service", "b.service"),
+        DRAIN,
+        *look([HERE], state("a.service")),
         no_events(),
-        on_machine("b.service"),
-        on_machine(),
-        *(get("a.service", placed("a.service", "launched", "launched")), get("b.service", homeless)),
-        *(states("a.service", state("a.service", "activating", "start-pre")), states("b.service")),
-        *(get("a.service", placed("a.service", "launched", "launched")), get("b.service", homeless)),
-        *(states("a.service", state("a.service")), states("b.service")),
+        *look([MOVED], state("a.service", "activating", "start-pre", M2)),
+        *look([MOVED], state("a.service", machine=M2)),
     )
     result = run_module("fleet_machine", endpoint=server.url, machine="f1", drained=True, _ansible_diff=True)
-    assert (result["changed"], result["machine"]["draining"]) == (True, True)
-    assert result["homeless"] == {"b.service": reason.replace(M1, "core-01")}
+    assert (result["changed"], result["machine"]["draining"], result["homeless"]) == (True, True, {})
     assert (result["diff"]["before"]["draining"], result["diff"]["after"]["draining"]) == (False, True)
 
 
+@pytest.mark.usefixtures("at_once")
+@pytest.mark.parametrize("again", [False, True])
+@pytest.mark.parametrize(
+    ("seen", "why"),
+    [
+        (look([STICKS]), "Unit a.service cannot be scheduled: sticks to machine core-01, which is being drained"),
+        (look([MOVED], FAILS), "Unit a.service failed (failed/failed)"),
+    ],
+)
+def test_a_drain_fails_for_a_unit_that_is_down_unless_that_is_allowed(run_module, api, again, seen, why):
+    run = [one_machine(name="core-01", draining=again), *([] if again else [DRAIN]), *seen]
+    server = api(*run, *run)
+    result = run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True)
+    assert result["failed"]
+    assert why in result["msg"]
+    result = run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True, allow_downtime=True)
+    assert result["homeless"] == {"a.service": why}
+
+
+@pytest.mark.usefixtures("at_once")
+def test_an_undrain_fails_for_a_unit_that_does_not_come_back(run_module, api):
+    server = api(
+        one_machine(draining=True),
+        Exchange("DELETE", f"/fleet/v1/machines/{M1}/drain", status=204),
+        *look([STICKS]),
+        no_events(),
+        *look([HERE], state("a.service", "failed", "failed")),
+    )
+    assert "a.service failed" in run_module("fleet_machine", endpoint=server.url, machine=M1, drained=False)["msg"]
+
+
 def test_a_drained_machine_is_left_alone(run_module, api):
-    server = api(one_machine(draining=True), on_machine())
+    server = api(one_machine(draining=True), *look())
     assert run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True)["changed"] is False
 
 
-def test_a_drain_that_does_not_end_names_the_units(run_module, api, monkeypatch):
-    class Passes:
-        """A time that has passed at the third look, however slow the machine is."""
-
-        def __init__(self, _seconds):
-            self._looks = iter([False, False, True])
-
-        @property
-        def passed(self):
-            return next(self._looks)
-
-        def left(self):
-            return 0.05
-
-    monkeypatch.setattr(_fleet_machine, "Deadline", Passes)
-    server = api(one_machine(draining=True), on_machine("a.service"), no_events(), *[on_machine("a.service")] * 2)
-    result = run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True, timeout=4)
-    assert "machine f1000000 still has a.service after 4 s; look at why" in result["msg"]
+def test_a_drain_that_does_not_end_names_the_units(run_module, api):
+    server = api(one_machine(draining=True), *look([HERE], state("a.service", "deactivating", "stop")))
+    result = run_module(
+        "fleet_machine", endpoint=server.url, machine=M1, drained=True, allow_downtime=True, timeout=1e-6
+    )
+    assert "machine f1000000 still has a.service: unit a.service is still deactivating/stop;" in result["msg"]
 
 
 def test_metadata_are_set_in_one_request(run_module, api):
@@ -790,7 +813,8 @@ def test_metadata_are_set_in_one_request(run_module, api):
         {"op": "add", "path": f"/{M1}/metadata/rack", "value": "12"},
         {"op": "remove", "path": f"/{M1}/metadata/disk"},
     ]
-    server = api(one_machine(metadata={"disk": "ssd"}), Exchange("PATCH", "/fleet/v1/machines", sent, status=204))
+    patch = Exchange("PATCH", "/fleet/v1/machines", sent, status=204)
+    server = api(one_machine(metadata={"disk": "ssd"}), *look(), patch, *look())
     result = run_module("fleet_machine", endpoint=server.url, machine="f", metadata={"rack": 12, "disk": ""})
     assert result["machine"]["metadata"] == {"rack": "12"}
 

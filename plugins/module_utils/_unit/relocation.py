@@ -1,0 +1,189 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What becomes of units when machines are drained, undrained or get other metadata, for ``fleetctl`` and the modules.
+
+:func:`affected` and :func:`judge` are pure; :class:`Relocation` makes the requests and waits. Which units a change
+affects is read from fleet's records, so a repeated command gives the same verdict as the first one.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from .api import FleetApi
+from .events import Events
+from .file import runs_once
+from .progress import DONE, ENDED, UNPLACED, WAITING, Goal, Patience, Progress, everywhere, fits, progress
+from .records import BUILT, Machine, Unit, UnitState
+
+STUCK = "stuck"
+"""The unit has to leave a machine, and the machine reports an error instead."""
+POSSIBLE = "possible"
+"""The unit may come to a machine. Only the engine knows, so it is no failure if it does not."""
+
+GRACE = {STUCK: 10.0, POSSIBLE: 5.0}
+"""Seconds that these verdicts must last until they count."""
+REPLAN_SECONDS = 10.0  # for which a unit may have no place after a machine has become available
+
+
+class Outcome(NamedTuple):
+    """How far a change is: the names of units ``left`` on each machine that is drained, by its id, and the verdicts
+    on the ``pending`` units, which have not moved or are not up, by name.
+    """
+
+    left: dict[str, list[str]]
+    pending: dict[str, Progress]
+
+
+def _depends_on(unit: Unit, keys: Collection[str] | None) -> bool:
+    """Whether the unit chooses machines by one of these metadata keys; None stands for a change that affects all."""
+    return keys is None or any(key in keys and not key.startswith(BUILT) for key, _values in unit.needs.metadata)
+
+
+def affected(
+    machine: Machine, keys: Collection[str] | None, units: Collection[Unit], states: Iterable[UnitState]
+) -> set[str]:
+    """Names of the units that a machine has or had last, as far as a change of ``keys`` matters to them."""
+    here = {state.name for state in states if state.machine_id == machine.id}
+    local = [
+        unit
+        for unit in units
+        if unit.name in here
+        or machine.id == unit.machine_id
+        or machine.id in unit.moved
+        or (machine.draining and unit.has_no_place and unit.needs.is_global and fits(unit.needs, machine))
+    ]
+    if keys is None:
+        return here | {unit.name for unit in local}
+    names = {unit.name for unit in local if _depends_on(unit, keys)}
+    while followers := {unit.name for unit in local if names.intersection(unit.needs.peers)} - names:
+        names |= followers
+    return names
+
+
+def _may_come(unit: Unit, machine: Machine) -> bool:
+    """Whether the engine may give the machine a unit that it does not have."""
+    is_free = unit.needs.is_global or (unit.has_no_place and not unit.machine_id)
+    return unit.desired_state == "launched" and is_free and not machine.draining and fits(unit.needs, machine)
+
+
+def _must_leave(unit: Unit | None, machine: Machine) -> bool:
+    if unit is None or machine.draining:
+        return True
+    # What sticks to a machine, or has run to its end there, stays whatever its metadata are.
+    return not (fits(unit.needs, machine) or unit.needs.sticky or runs_once(unit.options))
+
+
+def _running(unit: Unit | None, states: Sequence[UnitState], machines: Collection[str]) -> Progress:
+    """Whether a unit runs if it should; a global one on those of ``machines`` that have it. A job that runs is up."""
+    if unit is None or unit.desired_state != "launched":
+        return Progress(DONE)
+    goal = Goal(unit.name, "launched")
+    if not unit.needs.is_global:
+        step = progress(goal, unit, states)
+    elif (here := [state.machine_id for state in states if state.machine_id in machines]) or unit.has_no_place:
+        step = everywhere(goal, unit, states, here)
+    else:
+        return Progress(DONE)
+    is_job = step.kind == WAITING and step.reached and runs_once(unit.options)
+    return Progress(DONE) if step.kind == ENDED or is_job else step
+
+
+def judge(unit: Unit | None, states: Sequence[UnitState], machines: Mapping[str, Machine]) -> Progress:
+    """``DONE`` when a unit has left those of the changed ``machines`` that it has to leave, and runs if it should.
+
+    :param unit: None if it was destroyed
+    :param states: those of this unit on all machines
+    """
+    step = _running(unit, states, machines)
+    for state in states:
+        machine = machines.get(state.machine_id)
+        if machine is None or not _must_leave(unit, machine):
+            continue
+        if step.kind != DONE and step.reached and step.machine not in machines:
+            return step  # with StartFirst it leaves only when it is up on the other machine
+        if state.error and state.active != "deactivating":
+            return Progress(STUCK, f"Unit {state.name} does not leave its machine: {state.error}", machine=machine.id)
+        return Progress(WAITING, f"unit {state.name} is still {state.active}/{state.sub}", machine=machine.id)
+    return step
+
+
+class Relocation:
+    """Follows the units that a change of machines affects."""
+
+    def __init__(self, api: FleetApi, machines: Iterable[Machine], keys: Collection[str] | None = None) -> None:
+        """Call it before the change is requested: a global unit leaves no record of where it was.
+
+        :param machines: as they are after the change
+        :param keys: the metadata keys that change; None for a drain or its end
+        """
+        self._api = api
+        self._machines = {machine.id: machine for machine in machines}
+        self._keys = keys
+        self._names: set[str] = set()
+        self._units: dict[str, Unit] = {}
+        if keys is not None:
+            self._look()
+
+    def _look(self) -> Outcome:
+        units = self._units = {unit.name: unit for unit in self._api.units()}
+        states = self._api.states()
+        by_name: dict[str, list[UnitState]] = {}
+        for state in states:
+            by_name.setdefault(state.name, []).append(state)
+        steps, left = {}, {}
+        for machine in self._machines.values():
+            self._names |= affected(machine, self._keys, units.values(), states)
+            here = [state.name for state in states if state.machine_id == machine.id]
+            if machine.draining and self._keys is None:
+                left[machine.id] = here
+            for name in units.keys() - here:
+                if _depends_on(units[name], self._keys) and _may_come(units[name], machine):
+                    steps[name] = Progress(POSSIBLE, f"unit {name} may come")
+        for name in self._names:
+            step = judge(units.get(name), by_name.get(name, ()), self._machines)
+            if step.kind != DONE:
+                steps[name] = step
+        return Outcome(left, dict(sorted(steps.items())))
+
+    def wait(
+        self, listen: Callable[[], Events], seconds: float, tell: Callable[[Outcome], object] = lambda _outcome: None
+    ) -> Outcome:
+        """Waits until all units have moved and are up, until the rest will not by themselves, or for ``seconds``.
+
+        :param listen: opens the API's event stream; called once, if there is something to wait for
+        :param tell: called after each look
+        """
+        end = time.monotonic() + seconds
+        drains = all(machine.draining for machine in self._machines.values())
+        grace = GRACE if drains else {**GRACE, UNPLACED: REPLAN_SECONDS}
+        patience, events = Patience(grace), None
+        before: set[str] = set()
+        failed: dict[str, Progress] = {}
+        while True:
+            outcome, now = self._look(), time.monotonic()
+            tell(outcome)
+            steps = outcome.pending
+            if before - steps.keys():  # what has just come up may be what the others failed for want of
+                patience, failed = Patience(grace), {}
+            before = set(steps)
+            left = {name: patience.left(name, step, now) for name, step in steps.items()}
+            # A unit that systemd starts once more has not come any further.
+            failed = {name: step for name, step in failed.items() if steps[name].reached}
+            failed.update((name, steps[name]) for name in steps if left[name] == 0)
+            if now >= end or all(self._is_hopeless(name, failed) for name in steps):
+                pending = {name: step for name, step in {**steps, **failed}.items() if step.kind != POSSIBLE}
+                return outcome._replace(pending=pending)
+            events = events or listen()
+            events.pause({"target", "state", "machine"}, min([end - now, *filter(None, left.values())]))
+
+    def _is_hopeless(self, name: str, failed: Mapping[str, Progress]) -> bool:
+        """Whether a unit has failed, or cannot leave its machine before a peer that has failed is up elsewhere."""
+        if name in failed or name not in self._units:
+            return name in failed
+        needs = self._units[name].needs
+        return needs.start_first and any(peer in failed and failed[peer].reached for peer in needs.peers)
