@@ -46,7 +46,8 @@
         dest: "{{ __rotation.note }}"
         mode: "0600"
       delegate_to: localhost
-      become: false
+      vars:
+        ansible_connection: flotilla.cluster.controller
       run_once: true
       when: rotate_certs_before is not defined
 
@@ -111,6 +112,7 @@
         path: "{{ __rotation.note }}"
         state: absent
       delegate_to: localhost
-      become: false
+      vars:
+        ansible_connection: flotilla.cluster.controller
       run_once: true
       when: __rotation.ends

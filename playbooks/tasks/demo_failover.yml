@@ -4,7 +4,8 @@
     argv: "{{ __demo_hosts_py + ['kill', '--cluster', __demo_local, __demo.host] }}"
   changed_when: true
   delegate_to: localhost
-  become: false
+  vars:
+    ansible_connection: flotilla.cluster.controller
   when: __demo_local != ''
 
 - name: demo_failover | Switch off {{ __demo.host }}
@@ -68,7 +69,8 @@
     argv: "{{ __demo_hosts_py + ['start', '--cluster', __demo_local, __demo.host] }}"
   changed_when: true
   delegate_to: localhost
-  become: false
+  vars:
+    ansible_connection: flotilla.cluster.controller
   when: __demo_local != ''
 
 - name: demo_failover | Wait until all machines are back, including {{ __demo.host }}

@@ -40,6 +40,8 @@ EXAMPLES = r"""
     format: cloud-init
     target: nocloud
   delegate_to: localhost
+  vars:
+    ansible_connection: flotilla.cluster.controller
   run_once: true
 """
 

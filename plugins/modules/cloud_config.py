@@ -158,6 +158,8 @@ EXAMPLES = r"""
   flotilla.cluster.cloud_config:
     src: user-data
   delegate_to: localhost
+  vars:
+    ansible_connection: flotilla.cluster.controller
 
 - name: Bring it to today's spelling
   flotilla.cluster.cloud_config:
@@ -165,6 +167,8 @@ EXAMPLES = r"""
     migrate: true
   register: user_data
   delegate_to: localhost
+  vars:
+    ansible_connection: flotilla.cluster.controller
 
 - name: Render cloud-init's documents into a seed directory
   flotilla.cluster.cloud_config:
@@ -184,6 +188,8 @@ EXAMPLES = r"""
     target: nocloud
     dest: "/srv/seeds/{{ inventory_hostname }}"
   delegate_to: localhost
+  vars:
+    ansible_connection: flotilla.cluster.controller
 
 - name: Render documents of all machines in one call
   flotilla.cluster.cloud_config:
@@ -191,6 +197,8 @@ EXAMPLES = r"""
     format: cloud-init
     target: nocloud
   delegate_to: localhost
+  vars:
+    ansible_connection: flotilla.cluster.controller
   run_once: true
 
 - name: Render Ignition for EC2, whose user-data is small
@@ -202,6 +210,8 @@ EXAMPLES = r"""
     stub_url: https://config.example.org/core-01.ign
     dest: /srv/http/core-01
   delegate_to: localhost
+  vars:
+    ansible_connection: flotilla.cluster.controller
 """
 
 RETURN = r"""

@@ -188,6 +188,8 @@ EXAMPLES = r"""
   loop_control:
     label: "{{ item.name }}"
   delegate_to: localhost
+  vars:
+    ansible_connection: flotilla.cluster.controller
   register: signed
 """
 

@@ -37,6 +37,8 @@
         allow_secrets: true
         dest: "{{ lookup('ansible.builtin.env', 'RENDERED') }}"
       delegate_to: localhost
+      vars:
+        ansible_connection: flotilla.cluster.controller
 
     - name: Work with etcd
       module_defaults:

@@ -106,6 +106,15 @@ def test_a_lost_host_holds_up_no_deployment(fleet: Fleet) -> None:
     assert fleet.units() == {"web@.service": "inactive", "web@1.service": "launched"}
 
 
+def test_a_host_after_a_local_one_is_not_taken_for_the_controller(fleet: Fleet) -> None:
+    """b's Python is missing, and c is lost. Only the controller could answer in c's place."""
+    by_default = {"ansible_host": "127.0.0.1", "ansible_port": 1, "ansible_python_interpreter": sys.executable}
+    hosts = {"a": LOST, "b": {**LOCAL, "ansible_python_interpreter": "/missing"}, "c": by_default}
+    code, output = fleet.deploy({"name": "web"}, hosts=hosts)
+    assert "fleet does not answer on any of a, b, c" in " ".join(output.split())
+    assert (code, fleet.units()) == (2, {})
+
+
 def test_without_fleet_there_is_one_reason(fleet: Fleet) -> None:
     fleet.server.stop()
     code, output = fleet.deploy({"name": "web"}, hosts={"a": LOCAL, "b": LOCAL})

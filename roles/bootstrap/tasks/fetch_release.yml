@@ -7,7 +7,8 @@
     state: directory
     mode: "0755"
   delegate_to: localhost
-  become: false
+  vars:
+    ansible_connection: flotilla.cluster.controller
   run_once: true
 
 # One host at a time: the first one's download serves all that want the same archive.
@@ -21,7 +22,8 @@
   # the next task says it in one sentence
   failed_when: false
   delegate_to: localhost
-  become: false
+  vars:
+    ansible_connection: flotilla.cluster.controller
   throttle: 1
 
 - name: fetch_release | Fail without an archive that has the right checksum

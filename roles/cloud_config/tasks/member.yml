@@ -9,6 +9,7 @@
     rolespec_validate: false
   vars:
     etcd_discovery_token_file: "{{ __cloud_config_plan.token_file }}" # noqa: var-naming[no-role-prefix] it is for role etcd
+    ansible_connection: flotilla.cluster.controller # no member exists yet that could ask
   when: __cloud_config_plan.member.fetch_token
 
 - name: member | Create keys and certificates
@@ -21,6 +22,7 @@
     pki_extra_certificates: []
     pki_renewal: controller
     pki_users: []
+    ansible_connection: flotilla.cluster.controller
   delegate_to: localhost
 
 # The token and the keys are there by now.

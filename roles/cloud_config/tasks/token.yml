@@ -10,6 +10,8 @@
   register: __cloud_config_token
   failed_when: false
   delegate_to: localhost
+  vars:
+    ansible_connection: flotilla.cluster.controller
 
 - name: token | Validate the stored token
   flotilla.cluster.decision:
@@ -33,6 +35,8 @@
       register: __cloud_config_cluster
       failed_when: false
       delegate_to: localhost
+      vars:
+        ansible_connection: flotilla.cluster.controller
 
     - name: token | Reject the token if members have not joined yet
       flotilla.cluster.decision:

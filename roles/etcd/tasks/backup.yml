@@ -47,19 +47,31 @@
       when:
         - __etcd_backup.fetch_to != ''
         - not ansible_check_mode
+      vars:
+        __etcd_partial: "{{ __etcd_backup.fetch_to }}/.{{ etcd_token }}.part"
       block:
+        # A snapshot holds secrets. fetch makes a new file readable by all, but keeps the mode of one that exists.
+        - name: backup | Create a private file on the controller
+          ansible.builtin.command:
+            argv: [sh, -c, 'umask 077 && mkdir -p "${0%/*}" && rm -f "$0" && : > "$0"', "{{ __etcd_partial }}"]
+          changed_when: true
+          delegate_to: localhost
+          vars:
+            ansible_connection: flotilla.cluster.controller
+
         - name: backup | Copy the snapshot to the controller
           ansible.builtin.fetch:
             src: "{{ __etcd_saved.path }}"
-            dest: "{{ __etcd_backup.fetch_to }}/"
+            dest: "{{ __etcd_partial }}"
             flat: true
 
-        - name: backup | Restrict the copy's permissions
-          ansible.builtin.file:
-            path: "{{ __etcd_backup.fetch_to }}/{{ __etcd_backup.name }}"
-            mode: "0600"
+        - name: backup | Give the complete copy its name
+          ansible.builtin.command:
+            argv: [mv, "{{ __etcd_partial }}", "{{ __etcd_backup.fetch_to }}/{{ __etcd_backup.name }}"]
+          changed_when: true
           delegate_to: localhost
-          become: false
+          vars:
+            ansible_connection: flotilla.cluster.controller
 
         - name: backup | Verify the copy, and remove the oldest copies
           flotilla.cluster.etcd_snapshot:
@@ -69,7 +81,8 @@
             # the folder may hold more than this cluster's
             keep_patterns: ["{{ etcd_token }}-*.snapshot", before-*.snapshot]
           delegate_to: localhost
-          become: false
+          vars:
+            ansible_connection: flotilla.cluster.controller
 
     - name: backup | Show where the snapshot is
       ansible.builtin.debug:

@@ -39,7 +39,8 @@
     path: "{{ etcd_discovery_token_file }}"
     state: absent
   delegate_to: localhost
-  become: false
+  vars:
+    ansible_connection: flotilla.cluster.controller
   run_once: true
   when: __etcd_token_deleted.status is defined
 

@@ -19,7 +19,8 @@
     path: "{{ __etcd_new.snapshot }}"
     state: verified
   delegate_to: localhost
-  become: false
+  vars:
+    ansible_connection: flotilla.cluster.controller
   run_once: true
 
 - name: restore | Install etcd's programs on all hosts

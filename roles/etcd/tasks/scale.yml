@@ -7,8 +7,6 @@
 - name: scale | Change the members
   module_defaults:
     group/flotilla.cluster.etcd: "{{ __etcd_access.patient }}"
-  vars:
-    __etcd_stopping: "{{ __etcd_reached.results | selectattr('ping', 'defined') | map(attribute='item') }}"
   block:
     - name: scale | Inspect the cluster
       flotilla.cluster.etcd_cluster_info:
@@ -34,18 +32,11 @@
 
     # They are not in the play, which has given the others new rules.
     - name: scale | Let the new hosts through the firewall of members that leave
-      ansible.builtin.command:
-        argv: "{{ item.argv }}"
-      delegate_to: "{{ item.host }}"
+      ansible.builtin.include_tasks: admit.yml
       loop: "{{ __etcd_scaled.admit }}"
       loop_control:
-        label: "{{ item.host }}"
-      register: __etcd_admitted
-      changed_when: __etcd_admitted.rc | default(1) == 0
-      # one without rules lets them in as it is
-      failed_when: false
-      ignore_unreachable: true
-      run_once: true
+        loop_var: __etcd_admission
+        label: "{{ __etcd_admission.host }}"
 
     - name: scale | Join the next host
       ansible.builtin.include_tasks: join.yml
@@ -62,33 +53,11 @@
       loop: "{{ __etcd_scaled.remove }}"
       run_once: true
 
-    - name: scale | Find the removed hosts that are reachable
-      ansible.builtin.ping:
-      delegate_to: "{{ item }}"
+    - name: scale | Stop etcd on removed hosts
+      ansible.builtin.include_tasks: stop_removed.yml
       loop: "{{ __etcd_scaled.stop }}"
-      register: __etcd_reached
-      run_once: true
-      # one that is gone has nothing to stop
-      ignore_unreachable: true
-      ignore_errors: true
-
-    # It has ended by itself; it is kept from trying again, and its data from ever being taken for a member's.
-    - name: scale | Stop etcd on removed hosts, and remove their signing keys
-      flotilla.cluster.host_service:
-        services: "{{ __etcd_scaled.services }}"
-      delegate_to: "{{ item }}"
-      loop: "{{ __etcd_stopping }}"
-      run_once: true
-      when: not ansible_check_mode
-
-    - name: scale | Move the removed member's data aside
-      ansible.builtin.command:
-        argv: [mv, --no-target-directory, "{{ etcd_data_dir }}/member", "{{ etcd_data_dir }}/member.removed-{{ now(true, __etcd_time_format) }}"]
-        removes: "{{ etcd_data_dir }}/member"
-      delegate_to: "{{ item }}"
-      loop: "{{ __etcd_stopping }}"
-      run_once: true
-      when: not ansible_check_mode
+      loop_control:
+        loop_var: __etcd_removed
 
     - name: scale | Show what would be done
       ansible.builtin.debug:

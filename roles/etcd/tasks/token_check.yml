@@ -15,7 +15,8 @@
   register: __etcd_token_read
   failed_when: false
   delegate_to: localhost
-  become: false
+  vars:
+    ansible_connection: flotilla.cluster.controller
   run_once: true
   when: __etcd_plan.token_judged
 

@@ -5,7 +5,8 @@
     state: directory
     mode: "0700"
   delegate_to: localhost
-  become: false
+  vars:
+    ansible_connection: flotilla.cluster.controller
 
 - name: token_keep | Store the token
   ansible.builtin.copy:
@@ -13,5 +14,6 @@
     dest: "{{ etcd_discovery_token_file }}"
     mode: "0600"
   delegate_to: localhost
-  become: false
+  vars:
+    ansible_connection: flotilla.cluster.controller
   no_log: true

@@ -35,10 +35,10 @@
     state: absent
   loop: "{{ __fleet_users_left.removed | default(__fleet_member.etcd_auth.removed) | default([]) }}"
   vars:
+    ansible_connection: flotilla.cluster.controller
     __fleet_member: "{{ hostvars[__fleet_users.asker].__flotilla_services.services['etcd.service'] | default({}) }}"
   run_once: true
   delegate_to: localhost
-  become: false
 
 - name: after | Wait for fleet
   flotilla.cluster.host_service:

@@ -1,26 +1,14 @@
 ---
-# The first host is lost, or has no fleet that answers. Where five do not, the reason is none of theirs.
+# The first host is lost, or its fleet does not answer. If five hosts fail, the problem is not with a host.
 - name: delegate | Try the next hosts until one answers
-  flotilla.cluster.fleet_unit_info:
-    fields: [content, desired_state]
-  delegate_to: "{{ item }}"
+  ansible.builtin.include_tasks: try_host.yml
   loop: "{{ (ansible_play_batch | reject('eq', inventory_hostname))[:4] }}"
   loop_control:
-    break_when: __service_answers.units is defined
-  register: __service_answers
-  ignore_unreachable: true
-  ignore_errors: true # noqa: ignore-errors the next one is asked then
+    loop_var: __service_candidate
 
 - name: delegate | Fail if fleet answers on no host
   ansible.builtin.fail:
     msg: "fleet does not answer on any of {{ ansible_play_batch[:5] | join(', ') }}. {{ inventory_hostname }}: {{ __service_stored.msg }}"
-  when: __service_answers.results | default([]) | selectattr('units', 'defined') | length == 0
+  when: __service_stored.units is undefined
   # so that it ends the play for all hosts
-  run_once: true
-
-- name: delegate | Deploy through that host
-  ansible.builtin.set_fact:
-    __service_delegate: "{{ __service_answers.results[-1].item }}"
-    __service_stored: "{{ __service_answers.results[-1] }}"
-  # for all of them
   run_once: true

@@ -22,7 +22,8 @@
         path: "{{ __service_built.archive }}"
         state: absent
       delegate_to: localhost
-      become: false
+      vars:
+        ansible_connection: flotilla.cluster.controller
       run_once: true
       changed_when: false
       when: __service_built.archive is defined
