@@ -4,7 +4,8 @@
 """systemd's manager over D-Bus: the few calls and signals that the agent needs.
 
 Raw messages instead of dbus-fast's proxies, because introspecting a unit costs more than starting it. States come from
-``PropertiesChanged`` signals; nothing is polled.
+``PropertiesChanged`` signals. Only while a job is awaited is systemd asked whether it still has it, as the signal of
+its end can be lost.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ UNIT_PATH = "/org/freedesktop/systemd1/unit/"
 
 NO_SUCH_UNIT = f"{SYSTEMD}.NoSuchUnit"
 CONNECT_SECONDS = 5.0
+JOB_CHECK_SECONDS = 10.0  # between two checks that the jobs which are awaited still exist
 CASCADE = 0.1  # seconds in which systemd tells of all jobs that one failed job has ended
 
 
@@ -46,6 +48,10 @@ class SystemdError(Exception):
     def __init__(self, message: str, name: str = "") -> None:
         super().__init__(message)
         self.name = name
+
+
+class StopCanceledError(SystemdError):
+    """Another job took the place of a stop, so the unit may still run."""
 
 
 @dataclass(frozen=True)
@@ -67,6 +73,14 @@ class Ended(NamedTuple):
 
     result: str
     culprit: str = ""
+
+
+class _Job(NamedTuple):
+    """A job that is awaited: the ``method`` that queued it first, its ``unit``, and one future for all waiters."""
+
+    method: str
+    unit: str
+    ended: asyncio.Future[Ended]
 
 
 @lru_cache(4096)  # a start comes with a dozen signals
@@ -114,8 +128,13 @@ class Systemd:
         self.bus_type = BusType.SESSION if user else BusType.SYSTEM
         self.call_timeout = call_timeout
         self._bus: MessageBus | None = None
-        self._jobs: dict[str, asyncio.Future[Ended]] = {}
+        self._jobs: dict[str, _Job] = {}
+        """Jobs that are awaited, by object path."""
+        self._queuing = 0
+        """Calls that queue a job and have not read their answer yet."""
         self._finished: dict[str, Ended] = {}
+        """Jobs that ended during such calls, by object path: the signal may be handled before an answer is."""
+        self._checker: asyncio.Task[None] | None = None
         self._skipped: set[str] = set()
         """Units that were not started the last time because a condition is not met."""
         self._failure = ("", 0.0)
@@ -150,6 +169,17 @@ class Systemd:
             self._watcher.cancel()
         if bus is not None:
             bus.disconnect()
+        self._fail_jobs()
+
+    def _fail_jobs(self) -> None:
+        """Without a connection no signal will tell how jobs end."""
+        jobs, self._jobs = self._jobs, {}
+        for job in jobs.values():
+            if not job.ended.done():
+                job.ended.set_exception(SystemdError("the D-Bus connection broke"))
+        if self._checker is not None:
+            self._checker.cancel()
+            self._checker = None
 
     @property
     def connected(self) -> bool:
@@ -158,13 +188,10 @@ class Systemd:
     async def _watch_connection(self, bus: MessageBus) -> None:
         try:
             await bus.wait_for_disconnect()
-        except (OSError, EOFError) as exc:
+        except Exception as exc:  # dbus-fast passes on whatever ended its reader
             log.warning("the D-Bus connection broke: %s", exc)
         self._bus = None
-        for job in self._jobs.values():
-            if not job.done():
-                job.set_exception(SystemdError("the D-Bus connection broke"))
-        self._jobs.clear()
+        self._fail_jobs()
         self.on_lost()
 
     async def _call(self, message: Message, patience: float | None = None) -> list[Any]:
@@ -214,12 +241,8 @@ class Systemd:
         elif message.member == "JobRemoved" and len(message.body) >= 4:
             _number, path, name, result = map(str, message.body)
             ended = self._ended(name, result)
-            future = self._jobs.pop(path, None)
-            if future is None:
-                self._remember(path, ended)
+            if not self._finish(path, ended):
                 self.on_job(name, ended)
-            elif not future.done():
-                future.set_result(ended)
         elif message.member == "Reloading" and message.body == [False]:
             self.on_reloaded()
 
@@ -232,35 +255,77 @@ class Systemd:
             self._failure = name, time.monotonic()
         return Ended("condition" if result == "done" and name in self._skipped else result)
 
-    def _remember(self, path: str, ended: Ended) -> None:
-        """The signal may overtake the answer that names the job; keep the last few results for that."""
-        self._finished[path] = ended
-        while len(self._finished) > 512:
-            self._finished.pop(next(iter(self._finished)))
+    def _finish(self, path: str, ended: Ended) -> bool:
+        """Give the result of a job to all who wait for it, or are about to; whether it was known as one of ours."""
+        if self._queuing:
+            self._finished[path] = ended
+        job = self._jobs.pop(path, None)
+        if job is not None and not job.ended.done():
+            job.ended.set_result(ended)
+        return job is not None
 
-    async def _job(self, member: str, name: str) -> asyncio.Future[Ended]:
-        """Queue a job; the future tells how it ended."""
-        body = await self._manager(member, "ss", [name, "replace"])
-        path = str(body[0])
+    async def _job(self, method: str, name: str) -> asyncio.Future[Ended]:
+        """Queue a job; the future tells how it ended, or raises :class:`SystemdError` when the connection breaks.
+
+        systemd merges a job into one that the unit has already, so callers may share the future: shield it.
+        """
+        bus = self._bus
+        self._queuing += 1
+        try:
+            path = str((await self._manager(method, "ss", [name, "replace"]))[0])
+            ended = self._finished.get(path)
+        finally:
+            self._queuing -= 1
+            if not self._queuing:
+                self._finished.clear()
         future: asyncio.Future[Ended] = asyncio.get_running_loop().create_future()
-        if path in self._finished:
-            future.set_result(self._finished.pop(path))
-        else:
-            # Two jobs of one path cannot be; a merged job has the path of the one that was there, whose waiter shares.
-            known = self._jobs.get(path)
-            if known is not None:
-                return known
-            self._jobs[path] = future
-        return future
+        if ended is not None:
+            future.set_result(ended)
+            return future
+        if self._bus is not bus:
+            raise SystemdError("the D-Bus connection broke")
+        if self._checker is None or self._checker.done():
+            self._checker = asyncio.create_task(self._check_jobs())
+        return self._jobs.setdefault(path, _Job(method, name, future)).ended
+
+    async def _check_jobs(self) -> None:
+        """End the wait for jobs that are gone without a signal, as when systemd was off the bus to re-execute."""
+        while self._jobs:
+            await asyncio.sleep(JOB_CHECK_SECONDS)
+            awaited = dict(self._jobs)
+            try:
+                queued = {str(row[4]) for row in (await self._manager("ListJobs"))[0]} if awaited else set()
+                for path, job in awaited.items():
+                    if path not in queued and path in self._jobs:
+                        log.warning("systemd did not tell the end of the job of %s", job.unit)
+                        self._finish(path, await self._result_by_state(job))
+            except SystemdError as exc:
+                log.warning("cannot check systemd's jobs: %s", exc)
+
+    async def _result_by_state(self, job: _Job) -> Ended:
+        """How a job has ended, judged by its unit's state; that is passed on, as its signal will be lost as well."""
+        state = (await self.states([job.unit]))[job.unit]
+        self.on_state(job.unit, state)
+        if job.method == "StopUnit":
+            return Ended("done" if state.active in ("inactive", "failed") else "canceled")
+        if job.method == "ReloadUnit" and state.active == "active":
+            result = await self._property(await self._path(job.unit), SERVICE, "ReloadResult")
+            return Ended("done" if result == "success" else "failed")
+        return Ended("failed" if state.active == "failed" or job.method == "ReloadUnit" else "done")
 
     async def start(self, name: str) -> asyncio.Future[Ended]:
         return await self._job("StartUnit", name)
 
     async def stop(self, name: str) -> None:
-        """Stop and wait until systemd has; a unit that systemd does not know is stopped."""
+        """Stop and wait until systemd has; a unit that systemd does not know is stopped.
+
+        Raises :class:`StopCanceledError` when somebody starts the unit meanwhile.
+        """
         with _if_known():
             # how long that may last is TimeoutStopSec's business, not ours
             ended = await asyncio.shield(await self._job("StopUnit", name))
+            if ended.result == "canceled":
+                raise StopCanceledError(f"another job of systemd canceled the stop of {name}")
             if ended.result not in ("done", "condition", "skipped"):
                 log.warning("stop of %s ended with %s", name, ended.result)
 

@@ -26,11 +26,22 @@ from flotilla_fleet.engine.engine import Engine
 from flotilla_fleet.engine.image import Image
 from flotilla_fleet.etcd import KV, op_delete, op_put
 from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import Machine, Target, UnitState, encode_machine, encode_state, encode_target, encode_unit
+from flotilla_fleet.model import (
+    Assignment,
+    Machine,
+    Target,
+    UnitState,
+    encode_assignment,
+    encode_machine,
+    encode_state,
+    encode_target,
+    encode_unit,
+)
 from flotilla_fleet.presence import Lease, Presence
 from flotilla_fleet.state_files import StateFiles
 
 KEYS = Keys("/t/")
+ASSIGNED = Assignment("u.service", unit("u.service").options, "launched")
 DISK = "the disk of /var is {}% full with 2.0 GiB left, and the limit is 85%: make room"
 
 
@@ -49,11 +60,12 @@ def of_unit(target: Target, state: UnitState | None = None, desired: str = "laun
     }
     if state is not None:
         records[f"state__{state.machine}__u.service"] = encode_state(state)
+        records[f"assign__{state.machine}__u.service"] = encode_assignment(replace(ASSIGNED, desired=state.job))
     return list(n.of_units(image(**records)))
 
 
 def state(active: str, sub: str = "", error: str = "", machine: str = A) -> UnitState:
-    return UnitState("u.service", machine, "", "loaded", active, sub, error=error)
+    return UnitState("u.service", machine, ASSIGNED.hash, "loaded", active, sub, error=error)
 
 
 @pytest.mark.parametrize(
@@ -74,6 +86,36 @@ def state(active: str, sub: str = "", error: str = "", machine: str = A) -> Unit
 def test_units_that_only_a_person_brings_up(target: Target, told: UnitState | None, words: str) -> None:
     assert [words in notice.text for notice in of_unit(target, told)] == [True] * bool(words)
     assert of_unit(target, told, desired="inactive") == []
+
+
+RUNS = replace(state("active", "running"), job="launched")
+
+
+@pytest.mark.parametrize(
+    ("assigned", "told", "step"),
+    [
+        (ASSIGNED, RUNS, ""),
+        (ASSIGNED, None, "installing"),
+        (ASSIGNED, state("inactive", "dead"), "starting"),
+        (ASSIGNED, replace(RUNS, hash="old"), "updating"),
+        (ASSIGNED, replace(RUNS, active="reloading"), "updating"),
+        (ASSIGNED, replace(RUNS, active="deactivating"), "stopping"),
+        (replace(ASSIGNED, desired="loaded"), replace(RUNS, active="inactive"), "stopping"),
+        (None, replace(RUNS, active="inactive"), "removing"),
+    ],
+)
+def test_a_machine_that_does_not_finish_a_step(assigned: Assignment | None, told: UnitState | None, step: str) -> None:
+    records = {f"presence__{A}": encode_machine(Machine(A, "10.0.0.1"))}
+    if assigned:
+        records[f"assign__{A}__u.service"] = encode_assignment(assigned)
+        records["unit__u.service"] = encode_unit(unit("u.service", assigned.desired))
+        records["target__u.service"] = encode_target(Target(A))
+    if told:
+        records[f"state__{A}__u.service"] = encode_state(told)
+    notices = [
+        (f"does not finish {step} unit u.service" in one.text, one.lasts) for one in n.of_units(image(**records))
+    ]
+    assert notices == [(True, n.LATER)] * bool(step)
 
 
 def test_machines_that_are_gone_are_missed_unless_an_operator_has_drained_them() -> None:

@@ -6,11 +6,14 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from dbus_fast import Message, Variant
 
+from flotilla_fleet import systemd
 from flotilla_fleet.systemd import (
     CASCADE,
     MANAGER,
@@ -19,6 +22,7 @@ from flotilla_fleet.systemd import (
     UNIT,
     UNIT_PATH,
     Ended,
+    StopCanceledError,
     Systemd,
     SystemdError,
     unescape_path,
@@ -123,3 +127,69 @@ async def test_a_reload_that_failed_tells_whether_it_has_stopped_what_ran(
 
     monkeypatch.setattr(connection, "_call", answer)
     assert await connection.reload_failure("u.service") == failure
+
+
+class MergingSystemd(Systemd):
+    """Merges all jobs into one. The test says when each call reads its answer, and when signals come."""
+
+    JOB = "/org/freedesktop/systemd1/job/7"
+
+    def __init__(self) -> None:
+        super().__init__(lambda *_state: None, lambda: None, lambda: None)
+        self._bus = Mock()
+        self.answers: list[asyncio.Event] = []
+        self.queued = [self.JOB]
+        self.active = "inactive"
+
+    async def _manager(self, member: str, *_arguments: object, **_options: object) -> list[object]:
+        if member == "ListJobs":
+            return [[[7, "u.service", "stop", "running", path, "/"] for path in self.queued]]
+        if member == "ListUnitsByNames":
+            return [[["u.service", "", "loaded", self.active, "dead"]]]
+        self.answers.append(answer := asyncio.Event())
+        await answer.wait()
+        return [self.JOB]
+
+    def remove(self, result: str = "done", path: str = JOB) -> None:
+        body = [7, path, "u.service", result]
+        self._on_message(Message.new_signal(MANAGER_PATH, MANAGER, "JobRemoved", "uoss", body))
+
+    async def stop_twice(self, *steps: int | str) -> list[BaseException | None]:
+        """How two stops end after these steps; a number lets that call read its answer."""
+        stops = [asyncio.create_task(self.stop("u.service")) for _ in range(2)]
+        for step in steps:
+            await asyncio.sleep(0)
+            if isinstance(step, int):
+                self.answers[step].set()
+            elif step == "close":
+                await self.close()
+            else:
+                self.remove(step)
+                for number in range(1000):  # as when many units stop together
+                    self.remove(path=f"{self.JOB}{number}")
+        async with asyncio.timeout(5):
+            results = await asyncio.gather(*stops, return_exceptions=True)
+        await self.close()
+        return list(results)
+
+
+@pytest.mark.parametrize(
+    ("end", "error"), [("done", type(None)), ("canceled", StopCanceledError), ("close", SystemdError)]
+)
+async def test_every_waiter_of_a_merged_job_gets_its_result_in_any_order(end: str, error: type) -> None:
+    steps: list[int | str] = [0, 1, end]
+    for order in itertools.permutations(steps):
+        assert list(map(type, await MergingSystemd().stop_twice(*order))) == [error, error], order
+
+
+@pytest.mark.parametrize(("active", "error"), [("inactive", type(None)), ("active", StopCanceledError)])
+async def test_a_job_that_is_gone_without_a_signal_is_judged_by_its_unit(
+    monkeypatch: pytest.MonkeyPatch, active: str, error: type
+) -> None:
+    monkeypatch.setattr(systemd, "JOB_CHECK_SECONDS", 0.01)
+    connection = MergingSystemd()
+    stops = asyncio.create_task(connection.stop_twice(0, 1))
+    await asyncio.sleep(0.1)
+    assert not stops.done()
+    connection.queued, connection.active = [], active
+    assert list(map(type, await stops)) == [error, error]

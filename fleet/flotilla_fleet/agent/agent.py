@@ -14,6 +14,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Coroutine, Iterable
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -24,7 +25,7 @@ from ..keys import Keys
 from ..model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState, digest_of
 from ..presence import Lease
 from ..state_files import StateFiles, write_atomic
-from ..systemd import ActiveState, Ended, Systemd, SystemdError
+from ..systemd import ActiveState, Ended, StopCanceledError, Systemd, SystemdError
 from ..unit.file import parse_unit, requirements, runs_once, serialize
 from ..unit.option import UnitOption
 from ..unit.quadlet import pod_of, service_of, triggered
@@ -190,6 +191,10 @@ class Agent:
             except (SystemdError, OSError, e.EtcdError, FileError) as exc:
                 self._complain(name, str(exc))
                 delay = RETRY_MOST if isinstance(exc, NotUpError) else delay
+            except Exception as exc:  # a worker that ended here would leave its unit as it is, and nobody would know
+                log.exception("unit %s: unexpected error", name)
+                self._complain(name, f"fleetd has an internal error ({type(exc).__name__}): see journalctl -u fleet")
+                delay = RETRY_MOST
             else:
                 if name not in self._starts or name not in self._blocked:
                     self._content(name)
@@ -446,7 +451,8 @@ class Agent:
             await self.systemd.stop(service)
         if not have.is_copy_of(want):
             for part in self.local.alone(name, running=True):  # they are run again with the next version
-                await self.systemd.stop(part)
+                with suppress(StopCanceledError):  # a unit that has just come needs it
+                    await self.systemd.stop(part)
             if have.services:  # how the old one ended would be told of the new one while its image is built
                 await self.systemd.reset_failed(service)
         self._blocked.pop(name, None)

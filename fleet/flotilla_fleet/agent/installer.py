@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 
-from ..systemd import Systemd, SystemdError
+from ..systemd import Systemd
 
 GATHER = 0.005  # seconds in which unit files that come together are handed to systemd in one call
 
@@ -52,9 +52,8 @@ class Installer:
             if reloads:
                 try:
                     await self.systemd.reload()
-                except SystemdError as exc:
-                    for future in reloads:
-                        future.set_exception(exc)
+                except Exception as exc:  # whatever it is, the waiters have to get it
+                    _fail(reloads, exc)
             _finish(future for _p, _e, _r, future in links)
 
     async def _each(
@@ -66,9 +65,9 @@ class Installer:
             return
         try:
             await call([item for item, _future in items])
-        except SystemdError as exc:
+        except Exception as exc:  # whatever it is, the waiters have to get it
             if len(items) == 1:
-                items[0][1].set_exception(exc)
+                _fail([items[0][1]], exc)
                 return
             for item in items:
                 await self._each(call, [item])
@@ -78,3 +77,9 @@ def _finish(futures: Iterable[asyncio.Future[None]]) -> None:
     for future in futures:
         if not future.done():
             future.set_result(None)
+
+
+def _fail(futures: Iterable[asyncio.Future[None]], error: Exception) -> None:
+    for future in futures:
+        if not future.done():
+            future.set_exception(error)

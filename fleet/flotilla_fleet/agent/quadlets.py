@@ -13,6 +13,7 @@ import asyncio
 import re
 import tempfile
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from ..model import Assignment
@@ -24,10 +25,11 @@ from .states import NotUpError
 GENERATOR = Path("/usr/lib/systemd/system-generators/podman-system-generator")
 AT_ONCE = 4  # generators that run side by side
 LOOK_SECONDS = 30.0
+RUN_SECONDS = 60.0  # after which the generator is killed; it takes milliseconds
 
 
 async def _run(program: Path, *arguments: str, folder: str = "") -> tuple[str, str, int]:
-    """Output, errors and exit status of the generator."""
+    """Output, errors and exit status of the generator. Raises :class:`NotUpError` when it does not end."""
     process = await asyncio.create_subprocess_exec(
         program,
         *arguments,
@@ -36,7 +38,13 @@ async def _run(program: Path, *arguments: str, folder: str = "") -> tuple[str, s
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
     )
-    output, errors = await process.communicate()
+    try:
+        async with asyncio.timeout(RUN_SECONDS):
+            output, errors = await process.communicate()
+    except TimeoutError:
+        with suppress(ProcessLookupError):
+            process.kill()
+        raise NotUpError(f"podman's generator {program} did not end within {RUN_SECONDS:g} s") from None
     return output.decode("utf-8", "replace"), errors.decode("utf-8", "replace"), process.returncode or 0
 
 
@@ -66,7 +74,7 @@ class Quadlets:
             if changed_at == self._changed_at:
                 return False
             release = (await _run(self.program, "-version"))[0].strip()
-        except OSError:
+        except (OSError, NotUpError):
             changed_at, release = 0.0, ""
         before, self.release, self._changed_at = self.release, release, changed_at
         return release != before

@@ -294,7 +294,7 @@ class Publisher:
                 if len(batch) > 1:
                     return False
                 failure = Overtaken()
-        except e.EtcdError as exc:
+        except Exception as exc:  # whatever it is, the waiters have to get it
             failure = exc
         for _name, future in batch:
             if future.done():

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NamedTuple
 
-from ..model import INACTIVE, Machine, Target, UnitState
+from ..model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from ..unit.file import runs_once
 from ..unit.records import Unit
 from .image import Image
@@ -181,16 +181,45 @@ def of_units(image: Image) -> Iterator[Notice]:
         if Unit(name, (), unit.desired, "", target.machine, target.reason).has_no_place and unit.desired != INACTIVE:
             text = f"unit {name} has no machine: {target.reason}; change its section [X-Fleet], or the machines"
             yield Notice("unit", name, text, lasts=LATER)
-    for (machine_id, name), state in image.states.items():
-        wanted = image.units.get(name)
-        if wanted is None or wanted.desired == INACTIVE:
-            continue
-        if wanted.is_global or image.targets.get(name, Target()).machine == machine_id:
-            machine = image.presence.get(machine_id, Machine(machine_id))
+    for machine_id, name in dict.fromkeys([*image.states, *image.assigns]):
+        state, wanted = image.states.get((machine_id, name)), image.units.get(name)
+        legend = _legend(machine_id, _place(image.presence.get(machine_id, Machine(machine_id))))
+        problems: list[Notice] = []
+        is_wanted = wanted is not None and wanted.desired != INACTIVE
+        is_meant = wanted is not None and (wanted.is_global or image.targets.get(name, Target()).machine == machine_id)
+        if state and wanted and is_wanted and is_meant:
             # A unit that fails on one machine after the other is one problem.
             subject = f"{name} {machine_id}" if wanted.is_global else name
             starts = state.active == "activating" and not runs_once(wanted.options)
-            yield from _of_state(state, starts, subject, _legend(machine_id, _place(machine)))
+            problems += _of_state(state, starts, subject, legend)
+        if (
+            not problems
+            and machine_id in image.presence
+            and (step := _due(image.assigns.get((machine_id, name)), state))
+        ):
+            why = f" ({state.error})" if state and state.error else ""
+            text = (
+                f"machine {legend} does not finish {step} unit {name}{why}: 'systemctl list-jobs' and "
+                "'journalctl -u fleet' there tell what it waits for"
+            )
+            problems.append(Notice("unit", f"{name} {machine_id} stuck", text, lasts=LATER))
+        yield from problems
+
+
+def _due(assigned: Assignment | None, state: UnitState | None) -> str:
+    """What a machine still has to do to a unit, such as "stopping"; "" when the unit is as it was assigned.
+
+    It compares results only, so it finds an agent that waits whatever it waits for.
+    """
+    if assigned is None:
+        return "removing"
+    if state is None:
+        return "installing"
+    if state.active == "deactivating" or (state.job != assigned.desired and assigned.desired == LOADED):
+        return "stopping"
+    if state.active == "reloading" or state.hash != assigned.hash or state.digest not in ("", assigned.digest):
+        return "updating"
+    return "starting" if state.job != assigned.desired else ""
 
 
 def _of_state(state: UnitState, starts: bool, subject: str, legend: str) -> Iterator[Notice]:

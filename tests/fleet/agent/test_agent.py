@@ -821,3 +821,16 @@ async def test_a_file_that_cannot_be_written_is_told_once(
     await asyncio.sleep(0.1)
     assert rig.agent.errors["u.service"] == f"[Errno 21] Is a directory: '{tmp_path}/units/u.service'"
     assert len([record for record in caplog.records if "trying again" in record.message]) == 1
+
+
+@pytest.mark.parametrize("call", ["link", "start", "txn"])
+async def test_an_unexpected_error_is_reported_and_the_step_is_tried_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str
+) -> None:
+    rig = Rig(tmp_path)
+    with monkeypatch.context() as patch:
+        patch.setattr(agents, "RETRY_MOST", 0.05)
+        patch.setattr(rig.etcd if call == "txn" else rig.systemd, call, AsyncMock(side_effect=KeyError()))
+        await rig.list(want())
+        assert "internal error (KeyError)" in rig.agent.errors["u.service"]
+    await until(lambda: "u.service" in rig.systemd.active and not rig.agent.errors, "another try")

@@ -9,8 +9,9 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
-from fakes import Rig
+from fakes import Rig, until
 
+from flotilla_fleet.agent import quadlets
 from flotilla_fleet.agent.fencing import fence
 from flotilla_fleet.agent.quadlets import Quadlets
 from flotilla_fleet.model import Assignment, JobState
@@ -136,6 +137,13 @@ async def test_two_units_of_one_service_are_refused(rig: Rig) -> None:
     await rig.list(want("web.container", WEB), want("web.service", "[Service]\nExecStart=/bin/true\n"))
     assert "systemd would call it web.service, as it does web.container" in rig.agent.errors["web.service"]
     assert "podman web" in rig.systemd.active["web.service"]
+
+
+async def test_a_generator_that_hangs_is_killed(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(quadlets, "RUN_SECONDS", 0.05)
+    rig.agent.quadlets.program.write_text("#!/bin/sh\nexec sleep 60\n")
+    await rig.list(want("web.container", WEB))
+    await until(lambda: "did not end within" in rig.agent.errors.get("web.container", ""), "the error")
 
 
 async def test_a_machine_without_podman_says_so(rig: Rig, tmp_path: Path) -> None:
