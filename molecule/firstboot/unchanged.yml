@@ -25,7 +25,7 @@
         that: asked.stdout | regex_findall('changed=0 +unreachable=0 +failed=0') | length == 3
         fail_msg: "{{ asked.stdout_lines[-60:] | join('\n') }}"
 
-    - name: Have a play make the users of etcd
+    - name: Have a play make the users of etcd, and close its port
       ansible.builtin.command:
         argv:
           - ansible-playbook
@@ -42,7 +42,7 @@
     - name: It has, and once only
       ansible.builtin.assert:
         that:
-          - made.results[0].stdout | regex_findall('changed=1 +unreachable=0 +failed=0') | length == 3
+          - made.results[0].stdout | regex_findall('changed=2 +unreachable=0 +failed=0') | length == 3
           - made.results[1].stdout | regex_findall('changed=0 +unreachable=0 +failed=0') | length == 3
         fail_msg: "{{ made.results | map(attribute='stdout_lines') | flatten | join('\n') }}"
 

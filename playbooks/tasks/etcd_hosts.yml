@@ -16,8 +16,10 @@
     rolespec_validate: false
 
 - name: etcd_hosts | Restrict the cluster's ports to its hosts
-  flotilla.cluster.host_service:
-    services: ["{{ __flotilla_plan.hosts[inventory_hostname].firewall.service }}"]
+  ansible.builtin.include_role:
+    name: flotilla.cluster.firewall
+    tasks_from: load
+    rolespec_validate: false
   when: __flotilla_plan.hosts[inventory_hostname].due.firewall
 
 - name: etcd_hosts | Create keys and certificates

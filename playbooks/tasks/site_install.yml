@@ -34,8 +34,10 @@
 
 # A host that joins needs the members of etcd on the others, which have to let it in.
 - name: site_install | Restrict the cluster's ports to its hosts
-  flotilla.cluster.host_service:
-    services: ["{{ __site.firewall.service }}"]
+  ansible.builtin.include_role:
+    name: flotilla.cluster.firewall
+    tasks_from: load
+    rolespec_validate: false
   when: __site.due.firewall
 
 - name: site_install | Install docker from its own repository

@@ -28,7 +28,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
         made.up()
         three = made.folder / "three.yml"
         three.write_text(re.sub(rf" +{HOSTS[3]}:.*\n( +ansible_host:.*\n)?", "", made.inventory.read_text()))
-        made.play("site.yml", inventory=three, firewall_enabled=True)
+        made.play("site.yml", inventory=three)
         yield made
     finally:
         made.down()
@@ -43,6 +43,6 @@ def members(lab: Lab) -> dict[str, int]:
 def test_a_new_host_in_the_place_of_the_leader(lab: Lab) -> None:
     lab.etcdctl(f"move-leader {members(lab)[HOSTS[2]]:x}")
     staying = [*HOSTS[:2], HOSTS[3]]
-    lab.play("etcd_scale.yml", inventory=lab.of_members(*staying), firewall_enabled=True, etcd_scale_remove=HOSTS[2])
+    lab.play("etcd_scale.yml", inventory=lab.of_members(*staying), etcd_scale_remove=HOSTS[2])
     assert sorted(members(lab)) == staying
     assert lab.addresses[3] in lab.on(HOSTS[2], "nft list chain inet flotilla guarded")

@@ -99,7 +99,7 @@ services:
     ports: ["8080-8082:80", "3000-3001:3000-3001", 443, "127.0.0.1:90:90/udp", {target: 70, published: 71, mode: host}]
 """
     plan = files.read(text)
-    assert plan.services[0]["ports"] == ["443", "127.0.0.1:90:90/udp", "71:70"]
+    assert plan.services[0]["ports"] == ["443/tcp", "127.0.0.1:90:90/udp", "71:70"]
     assert plan.services[0]["arguments"] == ["--publish=8080-8082:80"]
     assert plan.services[0]["announce"] == [3000, 3001]
     listen = [

@@ -21,6 +21,7 @@ from types import ModuleType
 from typing import Any
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import firewall
 
 PROGRAM = Path(__file__).resolve().parents[2] / "roles/docker/files/container_run.py"
 SHORTER = {"SETTLE = 2.0": 0.1, "CHECKED = 5.0": 0.3, "LATE = 60.0": 1.0, "OTHER_PORTS = 10.0": 0.5}
@@ -629,3 +630,22 @@ def test_one_that_ran_for_a_while_has_no_rest(program: ModuleType, monkeypatch: 
     failures.note(1)
     monkeypatch.setattr(time, "sleep", pytest.fail)
     program.Failures("web-1", ["image"]).rest()
+
+
+def test_ports_for_the_cluster_come_from_the_range_that_the_firewall_closes(engine: Engine) -> None:
+    engine.looks(state("exited", 0))
+    asked = ["--publish=5432", "--publish=6379", "--publish=80/tcp", "--publish=50000:80"]
+    for _run in range(2):
+        engine.run("db-1", "started", *asked, "--label=flotilla.service=db", "image", "--publish=1")
+    form = r".* --publish=(\d+):5432 --publish=(\d+):6379 --publish=80/tcp --publish=50000:80 .* image --publish=1"
+    ports = {int(port) for call in engine.calls() if (match := re.fullmatch(form, call)) for port in match.groups()}
+    first, last = firewall.REPLICA_PORTS
+    assert len(ports) == 4
+    assert all(first <= port <= last for port in ports)
+    assert f"REPLICA_PORTS = range({first}, {last + 1})" in PROGRAM.read_text()
+
+
+def test_what_another_unit_publishes_is_left_to_the_engine(engine: Engine) -> None:
+    engine.looks(state("exited", 0))
+    engine.run("web-1", "started", "--publish=80", "image")
+    assert engine.calls() == ["run --detach --name web-1 --label=flotilla --publish=80 image"]

@@ -43,6 +43,7 @@ ROLES = (
     "etcd-server",
     "haproxy",
     "iptables",
+    "nftables",
     "python3-aiohttp",
     "python3-cryptography",
     "python3-dbus-fast",

@@ -26,7 +26,7 @@ from . import seal as _seal
 
 PACKAGE_NAME = re.compile(r"^[a-z0-9][a-z0-9+.-]+$")
 ALL_PACKAGES = "*"
-TEXT_LIMIT = 4096  # characters of a file that is looked at
+TEXT_LIMIT = 131072  # characters of a file that is looked at
 # By the format of packages. Without names they show all.
 PACKAGE_QUERY = {
     "deb": ("dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package} ${Version}\n"),

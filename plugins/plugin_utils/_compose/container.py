@@ -159,7 +159,8 @@ def _ports(
             spans.append(f"--publish={before}{published}:{container}")
         elif not published.isdigit() or not int(published):
             if address in _ANY:
-                ports.append(container)
+                # with its protocol it is open to all, even if it is announced too
+                ports.append(container if "/" in container else f"{container}/tcp")
             else:
                 spans.append(f"--publish={before}:{container}")
         elif on_machine or port.get("mode") == "host" or "/" in container or address not in _EACH_HAS:

@@ -30,7 +30,7 @@ class Due:
     :ivar token: judge the discovery token that was given
     :ivar base: install packages, or name the host
     :ivar service_packages: install what services need on other machines
-    :ivar firewall: load or remove its rules
+    :ivar firewall: load or remove its rules before the services, which need those of other hosts
     :ivar repository: install docker from its own repository
     :ivar venv: make a virtual environment for fleet
     :ivar sign: have certificates signed
@@ -116,8 +116,7 @@ def _concerned(role: str, host: Host, cluster: Cluster, current: str, report: bo
     if role in ("bootstrap", "pki"):
         return True
     if role == "firewall" and not current:
-        # a value that is none is told
-        return bool(host.values["firewall_enabled"] or host.errors.get("firewall"))
+        return True
     if not current:
         group = cluster.group(host.values["etcd_group" if role == "etcd" else "fleet_group"])
         return host.name in group or (report and host.path(f"{role}_role")["kind"] != "absent")
@@ -171,6 +170,7 @@ def _parts(
     roles: t.Collection[str],
     users: fleet.Users | None,
     options: etcd.Options,
+    by_group: bool,
 ) -> _Parts:
     access = etcd.access(host, cluster, users.root_password if users else fleet.root_password(host, controller))
     return _Parts(
@@ -179,7 +179,9 @@ def _parts(
         etcd=etcd.plan(host, cluster, controller, access, options) if "etcd" in roles else None,
         docker=docker.plan(host, cluster, controller) if "docker" in roles else None,
         fleet=fleet.plan(host, cluster, controller, users) if "fleet" in roles else None,
-        firewall=firewall.plan(host, cluster, controller) if "firewall" in roles else None,
+        firewall=firewall.plan(host, cluster, controller, by_group, options.first_boot)
+        if "firewall" in roles
+        else None,
     )
 
 
@@ -226,7 +228,11 @@ def _services(host: Host, parts: _Parts, together: _Together | None) -> list[dic
         services += parts.docker.services
     if parts.fleet:
         services.append({**parts.fleet.service, **({"wait": together.wait} if together else {})})
-    return services + (parts.pki.services if parts.pki else [])
+    services += parts.pki.services if parts.pki else []
+    # New rules were loaded in an earlier step. Here it is checked that they still are.
+    if parts.firewall and parts.firewall.service is not firewall.REMOVED:
+        services.append(parts.firewall.service)
+    return services
 
 
 def _due(host: Host, parts: _Parts, fetches: bool, forms: bool, base: bool, of_services: bool) -> Due:
@@ -237,7 +243,7 @@ def _due(host: Host, parts: _Parts, fetches: bool, forms: bool, base: bool, of_s
         token=bool(own and own.token_judged and values["etcd_discovery_token"]),
         base=base,
         service_packages=of_services,
-        firewall=parts.firewall is not None,
+        firewall=bool(parts.firewall and parts.firewall.due),
         repository=bool(parts.docker and parts.docker.repository and parts.docker.repository.due),
         venv=bool(parts.fleet and parts.fleet.venv),
         sign=sign,
@@ -309,9 +315,10 @@ def plan(
             for role in _variables.ROLES
             if role in checked and _concerned(role, host, cluster, current, options.report)
         ]
-        if "firewall" in mine and not current and "fleet" not in roles and firewall.lacks_addresses(host, cluster):
+        if "firewall" in mine and not current and "fleet" not in roles and firewall.is_left_to_site(host, cluster):
             mine.remove("firewall")  # a repair of etcd does not look at machines, and must not wait for that
-        parts[host.name] = _parts(host, cluster, controller, [one for one in mine if one in roles], users, options)
+        planned = [one for one in mine if one in roles]
+        parts[host.name] = _parts(host, cluster, controller, planned, users, options, not current)
         wrong[host.name] = []
         if "fleet" in roles and not current:
             own = _member(host, cluster, controller, users, options.first_boot)
@@ -330,6 +337,7 @@ def plan(
     at_rest = any(part.etcd is not None and part.etcd.at_rest for part in parts.values())
     together = _together(parts, cluster, users)
     warnings = [text for part in parts.values() if part.pki for text in part.pki.warnings]
+    warnings += [text for part in parts.values() if part.firewall for text in part.firewall.warnings]
     warnings += [text for host in hosts if not current for text in _left(host, cluster, roles)]
     plans = {
         host.name: _host_plan(host, parts[host.name], cluster, controller, at_rest, together, base) for host in hosts

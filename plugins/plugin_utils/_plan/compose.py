@@ -89,7 +89,7 @@ def _open(project: Project, described: t.Iterable[Service], host: Host) -> list[
     return [
         f"{', '.join(names)} can be reached by anyone who reaches the machines, also without ports or with ports at"
         " 127.0.0.1: docker publishes each at a port of its choice, for the other machines. Unless their network is"
-        " closed, set firewall_enabled to true in the inventory and run site.yml"
+        " closed, remove firewall_enabled from the inventory and run site.yml"
     ]
 
 

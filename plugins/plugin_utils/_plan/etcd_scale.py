@@ -91,7 +91,11 @@ def plan(
         warnings=[] if problems else unknown,
         first=[item["name"] for item in leaving if not item["version"]],
         join=[member["host"] for member in joining],
-        admit=[{"host": other["host"], "argv": admission(new["address"])} for other in guarded for new in joining],
+        admit=[
+            {"host": other["host"], "argv": admission(new["host"], [new["address"]])}
+            for other in guarded
+            for new in joining
+        ],
         remove=remove,
         # the name is all that is left of one that a run which was killed has removed
         stop=[other["host"] for other in others if other["host"] in remove or peer_url(other, port) in left],

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Rules that keep the cluster's ports for its hosts and for whom a user names."""
+"""Rules that restrict the cluster's ports to its hosts and to the addresses that a user allows."""
 
 from __future__ import annotations
 
@@ -12,51 +12,30 @@ import json
 import re
 import typing as t
 
+from .docker_values import OF_DOCKER
 from .hosts import Cluster, Controller, Host, address
 from .removal import removed
 from .settings import Etcd, Firewall
 
 UNIT = "flotilla-firewall.service"
 RULES = "/etc/flotilla/firewall.nft"
+PROGRAM = "/usr/lib/flotilla/firewall"
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
 #: The service as it is taken away, whatever it was.
-REMOVED = removed({"name": UNIT, "files": [{"path": RULES}, {"path": UNIT_FILE}]})
+REMOVED = removed({"name": UNIT, "files": [{"path": RULES}, {"path": PROGRAM}, {"path": UNIT_FILE}]})
+#: First and last host port at which machines reach each other's replicas; role docker's container_run.py hands them
+#: out. They lie above the kernel's default range, from which the engine picks ports for anybody's containers.
+REPLICA_PORTS = (62100, 62999)
+#: Port of the proxy by which containers reach services by name.
+NAMES_PORT = 61980
 
-# docker rewrites its own tables, and another firewall may be there: this one has a table of its own
-HEAD = """# Written by role flotilla.cluster.firewall; changes are lost.
-# The first two lines make the third possible whether the table is there or not: all of it is one transaction.
-table inet flotilla
-delete table inet flotilla
-table inet flotilla {
-"""
-TAIL = """    chain input {
-        type filter hook input priority filter - 10; policy accept;
-        iif "lo" accept
-        tcp dport { %s } goto guarded
-    }
-
-    chain guarded {
-%s        counter reject with tcp reset
-    }
-}
-"""
-# Connections to containers pass no chain "input", but those by IPv6, which docker hands on by a process. Answers to
-# this host's own connections have such ports as well. Containers reach one another at the address of their machine.
-CONTAINERS = """    chain to_containers {
-        type filter hook forward priority filter - 10; policy accept;
-        iifname "docker0" accept
-        iifname "podman*" accept
-        iifname "cni-podman*" accept
-        meta l4proto tcp ct status dnat ct direction original ct original proto-dst %(span)s goto guarded
-    }
-
-    chain to_containers6 {
-        type filter hook input priority filter - 10; policy accept;
-        iif "lo" accept
-        meta nfproto ipv6 tcp flags & (syn | ack) == syn tcp dport %(span)s goto guarded
-    }
-
-"""
+# A comment in the rules with a host's name and addresses, for plays that do not inspect that host.
+_RECORD = re.compile(r"^# host (\S+): (.*)$", re.MULTILINE)
+# Loads the commands $2 and appends them to the rules, unless these have the record $1. Prints only after a change.
+_ADMIT = (
+    f'test -e {RULES} && ! grep -qxF "$1" {RULES} || exit 0; PATH=$PATH:/usr/sbin;'
+    f' nft "$2" && printf "%s\\n" "$1" "$2" | tee -a {RULES}'
+)
 
 Network = t.Union[ipaddress.IPv4Network, ipaddress.IPv6Network]
 
@@ -66,11 +45,17 @@ class Plan:
     """Decisions about one host.
 
     :ivar service: the service, as M(flotilla.cluster.host_service) takes it
+    :ivar due: whether the rules on the host differ from those of the service
+    :ivar admit: C(host) outside of the play, and C(argv) that lets this host through its firewall
+    :ivar warnings: what closes or opens on a host that is in the cluster already
     """
 
     problems: list[str]
     packages: list[str]
     service: dict[str, t.Any]
+    due: bool = True
+    admit: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
+    warnings: list[str] = dataclasses.field(default_factory=list)
 
 
 def network(text: str) -> Network | None:
@@ -81,113 +66,234 @@ def network(text: str) -> Network | None:
         return None
 
 
-def _short(one: Network) -> str:
-    return str(one.network_address if one.prefixlen == one.max_prefixlen else one)
+def _address_sets(name: str, texts: t.Iterable[str]) -> dict[str, tuple[str, list[str]]]:
+    """Type and elements of the sets NAME4 and NAME6. Networks are merged, because nft refuses those that overlap."""
+    networks = [network(text) for text in texts]
+    fours = ipaddress.collapse_addresses(one for one in networks if isinstance(one, ipaddress.IPv4Network))
+    sixes = ipaddress.collapse_addresses(one for one in networks if isinstance(one, ipaddress.IPv6Network))
+    return {
+        f"{name}4": ("ipv4_addr", [str(one).removesuffix("/32") for one in fours]),
+        f"{name}6": ("ipv6_addr", [str(one).removesuffix("/128") for one in sixes]),
+    }
 
 
-def ruleset(allowed: t.Sequence[Network], ports: t.Iterable[int], of_containers: str = "") -> str:
-    """A file for C(nft) that refuses connections to the ports from anywhere else, and leaves all others alone.
-
-    :arg of_containers: C(FIRST-LAST) of published ports of containers, "" for none
-    """
-    # in order, without those that lie in another one
-    fours = ipaddress.collapse_addresses(one for one in allowed if isinstance(one, ipaddress.IPv4Network))
-    sixes = ipaddress.collapse_addresses(one for one in allowed if isinstance(one, ipaddress.IPv6Network))
-    sets, rules = "", ""
-    for name, kind, family, networks in (
-        ("allowed4", "ipv4_addr", "ip", [*map(_short, fours)]),
-        ("allowed6", "ipv6_addr", "ip6", [*map(_short, sixes)]),
-    ):
-        if networks:
-            lines = ",\n            ".join(networks)
-            sets += f"    set {name} {{\n        type {kind}\n        flags interval\n        elements = {{\n"
-            sets += f"            {lines}\n        }}\n    }}\n\n"
-            rules += f"        {family} saddr @{name} accept\n"
-    containers = CONTAINERS % {"span": of_containers} if of_containers else ""
-    return HEAD + sets + containers + TAIL % (", ".join(map(str, sorted(set(ports)))), rules)
+def _record(name: str, addresses: t.Sequence[str]) -> str:
+    return f"# host {name}: {' '.join(addresses)}"
 
 
-def admission(source: str) -> list[str]:
-    """A command that lets one more address in, until the rules are loaded again."""
-    family = "ip6" if ":" in source else "ip"
-    return ["nft", "insert", "rule", "inet", "flotilla", "guarded", family, "saddr", source, "accept"]
+def admission(name: str, addresses: t.Sequence[str]) -> list[str]:
+    """The command that lets a host through the firewall of another one, until a play writes that one's rules again."""
+    rules = [
+        f"insert rule inet flotilla guarded {'ip6' if ':' in one else 'ip'} saddr {one} accept" for one in addresses
+    ]
+    return ["sh", "-c", _ADMIT, "sh", _record(name, addresses), "; ".join(rules)]
 
 
-def _leaving(host: Host, cluster: Cluster) -> list[str]:
-    """Known addresses of members that have left the group: they vote until they are removed."""
+# --- who belongs to the cluster ---------------------------------------------------------------------------------------
+
+
+def _bridge(host: Host) -> str:
+    """The bridge of containers that name no network, as the host's daemon.json or the inventory has it."""
+    settings = {**host.facts.get("docker", {}).get("settings", {}), **(host.values.get("docker_daemon") or {})}
+    return str(settings.get("bridge") or "docker0")
+
+
+def _own_addresses(host: Host) -> list[str]:
+    """All addresses from which an inspected host may connect to others; those of containers' bridges are left out."""
+    return [
+        one
+        for interface, addresses in host.facts.get("interfaces", {}).items()
+        if not OF_DOCKER.match(interface) and interface != _bridge(host)
+        for one in addresses
+        if not ipaddress.ip_address(one).is_link_local
+    ]
+
+
+def _inventory_addresses(host: Host, cluster: Cluster) -> dict[str, list[str]]:
+    """The addresses at which the cluster's hosts are reached, by name; "" for one that is not known."""
     remove = Etcd.of(host.values).scale_remove
-    named = [one for one in cluster.hosts.values() if one.name in remove or one.values.get("etcd_name") in remove]
-    return list(filter(None, (address(one, "etcd_address") for one in named)))
+    # members that have left the group vote until they are removed
+    leaving = [one for one in cluster.hosts.values() if one.name in remove or one.values.get("etcd_name") in remove]
+    found = {one.name: [known] for one in leaving if (known := address(one, "etcd_address"))}
+    for group, variable in (("etcd_group", "etcd_address"), ("fleet_group", "fleet_public_ip")):
+        for name in cluster.group(host.values[group]):
+            found.setdefault(name, []).append(address(cluster.hosts[name], variable))
+    return found
 
 
-def _hosts(host: Host, cluster: Cluster) -> list[str]:
-    """Addresses of the cluster's hosts, "" for one that is not known."""
-    members, machines = (cluster.group(host.values[name]) for name in ("etcd_group", "fleet_group"))
-    addresses = [address(cluster.hosts[name], "etcd_address") for name in members]
-    addresses += [address(cluster.hosts[name], "fleet_public_ip") for name in machines]
-    return list(dict.fromkeys([*addresses, *_leaving(host, cluster)]))
+def _hosts(host: Host, cluster: Cluster) -> dict[str, list[str]]:
+    """All addresses of the cluster's hosts by name, [] for a host of which none is known.
+
+    A host that the play has not inspected keeps those that the present rules have for it.
+    """
+    named = _inventory_addresses(host, cluster)
+    recorded = {name: text.split() for name, text in _RECORD.findall(host.path("firewall_rules")["text"])}
+    # Temporary IPv6 addresses change daily, and matter only to a cluster that uses IPv6.
+    uses_ipv6 = any(":" in one for addresses in named.values() for one in addresses)
+    found = {}
+    for name, addresses in sorted(named.items()):
+        other = cluster.hosts[name]
+        more = _own_addresses(other) if other.facts else recorded.get(name, [])
+        found[name] = sorted({*filter(None, addresses), *(one for one in more if uses_ipv6 or ":" not in one)})
+    return found
 
 
-def lacks_addresses(host: Host, cluster: Cluster) -> bool:
-    """Whether new rules would shut out a host of the cluster, as only a look at it tells its address."""
-    return Firewall.of(host.values).hosts is None and "" in _hosts(host, cluster)
+def is_left_to_site(host: Host, cluster: Cluster) -> bool:
+    """Whether a play that inspects only etcd's members has to leave the rules alone, as it could shut out a machine.
+
+    That is so if a machine's address is not known, or if the cluster has no rules yet that would record it.
+    """
+    if all(one.path("firewall_rules")["kind"] == "absent" for one in cluster.hosts.values()):
+        return True
+    return Firewall.of(host.values).hosts is None and not all(_hosts(host, cluster).values())
 
 
-def _ports(host: Host) -> list[int]:
-    """The ports of etcd, of who renews certificates, and of fleet's and docker's API; 0 for what is no port."""
-    listening = [str(host.values[name]).rpartition(":")[2] for name in ("fleet_listen", "docker_listen")]
-    own = [int(text) if text.isdigit() else 0 for text in listening if text]
-    return [*(host.values[name] for name in ("etcd_client_port", "etcd_peer_port", "pki_renewal_port")), *own]
+# --- which ports are closed -------------------------------------------------------------------------------------------
 
 
-def problems_of(hosts: t.Sequence[str], allowed: t.Sequence[str], ports: t.Sequence[int]) -> t.Iterator[str]:
+def _etcd_ports(host: Host) -> list[int]:
+    return [host.values[name] for name in ("etcd_client_port", "etcd_peer_port", "pki_renewal_port")]
+
+
+def _own_ports(host: Host, cluster: Cluster, open_to_join: bool) -> list[int]:
+    """The ports of the cluster's programs on this host that are closed by default.
+
+    :arg open_to_join: whether machines join by their first boot alone, so that no play can let them in beforehand
+    """
+    if host.name not in cluster.group(host.values["etcd_group"]) and host.path("etcd_data")["kind"] == "absent":
+        return []
+    return [host.values["etcd_peer_port"]] if open_to_join else _etcd_ports(host)
+
+
+def _ssh_ports(host: Host, ports: t.Collection[int], spans: t.Sequence[str]) -> list[int]:
+    """Ports of the host's ssh server that the rules would close otherwise."""
+    ranges = [range(int(first), int(last) + 1) for first, last in (span.split("-") for span in spans)]
+    listening = {
+        entry["port"]
+        for entry in host.facts.get("listening", ())
+        if entry["process"] in ("sshd", "dropbear") or entry["unit"] in ("ssh.socket", "sshd.socket")
+    }
+    return sorted(port for port in listening if any(port in closed for closed in (ports, *ranges)))
+
+
+def _is_span(text: str) -> bool:
+    match = re.fullmatch(r"([0-9]{1,5})-([0-9]{1,5})", text)
+    return bool(match and 0 < int(match[1]) < int(match[2]) < 65536)
+
+
+def _problems(settings: Firewall, hosts: t.Mapping[str, t.Sequence[str]]) -> t.Iterator[str]:
     """All that is wrong with the values, each in one sentence."""
-    if "" in hosts:
+    if unknown := [name for name, addresses in hosts.items() if not addresses]:
         yield (
-            "the address of a host of the cluster is not known, and would be shut out: set ansible_host of each to an"
-            " IP address, or firewall_hosts to all addresses"
+            f"the address of {', '.join(unknown)} is not known, and would be shut out by the firewall: run the play"
+            " on all hosts, set ansible_host of each to an IP address, or firewall_hosts to all addresses"
         )
-    if not hosts:
+    if not hosts and not settings.hosts:
         yield (
             "firewall_hosts is empty, and the hosts of the cluster would be shut out: name their groups in etcd_group"
             " and fleet_group, if they are not called etcd and machines, or give all addresses"
         )
-    for name, texts in (("firewall_hosts", filter(None, hosts)), ("firewall_allowed", allowed)):
+    for name, texts in (("firewall_hosts", settings.hosts or ()), ("firewall_allowed", settings.allowed)):
         for text in texts:
             if network(text) is None:
                 yield f'{name} has "{text}": give addresses and networks such as 192.0.2.7 or 192.0.2.0/24'
-    if not ports or not all(0 < port < 65536 for port in ports):
-        yield f"firewall_ports is {json.dumps(ports)}: give TCP ports, each from 1 to 65535"
+    if settings.ports is not None and not (settings.ports and all(0 < port < 65536 for port in settings.ports)):
+        yield f"firewall_ports is {json.dumps(settings.ports)}: give TCP ports, each from 1 to 65535"
+    if (span := settings.container_ports) and not _is_span(span):
+        yield f'firewall_container_ports is "{span}": give the first and the last port, as 32768-60999, or "" for none'
 
 
-def _span_problems(span: str) -> list[str]:
-    match = re.fullmatch(r"([0-9]{1,5})-([0-9]{1,5})", span)
-    if not span or (match and 0 < int(match[1]) < int(match[2]) < 65536):
+def _warnings(host: Host, settings: Firewall) -> list[str]:
+    """What the first run of this version changes for the clients of a host that is in the cluster already."""
+    present = host.path("firewall_rules")["text"]
+    if "replica_ports" in present or all(host.path(name)["kind"] == "absent" for name in ("etcd_role", "fleet_role")):
         return []
-    return [f'firewall_container_ports is "{span}": give the first and the last port, as 32768-60999, or "" for none']
+    if present:
+        return [
+            "The firewall no longer closes fleet_listen, docker_listen, and ports from 32768 to 60999 that you publish"
+            " yourself. To keep them closed, list them in firewall_ports and firewall_container_ports."
+        ]
+    ports = ", ".join(map(str, settings.ports or _etcd_ports(host)))
+    return [
+        f"The firewall is now on by default. Only the cluster's hosts still reach the TCP ports {ports} (etcd; the"
+        " controller does too, containers do not), the ports of replicas that have no fixed host port, the TCP ports"
+        f" {NAMES_PORT} and {REPLICA_PORTS[0]} to {REPLICA_PORTS[1]}, and containers at their own addresses. ssh, fixed"
+        " host ports, proxies, fleet_listen and docker_listen stay open. List other clients in firewall_allowed, or"
+        " set firewall_enabled to false."
+    ]
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
-    """Decide about one host."""
+def _rules(host: Host, cluster: Cluster, hosts: t.Mapping[str, list[str]], open_to_join: bool) -> dict[str, t.Any]:
+    """The variables of the template firewall.nft.j2."""
     settings = Firewall.of(host.values)
-    if settings.state == "absent":
-        return Plan([], [], REMOVED)
-    hosts = _hosts(host, cluster) if settings.hosts is None else settings.hosts
-    ports = _ports(host) if settings.ports is None else settings.ports
-    client = host.facts.get("client_address") or ""
-    allowed = [*hosts, *settings.allowed, *([client] if settings.allow_controller else [])]
-    rules = ruleset([one for one in map(network, allowed) if one is not None], ports, settings.container_ports)
-    unit = controller.render("firewall", f"{UNIT}.j2", {**host.values, "rules": RULES})
+    own = settings.ports or _own_ports(host, cluster, open_to_join)
+    spans = [f"{REPLICA_PORTS[0]}-{REPLICA_PORTS[1]}", *filter(_is_span, [settings.container_ports])]
+    default_bridges = [_bridge(host), "podman*", "cni-podman*"]
+    needs_controller = settings.allow_controller and (settings.ports or not open_to_join)
+    return {
+        "record": [_record(name, addresses) for name, addresses in hosts.items()],
+        "sets": {
+            **_address_sets("hosts", settings.hosts or [one for addresses in hosts.values() for one in addresses]),
+            **_address_sets("allowed", settings.allowed),
+            "own_ports": ("inet_service", sorted(set(own))),
+            "cluster_ports": ("inet_service", sorted(set(settings.ports or _etcd_ports(host)))),
+            "replica_ports": ("inet_service", spans),
+        },
+        "program": PROGRAM,
+        "names_port": NAMES_PORT,
+        "ssh_ports": _ssh_ports(host, [*own, NAMES_PORT], spans),
+        "controller": host.facts.get("client_address", "") if needs_controller else "",
+        "default_bridges": default_bridges,
+        "bridges": [*default_bridges, "br-*"],
+        # docker calls the bridges of further networks br-ID, and a host may call its uplink br-lan
+        "other_interfaces": sorted(
+            name
+            for name in host.facts.get("interfaces", ())
+            if name.startswith("br-") and not OF_DOCKER.match(name) and name != _bridge(host)
+        ),
+    }
+
+
+def plan(
+    host: Host, cluster: Cluster, controller: Controller, by_group: bool = False, first_boot: bool = False
+) -> Plan:
+    """Decide about one host.
+
+    :arg by_group: whether the play goes by groups and so by C(firewall_enabled), as site.yml does
+    :arg first_boot: whether the rules are for the documents of a machine that does not exist yet
+    """
+    settings, present = Firewall.of(host.values), host.path("firewall_rules")
+    if settings.state == "absent" or (by_group and not host.values["firewall_enabled"]):
+        return Plan([], [], REMOVED, due=present["kind"] != "absent")
+    hosts = _hosts(host, cluster) if settings.hosts is None else {}
+    if first_boot:  # the play that makes a machine without a known address also lets it in
+        hosts = {name: addresses for name, addresses in hosts.items() if addresses}
+    # Once etcd has users, a new machine needs site.yml for its own user, and that run lets it in.
+    open_to_join = first_boot or not host.values["fleet_etcd_auth"]
+    rules = controller.render("firewall", "firewall.nft.j2", _rules(host, cluster, hosts, open_to_join))
+    unit = controller.render("firewall", f"{UNIT}.j2", {**host.values, "program": PROGRAM})
+    own, due = hosts.get(host.name), present["text"] != rules
     return Plan(
-        problems=[*problems_of(hosts, settings.allowed, ports), *_span_problems(settings.container_ports)],
+        problems=list(_problems(settings, hosts)),
         packages=settings.packages,
         service={
             "name": UNIT,
             "files": [
                 {"path": RULES, "content": rules, "validate": "nft --check --file %s"},
+                {"path": PROGRAM, "content": controller.render("firewall", "firewall.sh", {}), "mode": "0755"},
                 {"path": UNIT_FILE, "content": unit},
             ],
-            # whoever flushes all rules takes these away, too
-            "ready": [{"type": "command", "argv": ["nft", "list", "table", "inet", "flotilla"], "restart": True}],
+            "ready": [
+                {"type": "command", "argv": ["nft", "list", "table", "inet", "flotilla"], "restart": True},
+                # a container may have started between the first load of the rules and the upgrade of "container"
+                {"type": "command", "argv": [PROGRAM, "older"]},
+            ],
         },
+        due=due,
+        admit=[
+            {"host": name, "argv": admission(host.name, own)}
+            for name in hosts
+            if own and due and name not in cluster.playing
+        ],
+        warnings=_warnings(host, settings),
     )

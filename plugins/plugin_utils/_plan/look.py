@@ -11,6 +11,7 @@ import typing as t
 
 from .etcd import BOOTSTRAP_FILE, UNFINISHED
 from .etcd_programs import ROOT
+from .firewall import RULES
 from .member import UNIT
 from .pki import ISSUER, OF_ALL_HOSTS, TIMER
 
@@ -61,6 +62,7 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "fleet_role": "/usr/lib/flotilla/fleet",
             "fleet_at_boot": "/etc/systemd/system/multi-user.target.wants/fleet.service",
             "fleet_coreos": "/usr/local/lib/systemd/system/fleet-coreos.service",
+            "firewall_rules": RULES,
             "member_unit": UNIT,
             "service_packages": "/etc/fleet/service.packages",
         },

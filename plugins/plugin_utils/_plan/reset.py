@@ -60,6 +60,8 @@ def plan(host: Host, cluster: Cluster, controller: Controller, present: Values) 
     """
     fleet = [service for service in present["services"] if service["name"] == "fleet.service"]
     services = [*(service for service in present["services"] if service not in fleet), *fleet]
+    # It goes last, when nothing is left behind its ports, and also if it is switched off by now.
+    services = [service for service in services if service["name"] != firewall.UNIT]
     paths = _paths(host.values, present)
     stays = {*cluster.group(host.values["etcd_group"])} - {*cluster.playing}
     return Plan(

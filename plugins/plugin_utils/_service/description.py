@@ -193,6 +193,15 @@ def _unpublished(service: Service) -> list[int]:
     return [port for port in service.announce if port not in published]
 
 
+def _publish(service: Service) -> list[str]:
+    """The values of C(--publish). A bare number is for the cluster alone: "container" gives it a port that is closed.
+
+    So a number in C(ports) that is not announced, and can be meant only for others, gets its protocol.
+    """
+    own = [f"{port}/tcp" if port.isdigit() and int(port) not in service.announce else port for port in service.ports]
+    return [*own, *map(str, _unpublished(service))]
+
+
 def _health(health: Health | None) -> list[str]:
     if not health or not (command := health.command):
         return []
@@ -210,7 +219,7 @@ def _health(health: Health | None) -> list[str]:
 def run_arguments(service: Service) -> list[str]:
     """What "docker run" gets: options, image, command."""
     resources = service.resources
-    arguments = [f"--publish={port}" for port in [*service.ports, *_unpublished(service)]]
+    arguments = [f"--publish={port}" for port in _publish(service)]
     arguments += [f"--add-host={host}" for host in service.hosts]
     arguments += [f"--env={key}={value}" for key, value in sorted(service.environment.items())]
     arguments += [f"--env-file={path}" for path in service.environment_files]

@@ -15,6 +15,7 @@ import re
 import typing as t
 import zlib
 
+from .._plan.firewall import NAMES_PORT as PORT
 from . import proxy as _proxy
 from .description import Service
 from .https import Proxy
@@ -23,7 +24,6 @@ from .turns import Unit
 # 198.18.0.0/15 is for tests of networks (RFC 2544), so that nobody is reached there: 512 blocks, one a deployment
 _BLOCKS = 512
 _OWN = re.compile(r"bind 198\.(18|19)\.([0-9]+)\.1:")
-PORT = 61980
 PLACE = ["198.18.0.1", str(PORT)]
 """Where containers look for names, in one of the blocks."""
 _USE = re.compile(

@@ -12,6 +12,7 @@ import typing as t
 
 from ...module_utils._unit.records import FILE_MAX
 from .. import _variables
+from .._plan.firewall import NAMES_PORT, REPLICA_PORTS
 from . import backup as _backup
 from . import command_line as _command_line
 from . import names as _names
@@ -272,6 +273,24 @@ def problems(services: t.Sequence[Service], group: str, proxies: t.Sequence[Prox
         *_clashes(services, group, proxies),
         *_file_clashes(services, group),
         *_ports.clashes(services, proxies),
+        *_reserved_ports(services, proxies),
+    ]
+
+
+def _reserved_ports(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -> list[str]:
+    """Published TCP ports that the firewall would close, because the cluster uses them itself."""
+    first, last = REPLICA_PORTS
+    published = [(f"proxy {proxy.name}", entry.port) for proxy in proxies for entry in proxy.listen]
+    published += [
+        (f"service {service.name}", int(port))
+        for service in services
+        for _address, port, protocol in sorted(service.host_ports)
+        if protocol == "tcp"
+    ]
+    return [
+        f"{who}: port {port} is reserved for the cluster ({NAMES_PORT}, and {first} to {last}): publish another one"
+        for who, port in published
+        if port == NAMES_PORT or first <= port <= last
     ]
 
 

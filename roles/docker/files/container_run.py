@@ -13,7 +13,7 @@ import sys
 import time
 
 # socket itself brings enum and selectors, which take longer to load than all else here
-from _socket import AF_UNIX, SOCK_DGRAM, SOCK_STREAM, socket
+from _socket import AF_INET, AF_UNIX, SOCK_DGRAM, SOCK_STREAM, socket
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,6 +39,8 @@ LATE = 60.0
 STOPPED = (0, 137, 143)
 # How a health check begins that is a list of words in JSON, which is run without a shell.
 WORDS = '--health-cmd=["'
+# Host ports at which other machines reach replicas. Role firewall closes them to everybody else.
+REPLICA_PORTS = range(62100, 63000)
 
 
 class Away(OSError):
@@ -146,6 +148,44 @@ def write(stream: int, data: bytes) -> None:
         pass
 
 
+def next_replica_port() -> int:
+    """A free port of REPLICA_PORTS; raises OSError if there is none.
+
+    They are handed out in turn, so that containers which start at the same time get different ones.
+    """
+    with open(f"{STATE}/last-port", "a+") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        file.seek(0)
+        last = int(file.read() or 0)
+        for port in sorted(REPLICA_PORTS, key=lambda one: one <= last):
+            probe = socket(AF_INET, SOCK_STREAM)
+            try:
+                probe.bind(("", port))
+            except OSError:
+                continue
+            finally:
+                probe.close()
+            file.truncate(0)
+            file.write(str(port))
+            return port
+    raise OSError(f"all ports from {REPLICA_PORTS[0]} to {REPLICA_PORTS[-1]} are taken: run fewer replicas here")
+
+
+def with_replica_ports(arguments: list[str]) -> list[str]:
+    """The arguments of a replica of role service, with a host port of REPLICA_PORTS in each "--publish=NUMBER".
+
+    The role writes that form for ports that only the cluster needs, ahead of its label. The engine would choose from
+    the kernel's range, which differs between hosts and also holds ports that users publish.
+    """
+    end = next((n for n, word in enumerate(arguments) if word.startswith("--label=flotilla.service=")), 0)
+    words = list(arguments)
+    for number, word in enumerate(arguments[:end]):
+        option, _equals, port = word.partition("=")
+        if option == "--publish" and port.isdigit():
+            words[number] = f"--publish={next_replica_port()}:{port}"
+    return words
+
+
 class Container:
     """One container, by its name."""
 
@@ -189,7 +229,10 @@ class Container:
 
     def _make(self, arguments: list[str], how: tuple[str, ...]) -> str:
         """Why there is no container, "" when it runs."""
-        words = ["--name", self.name, "--label=flotilla", *arguments]
+        try:
+            words = ["--name", self.name, "--label=flotilla", *with_replica_ports(arguments)]
+        except OSError as error:
+            return f"Error: {error}\n"
         if isinstance(self.engine, Podman):
             # it takes such a list itself, but one of a single word for a text
             alone = [word for word in arguments if word.startswith(WORDS) and '", "' not in word]

@@ -1,6 +1,6 @@
 ---
-# Whether site.yml sets up the firewall. A play that runs the role directly always does.
-firewall_enabled: false
+# Whether site.yml sets up the firewall, or else removes it. A play that runs the role directly always sets it up.
+firewall_enabled: true
 
 # Whether the rules are installed.
 firewall_state: present
@@ -8,18 +8,17 @@ firewall_state: present
 # Addresses and networks, besides the cluster's hosts, that may reach the ports.
 firewall_allowed: []
 
-# Whether the address that Ansible's ssh connection comes from may reach them, too.
+# Whether the address that Ansible's ssh connection comes from may reach firewall_ports, too.
 firewall_allow_controller: true
 
-# Addresses of the cluster's hosts. The default is what the inventory says of all hosts of the groups etcd and machines.
+# Addresses of the cluster's hosts. The default is all addresses of the hosts of the groups etcd and machines.
 firewall_hosts:
 
-# TCP ports that nobody else may reach. The default is those of etcd, and those of fleet's and docker's API if they have any.
+# TCP ports of the hosts that nobody else may reach. The default is those of etcd and of the renewal of certificates.
 firewall_ports:
 
-# Published TCP ports of containers that nobody else may reach; "" for none. The default is the range from which the container
-# engine picks ports for services without a fixed one.
-firewall_container_ports: 32768-60999
+# A range of TCP ports, such as 32768-60999, that is closed in addition to the ports of replicas; "" for none.
+firewall_container_ports: ""
 
 # Packages of the distribution. They are installed when missing.
 firewall_packages: [nftables]

@@ -7,9 +7,10 @@ argument_specs:
         addresses that are named. All other traffic is left alone.
     options:
       firewall_enabled:
-        description: Whether C(site.yml) sets up the firewall. A play that runs the role directly always does.
+        description: Whether C(site.yml) sets up the firewall, or else removes it. A play that runs the role directly always
+          sets it up.
         type: bool
-        default: false
+        default: true
       firewall_state:
         description: Whether the rules are installed.
         type: str
@@ -22,27 +23,25 @@ argument_specs:
         default: []
       firewall_allow_controller:
         description:
-          - Whether the address that Ansible's ssh connection comes from may reach them, too.
-          - If it changes between runs, so do the rules; in that case list all its addresses in O(firewall_allowed).
+          - Whether the address that Ansible's ssh connection comes from may reach O(firewall_ports), too.
+          - If it changes between runs, so do the rules; in that case switch this off.
         type: bool
         default: true
       firewall_hosts:
         description:
-          - Addresses of the cluster's hosts. The default is what the inventory says of all hosts of the groups etcd and
-            machines.
+          - Addresses of the cluster's hosts. The default is all addresses of the hosts of the groups etcd and machines.
         type: list
         elements: str
       firewall_ports:
-        description: TCP ports that nobody else may reach. The default is those of etcd, and those of fleet's and docker's
-          API if they have any.
+        description: TCP ports of the hosts that nobody else may reach. The default is those of etcd and of the renewal of
+          certificates.
         type: list
         elements: int
       firewall_container_ports:
         description: >-
-          Published TCP ports of containers that nobody else may reach; "" for none. The default is the range from which the
-          container engine picks ports for services without a fixed one.
+          A range of TCP ports, such as 32768-60999, that is closed in addition to the ports of replicas; "" for none.
         type: str
-        default: 32768-60999
+        default: ""
       firewall_packages:
         description: Packages of the distribution. They are installed when missing.
         type: list

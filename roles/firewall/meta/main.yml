@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: flotilla.cluster contributors
-  description: Ports of etcd and of the cluster's APIs for the cluster's hosts alone
+  description: Restricts the ports of etcd and of replicas to the cluster's hosts
   license: GPL-3.0-or-later
   min_ansible_version: "2.18"
   platforms:

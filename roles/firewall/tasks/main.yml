@@ -14,6 +14,5 @@
     rolespec_validate: false
   when: __flotilla_plan.hosts[inventory_hostname].packages | length > 0
 
-- name: Load the rules now and at each boot, or remove them
-  flotilla.cluster.host_service:
-    services: ["{{ __flotilla_plan.hosts[inventory_hostname].firewall.service }}"]
+- name: Load the rules
+  ansible.builtin.import_tasks: load.yml

@@ -89,7 +89,8 @@ argument_specs:
       ports:
         description: >-
           Ports to publish, as V(CONTAINER), V(HOST:CONTAINER) or V(ADDRESS:HOST:CONTAINER), optionally followed by V(/udp).
-          Containers that use the same host port never share a machine.
+          Containers that use the same host port never share a machine. A bare number that is also in C(announce) is open only to the
+          cluster; V(80/tcp) is open to everybody, at a port that the engine chooses.
         type: list
         elements: str
       announce:

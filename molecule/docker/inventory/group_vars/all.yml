@@ -1,7 +1,7 @@
 ---
 etcd_group: cluster
 fleet_group: cluster
-firewall_enabled: true
+firewall_ports: [2376, 2379, 2380, 2382]
 pki_directory: "{{ lookup('ansible.builtin.env', 'MOLECULE_EPHEMERAL_DIRECTORY') }}/pki"
 # tests/test_docker.py looks for it in all that was printed
 registry_password: canary-0f3b6a1e

@@ -17,11 +17,12 @@ import pytest
 from ansible.parsing.dataloader import DataLoader
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _variables
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cluster as plans
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import pki
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import firewall, pki
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, facts, host, three
 
 ROLES = _variables.ROLES
+ON_ALL_HOSTS = ["flotilla-certificates.timer", "flotilla-firewall.service"]
 
 
 def names(plan: plans.HostPlan) -> list[str]:
@@ -38,7 +39,7 @@ def test_a_new_cluster():
     hosts = decided(three())
     assert set(hosts) == {"core-01", "core-02", "core-03"}
     for name, plan in hosts.items():
-        assert names(plan) == ["etcd.service", "docker.service", "fleet.service", "flotilla-certificates.timer"]
+        assert names(plan) == ["etcd.service", "docker.service", "fleet.service", *ON_ALL_HOSTS]
         assert plan.prepare
         # certificates come with the services
         assert (plan.due.sign, plan.due.keep) == (True, False)
@@ -75,8 +76,8 @@ def test_machines_may_take_turns_once_all_members_have_had_theirs(member, later)
 def test_each_host_gets_what_its_groups_say():
     hosts = dataclasses.replace(three(), groups={"etcd": ["core-01"], "machines": ["core-02", "core-03"]})
     found = decided(hosts)
-    assert names(found["core-01"]) == ["etcd.service", "flotilla-member.service", "flotilla-certificates.timer"]
-    assert names(found["core-02"]) == ["docker.service", "fleet.service", "flotilla-certificates.timer"]
+    assert names(found["core-01"]) == ["etcd.service", "flotilla-member.service", *ON_ALL_HOSTS]
+    assert names(found["core-02"]) == ["docker.service", "fleet.service", *ON_ALL_HOSTS]
     # a machine that is no member reaches etcd as well
     assert found["core-02"].etcd_access.names == ["core-01"]
 
@@ -262,6 +263,8 @@ def settled(number: int = 1, seen: t.Mapping[str, t.Any] | None = None, **variab
         "listening": [member],
         "paths": {name: {"kind": "directory", "text": "", "target": ""} for name in ("etcd_data", "etcd_log")},
     }
+    rules = firewall.plan(host(number), cluster(host(number)), Memory()).service["files"][0]["content"]
+    has["paths"]["firewall_rules"] = {"kind": "file", "text": rules, "target": ""}
     return host(number, {**has, **(seen or {})}, **variables)
 
 
@@ -281,7 +284,8 @@ def due_for(one: Host, disk: Memory | None = None, **more: t.Any) -> tuple[set[s
     [
         ({}, {}, set(), []),
         ({"hostname": "old"}, {"bootstrap_hostname": "core-01"}, {"base"}, ["install"]),
-        ({}, {"firewall_enabled": True}, {"firewall"}, ["install"]),
+        ({}, {"firewall_allowed": ["192.0.2.7"]}, {"firewall"}, ["install"]),
+        ({}, {"firewall_enabled": False}, {"firewall"}, ["install"]),
         ({}, {"fleet_python": "venv"}, {"venv"}, ["install"]),
         ({"seals": {}}, {}, {"sign", "keep"}, ["certificates"]),
         ({}, {"etcd_source": "release"}, {"fetch", "release"}, ["install", "members"]),
@@ -306,7 +310,8 @@ def test_a_token_is_judged_first_where_it_was_given():
 
 def having(number: int, *paths: str) -> Host:
     """A host with something at these paths, by the names that look.py gives them."""
-    return host(number, {"paths": {name: {"kind": "file", "text": "", "target": ""} for name in paths}})
+    seen = {"paths": {name: {"kind": "file", "text": "", "target": ""} for name in paths}}
+    return host(number, seen, firewall_enabled=False)
 
 
 def test_a_host_that_is_no_member_loses_its_authority():
@@ -367,7 +372,7 @@ def test_where_plays_renew_no_host_signs_and_the_timer_goes():
     assert pki.TIMER not in names(plan)
     assert not [one for one in plan.pki.options["certificates"] if one.get("signs")]
     had = {"paths": {"pki_renewal": {"kind": "file", "text": "", "target": ""}}}
-    timer = decided(three(had, pki_renewal="controller"))["core-01"].services[-1]
+    timer = decided(three(had, pki_renewal="controller"))["core-01"].services[-2]
     assert (timer["name"], timer["state"]) == (pki.TIMER, "restored")
 
 

@@ -101,12 +101,12 @@ def test_members_to_remove_may_have_commas_and_one_that_is_none_is_told():
 
 
 def test_a_member_that_leaves_lets_in_the_host_that_joins():
-    (one,) = decided([1, 2, 4], RUNNING, "core-03", [3], firewall_enabled=True).admit
+    (one,) = decided([1, 2, 4], RUNNING, "core-03", [3]).admit
     assert one["host"] == "core-03"
-    assert " ".join(one["argv"]) == "nft insert rule inet flotilla guarded ip saddr 192.0.2.14 accept"
-    assert decided([1, 2, 4], RUNNING, "core-03", [3]).admit == []
+    assert one["argv"][-1] == "insert rule inet flotilla guarded ip saddr 192.0.2.14 accept"
+    assert decided([1, 2, 4], RUNNING, "core-03", [3], firewall_enabled=False).admit == []
     gone = [member(1), member(2), member(3, version="")]
-    assert decided([1, 2, 4], gone, "core-03", [3], firewall_enabled=True).admit == []
+    assert decided([1, 2, 4], gone, "core-03", [3]).admit == []
 
 
 def test_a_refusal_tells_of_a_name_that_is_no_member():

@@ -7,85 +7,128 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 import typing as t
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cluster as plans
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import firewall
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host, three
 
-GOLDEN = """# Written by role flotilla.cluster.firewall; changes are lost.
-# The first two lines make the third possible whether the table is there or not: all of it is one transaction.
-table inet flotilla
-delete table inet flotilla
-table inet flotilla {
-    set allowed4 {
-        type ipv4_addr
-        flags interval
-        elements = {
-            192.0.2.11,
-            192.0.2.13,
-            198.51.100.0/24
-        }
-    }
-
-    set allowed6 {
-        type ipv6_addr
-        flags interval
-        elements = {
-            2001:db8::/64
-        }
-    }
-
-    chain input {
-        type filter hook input priority filter - 10; policy accept;
-        iif "lo" accept
-        tcp dport { 2379, 2380 } goto guarded
-    }
-
-    chain guarded {
-        ip saddr @allowed4 accept
-        ip6 saddr @allowed6 accept
-        counter reject with tcp reset
-    }
-}
-"""
+SITE = ["bootstrap", "fleet", "firewall"]
 
 
 def rules(plan: firewall.Plan) -> str:
     return str(plan.service["files"][0]["content"])
 
 
-def planned(**variables: t.Any) -> firewall.Plan:
+def elements(plan: firewall.Plan, name: str) -> str:
+    """What a set of the rules holds."""
+    match = re.search(rf"set {name} {{[^}}]*?elements = {{ (.*?) }}", rules(plan))
+    return match[1] if match else ""
+
+
+def planned(seen: t.Mapping[str, t.Any] | None = None, **variables: t.Any) -> firewall.Plan:
     """What a host gets that alone is the cluster."""
-    one = host(**{f"firewall_{name}": value for name, value in variables.items()})
+    one = host(1, seen, **{f"firewall_{name}": value for name, value in variables.items()})
     return firewall.plan(one, cluster(one), Memory())
 
 
-def test_the_whole_file():
-    networks = ["198.51.100.0/24", "192.0.2.13", "2001:db8::/64", "192.0.2.11", "198.51.100.7", "2001:db8::7"]
+def having(**texts: str) -> dict[str, t.Any]:
+    """Facts of a host with these files, by the names that look.py gives them."""
+    return {"paths": {name: {"kind": "file", "text": text, "target": ""} for name, text in texts.items()}}
+
+
+def limited_to(first: Host, **others: t.Mapping[str, t.Any]) -> Cluster:
+    """A cluster of which the play has only one host; of the others it knows these variables."""
+    hosts = {first.name: first, **{name: Host(name, values) for name, values in others.items()}}
+    return Cluster(hosts, {"etcd": [first.name], "machines": list(hosts)}, [first.name])
+
+
+def test_networks_are_merged_and_sorted():
+    networks = ["198.51.100.0/24", "192.0.2.13", "2001:db8::/64", "198.51.100.7", "2001:db8::7", "2001:db9::/32"]
     for allowed in (networks, networks[::-1]):
-        assert (
-            rules(planned(hosts=["192.0.2.11"], allowed=allowed, ports=["2380", 2379, 2379], container_ports=""))
-            == GOLDEN
-        )
+        plan = planned(allowed=allowed)
+        assert elements(plan, "allowed4") == "192.0.2.13, 198.51.100.0/24"
+        assert elements(plan, "allowed6") == "2001:db8::/64, 2001:db9::/32"
 
 
-def test_a_family_without_addresses_has_no_set():
-    found = rules(planned())
-    assert "allowed4" in found
-    assert "allowed6" not in found
-
-
-def test_by_default_the_clusters_hosts_and_who_runs_the_play_reach_its_ports():
+def test_by_default_etcd_and_replicas_are_closed_and_an_api_is_not():
     hosts = three({"client_address": "198.51.100.9"}, fleet_listen="192.0.2.11:49153")
-    plan = firewall.plan(hosts.hosts["core-01"], hosts, Memory())
-    assert plan.problems == []
-    found = rules(plan)
-    assert "192.0.2.11,\n            192.0.2.12/31,\n            198.51.100.9\n" in found
-    assert "tcp dport { 2379, 2380, 2382, 49153 }" in found
-    stranger = three({"client_address": "198.51.100.9"}, firewall_allow_controller=False)
-    assert "198.51.100.9" not in rules(firewall.plan(stranger.hosts["core-01"], stranger, Memory()))
+    plan = plans.plan(hosts, Memory(), SITE).hosts["core-01"].firewall
+    assert elements(plan, "hosts4") == "192.0.2.11, 192.0.2.12/31"
+    assert elements(plan, "own_ports") == "2379, 2380, 2382"
+    assert elements(plan, "replica_ports") == "62100-62999"
+    assert "49153" not in rules(plan)
+
+
+def test_the_controller_reaches_etcd_and_no_replica():
+    seen = {"client_address": "198.51.100.9"}
+    assert re.findall(r"chain (\w+) {[^}]*198.51.100.9", rules(planned(seen))) == ["cluster_port"]
+    assert rules(planned(seen)).count("198.51.100.9") == 1
+    assert "198.51.100.9" not in rules(planned(seen, allow_controller=False))
+
+
+def test_a_machine_without_etcd_keeps_those_ports_for_its_own_programs():
+    hosts = dataclasses.replace(three(), groups={"etcd": ["core-01"], "machines": ["core-02"]})
+    plan = firewall.plan(hosts.hosts["core-02"], hosts, Memory())
+    assert (elements(plan, "own_ports"), elements(plan, "cluster_ports")) == ("", "2379, 2380, 2382")
+
+
+def test_ssh_is_never_closed():
+    listening = [{"port": port, "process": name, "unit": ""} for port, name in ((62222, "sshd"), (62223, "nginx"))]
+    listening.append({"port": 22, "process": "systemd", "unit": "ssh.socket"})
+    assert "tcp dport { 62222 } accept" in rules(planned({"listening": listening}))
+    assert "tcp dport { 22, 62222 } accept" in rules(planned({"listening": listening}, ports=[22]))
+
+
+def test_all_addresses_of_a_host_count_but_those_of_containers():
+    interfaces = {"eth0": ["192.0.2.11", "2001:db8::1"], "eth1": ["10.0.0.3"], "docker0": ["172.17.0.1"]}
+    plan = planned({"interfaces": interfaces})
+    assert (elements(plan, "hosts4"), elements(plan, "hosts6")) == ("10.0.0.3, 192.0.2.11", "")
+
+
+def test_bridges_are_those_of_the_host():
+    interfaces = {"br-lan": ["192.0.2.11"], "br-0123456789ab": ["172.18.0.1"], "boxes": ["172.30.0.1"]}
+    found = rules(planned({"interfaces": interfaces, "docker": {"settings": {"bridge": "boxes"}}}))
+    assert re.findall(r'iifname "(.*)" return', found) == ["br-lan"]
+    assert 'iifname "boxes" accept' in found
+    assert 'oifname "boxes" goto guarded' in found
+
+
+def test_a_play_on_some_hosts_keeps_the_addresses_of_the_others():
+    second = host(
+        2, {"interfaces": {"eth1": ["10.0.0.3"]}, "default_address": "192.0.2.12"}, ansible_host="two.example"
+    )
+    whole = dataclasses.replace(limited_to(host(1), **{"core-02": {}}), hosts={"core-01": host(1), "core-02": second})
+    before = rules(firewall.plan(host(1), whole, Memory()))
+    assert "10.0.0.3" in before
+    first = host(1, having(firewall_rules=before))
+    plan = firewall.plan(first, limited_to(first, **{"core-02": {"ansible_host": "two.example"}}), Memory())
+    assert (plan.problems, plan.due, plan.admit) == ([], False, [])
+
+
+def test_a_new_host_is_let_in_by_hosts_that_are_not_in_the_play():
+    (admitted,) = firewall.plan(host(1), limited_to(host(1), other={"ansible_host": "192.0.2.12"}), Memory()).admit
+    assert admitted["host"] == "other"
+    assert admitted["argv"][-1] == "insert rule inet flotilla guarded ip saddr 192.0.2.11 accept"
+
+
+def test_a_first_boot_gets_the_rules_of_a_cluster_without_users_which_machines_can_join():
+    booted = firewall.plan(host(), cluster(host()), Memory(), first_boot=True)
+    assert (elements(booted, "own_ports"), elements(booted, "replica_ports")) == ("2380", "62100-62999")
+    played = host(1, {"client_address": "198.51.100.9"}, fleet_etcd_auth=False)
+    assert rules(firewall.plan(played, cluster(played), Memory())) == rules(booted)
+
+
+def test_an_upgraded_cluster_is_told_once_what_closes():
+    assert planned().warnings == []
+    (told,) = planned(having(fleet_role="")).warnings
+    assert "still reach the TCP ports 2379, 2380, 2382" in told
+    (told,) = planned(having(fleet_role="", firewall_rules="table inet flotilla")).warnings
+    assert "no longer closes fleet_listen" in told
+    assert planned(having(fleet_role="", firewall_rules=rules(planned()))).warnings == []
 
 
 @pytest.mark.parametrize("address", ["", "192.0.2.300", "192.0.2.1/24", "host", "192.0.2.1; drop", "0.0.0.0/33"])
@@ -103,30 +146,29 @@ def test_hosts_of_the_cluster_are_never_shut_out():
     unknown = host(ansible_host="core-01.example", firewall_allowed=["x"])
     problems = firewall.plan(unknown, cluster(unknown), Memory()).problems
     assert len(problems) == 2
-    assert problems[0].startswith("the address of a host of the cluster is not known, and would be shut out")
+    assert problems[0].startswith("the address of core-01 is not known, and would be shut out")
     assert planned(hosts=[]).problems[0].startswith("firewall_hosts is empty, and the hosts of the cluster would be")
 
 
 def test_the_rules_can_go_whatever_else_is_asked():
     plan = planned(state="absent", ports=[])
     assert (plan.problems, plan.packages, plan.service["state"]) == ([], [], "restored")
-    assert plan.service["restore"] == [firewall.RULES, firewall.UNIT_FILE]
+    assert plan.service["restore"] == [firewall.RULES, firewall.PROGRAM, firewall.UNIT_FILE]
 
 
-@pytest.mark.parametrize(("enabled", "there"), [("yes", True), (False, False)])
-def test_a_cluster_has_it_when_it_is_asked_for(enabled, there):
-    found = plans.plan(three(firewall_enabled=enabled), Memory(), ["bootstrap", "firewall"])
-    assert found.problems == []
-    assert {(plan.firewall is not None, "nftables" in plan.packages) for plan in found.hosts.values()} == {
-        (there, there)
-    }
+def test_switched_off_it_is_removed_from_hosts_that_have_it():
+    for seen, due in (({}, False), (having(firewall_rules="table"), True)):
+        plan = plans.plan(three(seen, firewall_enabled=False), Memory(), SITE).hosts["core-01"]
+        assert (plan.due.firewall, plan.firewall.service) == (due, firewall.REMOVED)
+        assert firewall.REMOVED not in plan.services
+        assert "nftables" not in plan.packages
     # a play that runs the role itself asks for it by that
-    one = dataclasses.replace(host(), role="firewall")
-    assert plans.plan(cluster(one), Memory(), ["firewall"], "core-01").hosts["core-01"].firewall
+    one = dataclasses.replace(host(firewall_enabled=False), role="firewall")
+    assert "nftables" in plans.plan(cluster(one), Memory(), ["firewall"], "core-01").hosts["core-01"].packages
 
 
 def test_a_switch_that_is_neither_on_nor_off_is_told():
-    (problem,) = plans.plan(three(firewall_enabled="onn"), Memory(), ["bootstrap", "firewall"]).problems
+    (problem,) = plans.plan(three(firewall_enabled="onn"), Memory(), SITE).problems
     assert "firewall_enabled" in problem
 
 
@@ -144,10 +186,16 @@ def test_a_member_that_has_left_the_group_is_let_in_until_it_is_removed(remove: 
 
 
 def test_a_repair_of_etcd_leaves_the_rules_when_a_machine_is_known_by_name_only() -> None:
-    member = host(1, firewall_enabled=True)
+    member = host(1, having(firewall_rules="table"))
     machine = dataclasses.replace(host(2), values={"ansible_host": "two.example"}, facts={})
     known = {one.name: one for one in (member, machine)}
     hosts = dataclasses.replace(cluster(member), hosts=known, groups={"etcd": ["core-01"], "machines": list(known)})
     repair = plans.plan(hosts, Memory(), ["bootstrap", "pki", "etcd", "firewall"])
     assert (repair.problems, repair.hosts["core-01"].due.firewall) == ([], False)
-    assert "would be shut out" in "".join(plans.plan(hosts, Memory(), ["bootstrap", "fleet", "firewall"]).problems)
+    assert "would be shut out" in "".join(plans.plan(hosts, Memory(), SITE).problems)
+
+
+@pytest.mark.parametrize(("seen", "due"), [({}, False), (having(firewall_rules="table"), True)])
+def test_a_repair_of_etcd_updates_rules_and_does_not_introduce_them(seen: dict[str, t.Any], due: bool) -> None:
+    repair = plans.plan(cluster(host(1, seen), host(2), host(3)), Memory(), ["bootstrap", "pki", "etcd", "firewall"])
+    assert {plan.due.firewall for plan in repair.hosts.values()} == {due}

@@ -109,3 +109,9 @@ def test_who_is_the_first_to_find_others_by_name_tries_the_way() -> None:
     asked = [service_plan(services, known, "shop")["names"] for known in ([], stored)]
     assert asked == [["198.18.0.1", "61980"], []]
     assert service_plan([DB], [], "shop")["names"] == []
+
+
+@pytest.mark.parametrize("port", [61980, 62100, 62999])
+def test_a_port_that_the_firewall_closes_cannot_be_published(port: int) -> None:
+    (problem,) = service_plan([{**WEB, "ports": [f"{port}:80", f"{port}:80/udp"]}], [], "shop")["problems"]
+    assert problem.startswith(f"service web: port {port} is reserved for the cluster")

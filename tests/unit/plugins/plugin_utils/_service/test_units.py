@@ -191,10 +191,10 @@ def test_all_that_can_be_said() -> None:
     assert [unit["name"] for unit in units] == ["web@.service", *(f"web@{i}.service" for i in (1, 2, 3))]
     found = options(units[1]["content"])
     assert found["Service", "ExecStart"] == [
-        "/usr/lib/flotilla/container web-%i healthy --publish=80:8080 --publish=192.0.2.1:53:53/udp --publish=9000"
-        ' "--env=A=b c" --env=PAGE=%i --env-file=/etc/web.env --volume=data:/data --memory=256m --cpus=0.5 --pull=never'
-        ' "--health-cmd=wget -q http://127.0.0.1/" --health-interval=2s --health-timeout=5s --health-retries=3'
-        " --label=flotilla.service=web --label=flotilla.unit=%n --read-only example/web:1"
+        "/usr/lib/flotilla/container web-%i healthy --publish=80:8080 --publish=192.0.2.1:53:53/udp"
+        ' --publish=9000/tcp "--env=A=b c" --env=PAGE=%i --env-file=/etc/web.env --volume=data:/data --memory=256m'
+        ' --cpus=0.5 --pull=never "--health-cmd=wget -q http://127.0.0.1/" --health-interval=2s --health-timeout=5s'
+        " --health-retries=3 --label=flotilla.service=web --label=flotilla.unit=%n --read-only example/web:1"
         ' sh -c "echo \\"$$HOME\\" 100%%"'
     ]
     fleet = {name: values for (section, name), values in found.items() if section == "X-Fleet"}
