@@ -5,7 +5,7 @@ minor_changes:
   - service role - proxies no longer repeat a request that was answered with 500 or 504, or not within a minute. They reload once for it.
   - service role - connections by name outlive 200 changes of announced replicas, not 20.
 security_fixes:
-  - service role - over HTTPS a proxy drops the ``X-Forwarded-For`` that a client sends. Behind a CDN, use a ``template``.
+  - service role - over HTTPS a proxy drops the ``X-Forwarded-For`` that a client sends.
 bugfixes:
   - service role - an update of a service without a health check had a gap when the program took more than two seconds to listen. Run
     ``site.yml`` first.

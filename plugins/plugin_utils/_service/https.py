@@ -47,6 +47,7 @@ class Proxy:
     acme: Acme = Acme()
     template: str = ""
     metadata: t.Sequence[str] = ()
+    trusted_proxies: t.Sequence[str] = ()
 
     @classmethod
     def of(cls, keys: t.Mapping[str, t.Any]) -> Proxy:

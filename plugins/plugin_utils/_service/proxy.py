@@ -30,6 +30,12 @@ CHECK = "/usr/sbin/haproxy -q -c -f"
 CHALLENGES = "{ path_beg /.well-known/acme-challenge/ }"
 # what all browsers of the last years can; TLS 1.3 has no others
 TLS = "strict-sni alpn h2,http/1.1 ssl-min-ver TLSv1.2 ciphers ECDHE+AESGCM:ECDHE+CHACHA20"
+# Headers by which a proxy tells a service about the client, and which a client could forge. HAProxy has names in lower
+# case. CGI and WSGI take "_" for "-".
+FORWARDING_HEADERS = (
+    "'^(forwarded|(x[-_])?(original[-_])?forwarded[-_].*|x[-_]forwarded|x[-_]url[-_]scheme|front[-_]end[-_]https"
+    "|(x[-_])?((true|cluster)[-_])?client[-_]ip|(x[-_]real|cf[-_]connecting)[-_]ip)$'"
+)
 # systemd gives up on a unit that has ended five times in ten seconds, as it does while a database is away.
 FOR_EVER = ("StartLimitIntervalSec", "0")
 _IN_BACKENDS = re.compile(r"[a-z0-9][a-z0-9_.-]{0,63}")
@@ -103,13 +109,16 @@ def _frontend(proxy: Proxy, address: str, port: int, entries: t.Sequence[Listen]
     """One port, its hosts, and the service of all that name none of them."""
     tls = f" ssl crt {FILES}/{_https.group_of(group)}/ {TLS}" if any(entry.tls for entry in entries) else ""
     yield f"frontend {_title('port', address, port)}"
-    yield f"mode {entries[0].mode if entries else 'http'}"
+    mode = entries[0].mode if entries else "http"
+    yield f"mode {mode}"
     yield f"bind {_bind(address)}:{port}{tls}"
     if not address:
         yield f"@ipv6 bind :::{port} v6only{tls}"
+    if mode == "http":
+        unless = f" unless {{ src {' '.join(proxy.trusted_proxies)} }}" if proxy.trusted_proxies else ""
+        yield f"http-request del-header {FORWARDING_HEADERS} -m reg{unless}"
     if tls:
         yield "http-request set-header X-Forwarded-Proto https"
-        yield "http-request del-header X-Forwarded-For"
     if port == _https.HTTP:
         yield from _plain_http(proxy, address, {entry.host for entry in entries})
     others = "no-host"
@@ -168,6 +177,11 @@ def problems_of(proxy: Proxy, now: float) -> list[str]:
             f'program is "{proxy.program}", but only HAProxy is supported: leave program out, and write a template,'
             " if you have one, as a configuration of HAProxy"
         )
+    for text in proxy.trusted_proxies:
+        try:
+            ipaddress.ip_network(text)
+        except ValueError:
+            problems.append(f'trusted_proxies holds "{text}": give addresses and networks, such as 192.0.2.0/24')
     return [*problems, *_listen_problems(proxy), *_https.problems(proxy, now), *_template_problems(proxy)]
 
 

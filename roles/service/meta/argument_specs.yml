@@ -369,6 +369,11 @@ argument_specs:
         description: C(KEY=VALUE) of the metadata of machines that run the proxy. The default is all machines.
         type: list
         elements: str
+      trusted_proxies:
+        description: Addresses and networks of a load balancer or CDN in front. Only their C(X-Forwarded-For) and similar
+          headers reach services.
+        type: list
+        elements: str
   packages:
     short_description: Install the packages that services need
     description:

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import datetime
+import re
 import typing as t
 
 import pytest
@@ -176,3 +177,20 @@ def test_the_port_for_plain_http_is_taken_from_others() -> None:
         [{"name": "front", "listen": [SHOP], "acme": ACME}],
     )["problems"]
     assert problem.startswith("port 80 of the machines is wanted by service old and by proxy front")
+
+
+@pytest.mark.parametrize("frontend", ["port-443", "port-80", "port-8000"])
+def test_headers_about_the_client_are_not_taken_from_it(frontend: str) -> None:
+    lines = frontends(planned(SHOP, {"service": "plain", "port": 8000}))[frontend]
+    first = next(line for line in lines if line.startswith("http-request "))
+    (pattern,) = re.findall(r"^http-request del-header '(.*)' -m reg$", first)
+    forged = ["x-real-ip", "forwarded", "x-forwarded-host", "x-forwarded-for", "x_forwarded_proto", "true-client-ip"]
+    assert [name for name in [*forged, "host", "authorization", "x-request-id"] if re.search(pattern, name)] == forged
+
+
+def test_a_trusted_proxy_in_front_keeps_its_headers() -> None:
+    plan = planned(SHOP, {"service": "db", "port": 5432, "mode": "tcp"}, trusted_proxies=["192.0.2.0/24", "::1"])
+    assert any(line.endswith(" -m reg unless { src 192.0.2.0/24 ::1 }") for line in frontends(plan)["port-443"])
+    assert not any(line.startswith("http-request") for line in frontends(plan)["port-5432"])
+    (problem,) = planned(SHOP, trusted_proxies=["cdn.example"])["problems"]
+    assert 'trusted_proxies holds "cdn.example"' in problem
