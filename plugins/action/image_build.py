@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import tempfile
 import typing as t
@@ -70,4 +71,6 @@ class ActionModule(ActionBase):
         done = t.cast("t.Any", self)._low_level_execute_command(f"set -e; {command}")
         if done["rc"]:
             said = (done["stdout"] + done["stderr"]).strip()[-2000:]
-            raise AnsibleActionFail(f"image_build: {command.split(' <')[0]} failed:\n{said}")
+            # the arguments of a build may hold passwords
+            shown = [re.sub("(?s)^(--build-arg=[^=]*=).*", r"\1...", word) for word in shlex.split(command)]
+            raise AnsibleActionFail(f"image_build: {' '.join(shown).split(' <')[0]} failed:\n{said}")

@@ -13,6 +13,7 @@ import pytest
 from daytwo.lab import Lab, unchanged, words
 from support import docker_compose
 from support.deployed import wait
+from support.stranger import HOST4, HOST6, beside
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
 
@@ -21,9 +22,9 @@ name: own
 services:
   db:
     image: flotilla/busybox:1
-    command: [sh, -c, "echo rows >/www/index.html; touch /tmp/well; exec httpd -f -p 5432 -h /www"]
+    command: [sh, -c, "echo rows >/www/index.html; touch ${WELL}; exec httpd -f -p 5432 -h /www"]
     expose: [5432]
-    healthcheck: {test: [CMD, test, -e, /tmp/well], interval: 2s}
+    healthcheck: {test: [CMD, test, -e, "${WELL}"], interval: 2s}
     stop_grace_period: 1s
   web:
     image: flotilla/busybox:1
@@ -52,6 +53,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     made = Lab(tmp_path_factory.mktemp("private"), "private", "pr-", 2)
     made.packages = "installed"
     (made.folder / "compose.yaml").write_text(FILE)
+    (made.folder / ".env").write_text("WELL=/tmp/canary\n")
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PATH", str(docker_compose.folder()), prepend=os.pathsep)
         try:
@@ -68,22 +70,32 @@ def database(lab: Lab) -> tuple[str, int]:
     return next((host, int(places[0].rpartition(":")[2])) for host, places in said.items() if places)
 
 
-def test_the_play_warns_until_the_firewall_keeps_it_to_the_cluster(lab: Lab) -> None:
-    assert "own-db can be reached by anyone who" in words(lab.play("compose.yml", compose=str(lab.folder)))
+def test_only_the_cluster_reaches_it_until_the_firewall_is_switched_off(lab: Lab) -> None:
+    assert "can be reached by anyone who" not in words(lab.play("compose.yml", compose=str(lab.folder)))
     host, port = database(lab)
     outside = (lab.addresses[lab.hosts.index(host)], port)
-    socket.create_connection(outside, 5).close()
-
-    closed = {"firewall_enabled": True, "firewall_allow_controller": False, **EVEN}
-    lab.play("site.yml", **closed)
     with pytest.raises(ConnectionRefusedError):
         socket.create_connection(outside, 5)
     assert "nobody" in lab.get(8080, "/passwd")
-    ask = "docker exec $(docker ps --quiet --filter name=own-web | head -1) wget -q -O - db:5432"
-    assert [lab.on(one, ask) for one in lab.hosts] == ["rows\n"] * 2
-    said = lab.play("compose.yml", compose=str(lab.folder), **closed)
+    web = "docker exec $(docker ps --quiet --filter name=own-web | head -1)"
+    assert [lab.on(one, f"{web} wget -q -O - db:5432") for one in lab.hosts] == ["rows\n"] * 2
+    by_name = lab.on(host, f"{web} grep -w db /etc/hosts").split()[0]
+    with beside(lambda command: lab.on(host, command)) as stranger:
+        places = [(HOST4, port), (HOST6, port), (by_name, 5432)]
+        assert [stranger.reaches(*place) for place in places] == [False] * 3
+
+        lab.play("site.yml", firewall_enabled=False, **EVEN)
+        assert [stranger.reaches(*place) for place in places] == [True] * 3
+    said = lab.play("compose.yml", compose=str(lab.folder), firewall_enabled=False)
     assert unchanged(said)
-    assert "can be reached by anyone who" not in words(said)
+    assert "own-db can be reached by anyone who" in words(said)
+    lab.play("site.yml", **EVEN)
+
+
+def test_a_password_in_a_health_check_is_in_no_unit(lab: Lab) -> None:
+    for host in lab.hosts:
+        assert not lab.on(host, "fleetctl cat own-db@1.service | cat - /run/fleet/units/* | grep canary || :")
+    assert "/tmp/canary" in lab.on(database(lab)[0], "docker inspect --format '{{.Config.Healthcheck}}' own-db-1")
 
 
 OWN_NAME = """
@@ -120,7 +132,7 @@ def test_people_hear_of_a_container_that_stays_unhealthy(lab: Lab) -> None:
     def is_told() -> bool:
         return "own-db@1.service is unhealthy" in lab.on(lab.hosts[0], "fleetctl notices || :")
 
-    lab.on(host, "docker exec own-db-1 rm /tmp/well")
+    lab.on(host, "docker exec own-db-1 rm /tmp/canary")
     wait("a notice", 200, is_told)
     assert "is unhealthy" in lab.run("status.yml", **EVEN).stdout
     lab.on(host, "fleetctl restart own-db@1.service")
@@ -134,7 +146,7 @@ def test_a_machine_that_joins_later_gets_secrets_and_names(lab: Lab, monkeypatch
     lab.play("compose.yml", compose=str(lab.folder))
     lab.hosts.append("pr-03")
     lab.up()
-    lab.play("site.yml", firewall_enabled=True)
+    lab.play("site.yml")
     ask = "docker exec own-agent sh -c 'cat /run/secrets/word; wget -q -O - db:5432' 2>/dev/null || :"
     wait("its replica", 120, lambda: lab.on("pr-03", ask) == "open-sesame-7rows\n")
     assert not lab.on("pr-03", "grep --recursive --files-with-matches open-sesame-[7] /etc /var/lib /var/log || :")

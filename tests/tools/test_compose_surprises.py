@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 from typing import Any
@@ -44,14 +45,14 @@ def stored(plan: Plan) -> list[dict[str, Any]]:
 def test_a_cut_is_told_whatever_variables_hold(files: Files, command: str, words: list[str], is_cut: bool) -> None:
     (files.folder / ".env").write_text("PW='hun&ter2'\nOPTS='-a -b'\n")
     plan = files.read(f"services:\n  a:\n    image: x\n    command: {command}")
-    assert plan.services[0]["command"] == words
+    secrets = {f"@{key}@": json.loads(text) for key, text in plan.services[0].get("secret_environment", {}).items()}
+    assert [secrets.get(word, word) for word in plan.services[0]["command"]] == words
     assert told(plan) == ["shop/0.yaml: services.a.command"] * is_cut
     assert not re.search("hun|ter2", "".join(plan.warnings))
 
 
-def test_each_service_hears_of_its_own_cut_and_each_variable_of_its_lines(files: Files) -> None:
-    text = r'services: {a: {image: x, command: a&b, environment: {K: "1\n2", L: "3\n4"}}, b: {image: x, command: c&d}}'
-    assert len(told(files.read(text))) == 4
+def test_each_service_hears_of_its_own_cut(files: Files) -> None:
+    assert len(told(files.read("services: {a: {image: x, command: a&b}, b: {image: x, command: c&d}}"))) == 2
 
 
 def test_numbers_change_beside_the_environment_too(files: Files) -> None:
@@ -255,29 +256,6 @@ def test_no_time_to_stop_is_kept(files: Files) -> None:
 
 def test_a_limit_of_restarts_is_told(files: Files) -> None:
     assert told(files.read("services: {a: {image: x, restart: 'on-failure:3'}}")) == ["shop/0.yaml: services.a.restart"]
-
-
-# -- passwords
-
-
-def test_a_variable_of_the_play_that_stands_in_a_unit_is_told_without_its_value(files: Files) -> None:
-    (files.folder / ".env").write_text("URL=db://u:${LONG}@h\n")
-    text = """
-services:
-  a:
-    image: x:${TAG}
-    command: [x, -p$PW, "--port=${PORT}"]
-    healthcheck: {test: "x $URL"}
-    labels: {version: "${TAG}", note: "the word pw1 by chance"}
-    deploy: {labels: {auth: "${PW}"}}
-    environment: {A: "${PW}"}
-    volumes: ["dd:/d"]
-volumes: {dd: {driver_opts: {type: cifs, o: "password=${PW}", device: //h/s}}}
-"""
-    plan = files.read(text, variables={"PW": "pw1", "LONG": "hunter2hunter2", "TAG": "1.2-alpine", "PORT": 8080})
-    places = ["services.a.command", "services.a.deploy.labels", "services.a.healthcheck.test", "volumes.dd.driver_opts"]
-    assert sorted(told(plan)) == [f"shop/0.yaml: {place}" for place in places]
-    assert not re.search("pw1|hunter2", "".join(plan.warnings))
 
 
 # -- volumes and files

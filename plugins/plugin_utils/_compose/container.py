@@ -50,7 +50,7 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     health, checks = _health(name, service, report)
     if not health and "--no-healthcheck" not in checks and not once and _has_to_be_healthy(name, project):
         health = {"from_image": True}
-    environment, secret = _environment(name, service, report)
+    environment, secret = _environment(service)
     arguments = [*spans, *mounts.arguments, *_arguments(name, service, report), *entrypoint, *limits, *checks]
     texts = {
         "command": command,
@@ -105,13 +105,10 @@ def _literal(value: t.Any) -> t.Any:
     return value.replace("%", "%%") if isinstance(value, str) else value
 
 
-def _environment(name: str, service: Model, report: Report) -> tuple[Description, Description]:
-    """Variables that stand in the unit, and all others: nobody knows which of them is a password."""
+def _environment(service: Model) -> tuple[Description, Description]:
+    """Variables that docker cannot read from a file, which become secret arguments, and all others."""
     variables = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
     multiline = {key: value for key, value in variables.items() if not _service_units.is_line(value)}
-    for key in multiline:
-        sentence = "multi-line values are visible to anyone who can read units: use secrets if it is sensitive"
-        report.warn(f"services.{name}.environment.{key}", sentence)
     return multiline, {key: value for key, value in variables.items() if key not in multiline}
 
 

@@ -24,14 +24,12 @@ class Project:
     :ivar folder: where these begin, on the controller
     :ivar variables: environment variables, for configs and secrets that are made of them
     :ivar filled: commands with the values of their variables, by how they are written
-    :ivar given: variables of the play, which may come from Ansible Vault
     """
 
     model: Model
     folder: str
     variables: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
     filled: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
-    given: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
 
     def path(self, text: str) -> str:
         """A path of the controller."""

@@ -2,7 +2,11 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Variables of the play that would stand in units, where no password belongs. Pure."""
+"""Keeps values that come from variables out of units, because any of them may be a password. Pure.
+
+Each such value moves into the service's C(secret_environment), as a JSON string. The unit has a placeholder in its
+place, which the program "container" (roles/docker/files/container_run.py) replaces when it calls the engine.
+"""
 
 from __future__ import annotations
 
@@ -10,36 +14,92 @@ import json
 import re
 import typing as t
 
+from .container import Description
 from .report import Project, Report
-from .source import inner
+from .source import Source, inner
 
-# keys of a service that go into its unit as they are, and where people write passwords
-_KEYS = ("command", "entrypoint", "healthcheck.test", "labels", "deploy.labels", "annotations", "logging.options")
-# a port, a count, a switch
-_HARMLESS = re.compile(r"(?i)[0-9]{0,5}|true|false")
-# A value of this length stands nowhere by chance; it may have come by way of another variable.
-_LONG = 8
+#: Tells "container" to replace placeholders. An older one passes it to the engine, which refuses to start the container
+#: with a placeholder for its password.
+OPTION = "--secret-arguments"
+_VARIABLE = "FLOTILLA_ARGUMENT_"
+# Options of docker run for the keys of a service that are mappings.
+_MAPPINGS = {
+    "labels": "--label",
+    "deploy.labels": "--label",
+    "annotations": "--annotation",
+    "logging.options": "--log-opt",
+}
+# Keys of x-flotilla that go into the unit as they are, with systemd's specifiers.
+_UNIT_KEYS = ("arguments", "command", "environment", "health.command")
 
 
-def _texts(value: t.Any) -> str:
-    if isinstance(value, dict):
-        return " ".join(f"{key}={item}" for key, item in value.items())
-    return " ".join(map(str, value or []))
+def _strings(value: t.Any) -> list[str]:
+    """The texts of a value, of a list, or of a mapping's values."""
+    if isinstance(value, (dict, list)):
+        return [text for one in (value.values() if isinstance(value, dict) else value) for text in _strings(one)]
+    return [] if value is None else [str(value)]
 
 
-def warn(project: Project, report: Report) -> None:
-    """Tell each of them by its name, but for those that are numbers or tags of images."""
-    services = project.model["services"]
-    tags = [str(service.get("image")).rpartition("/")[2].partition(":")[2] for service in services.values()]
-    paths = [["services", name, *key.split(".")] for name in services for key in _KEYS]
-    paths += [["volumes", name, "driver_opts"] for name in project.model.get("volumes") or {}]
-    for variable, value in project.given.items():
-        if _HARMLESS.fullmatch(value) or any(tag.startswith(value) for tag in tags):
-            continue
-        named = re.compile(rf"\$\{{?{re.escape(variable)}\b")
-        for path in paths:
-            if value in _texts(inner(project.model, path)) and (
-                len(value) >= _LONG or named.search(json.dumps(report.source.values(*path)))
-            ):
-                cure = "use passwords only in environment and secrets, and set other variables in .env"
-                report.warn(".".join(path), f"the value of {variable} is visible to anyone who can read units: {cure}")
+def _has_variable(source: Source, *path: str) -> bool:
+    return any(re.search(r"\$[{\w]", text.replace("$$", "")) for text in _strings(source.values(*path)))
+
+
+def _from_variables(project: Project, source: Source, *path: str) -> set[str]:
+    """The texts at a path of the model that variables have changed, with "%" doubled as in descriptions."""
+    if not _has_variable(source, *path):
+        return set()
+    # What stands in the files as a whole word or value has no variable in it.
+    written = "\0".join(_strings(source.values(*path))).replace("$$", "$")
+    return {
+        text.replace("%", "%%")
+        for text in _strings(inner(project.model, path))
+        if text and not re.search(rf"""(?<![^\s\0"'=]){re.escape(text)}(?![^\s\0"'])""", written)
+    }
+
+
+def hide(name: str, draft: Description, project: Project, source: Source) -> None:
+    """Replace, in the description of a service, what variables have filled in and variables of several lines."""
+    secrets: dict[str, str] = {}
+
+    def changed(key: str) -> set[str]:
+        return _from_variables(project, source, "services", name, *key.split("."))
+
+    def placeholder(text: str) -> str:
+        variable = f"{_VARIABLE}{len(secrets) + 1}"
+        secrets[variable] = json.dumps(text.replace("%%", "%"), ensure_ascii=False)
+        return f"@{variable}@"
+
+    def words(texts: t.Iterable[str], secret: t.Collection[str]) -> list[str]:
+        return [placeholder(text) if text in secret else text for text in texts]
+
+    draft["command"] = words(draft["command"], changed("command") | changed("entrypoint"))
+    if check := draft["health"].get("command"):
+        hidden = words(check if isinstance(check, list) else [check], changed("healthcheck.test"))
+        draft["health"]["command"] = hidden if isinstance(check, list) else hidden[0]
+    draft["environment"] = {key: placeholder(value) for key, value in draft["environment"].items()}
+    # patterns for options of docker run: the first group stays, the second is the secret
+    patterns = [rf"(^--entrypoint=)({re.escape(text)})\Z" for text in sorted(changed("entrypoint"))]
+    for key, option in _MAPPINGS.items():
+        patterns += [rf"(^{option}=[^=]*=)({re.escape(text)})\Z" for text in sorted(changed(key))]
+    for volume in project.model.get("volumes") or {}:
+        texts = sorted(_from_variables(project, source, "volumes", volume, "driver_opts"))
+        # its type stays readable, as it tells whether the data are on the machine
+        patterns += [rf'(,"?volume-opt=(?!type=)[^=]*=)({re.escape(text)})(?=[",]|\Z)' for text in texts]
+    for pattern in patterns:
+        draft["arguments"] = [
+            re.sub(pattern, lambda match: match[1] + placeholder(match[2]), word) for word in draft["arguments"]
+        ]
+    if secrets:
+        draft["secret_environment"] = {**draft["secret_environment"], **secrets}
+        draft["arguments"] = [*draft["arguments"], OPTION]
+
+
+def warn_of_unit_keys(section: str, names: t.Iterable[str], report: Report) -> None:
+    """Warn of variables in those keys of the section x-flotilla whose values stand in units."""
+    for name in names:
+        for key in _UNIT_KEYS:
+            if _has_variable(report.source, section, name, *key.split(".")):
+                cure = "if one is a password, use the service's own key, or secret_environment"
+                report.warn(
+                    f"{section}.{name}.{key}", f"its variables are visible to anyone who can read units: {cure}"
+                )

@@ -12,7 +12,7 @@ import re
 import typing as t
 
 from .._service import order as _service_order
-from . import builds, container, jobs, keys, mounts, names, plain, published
+from . import builds, container, jobs, keys, mounts, names, published, secret_arguments
 from .container import Description
 from .report import Model, Project, Report
 from .source import Source
@@ -79,7 +79,6 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     project = dataclasses.replace(project, model=jobs.with_services(project.model, report))
     services = project.model["services"]
     _judge(project, report)
-    plain.warn(project, report)
     awaited = {
         other
         for service in services.values()
@@ -103,6 +102,9 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     unknown = _connect(services, drafts, known.images, served, report)
     listen = published.listen(drafts, known.taken, known.published, report)
     _keep_together(drafts, {name: mount.data for name, mount in mounted.items()}, known.settled)
+    for name, draft in drafts.items():
+        secret_arguments.hide(name, draft, project, source)
+    secret_arguments.warn_of_unit_keys(OURS, ours, report)
     _add_ours(ours, drafts)
     for name, draft in drafts.items():
         _tell_split_data(name, draft, mounted[name].data, report)

@@ -173,7 +173,7 @@ def plan(
     )
     listeners = _service_units.listeners_of_others(machines, stored, model["name"])
     listening = {port: _service_ports.holder(programs) for port, programs in listeners.items()}
-    project = Project(model, compose.folder, known, compose.filled(commands, model["name"], source.env_files), given)
+    project = Project(model, compose.folder, known, compose.filled(commands, model["name"], source.env_files))
     imported = services.read(
         project,
         source,

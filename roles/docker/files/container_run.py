@@ -39,6 +39,8 @@ LATE = 60.0
 STOPPED = (0, 137, 143)
 # How a health check begins that is a list of words in JSON, which is run without a shell.
 WORDS = '--health-cmd=["'
+# An option of this program among those of "docker run": some arguments hold placeholders for secrets.
+SECRETS = "--secret-arguments"
 # Host ports at which other machines reach replicas. Role firewall closes them to everybody else.
 REPLICA_PORTS = range(62100, 63000)
 
@@ -186,6 +188,36 @@ def with_replica_ports(arguments: list[str]) -> list[str]:
     return words
 
 
+def with_secrets(arguments: list[str]) -> list[str]:
+    """The arguments with each @FLOTILLA_ARGUMENT_N@ replaced, if SECRETS is among them. Raises OSError.
+
+    The values are JSON strings in the variables of these names, in an --env-file before that option.
+    """
+    if SECRETS not in arguments:
+        return arguments
+    import json
+    import re
+
+    words = list(arguments)
+    del words[(position := words.index(SECRETS))]
+    values = {}
+    for word in words[:position]:
+        if word.startswith("--env-file="):
+            with open(word.partition("=")[2], encoding="utf-8", errors="surrogateescape") as file:
+                values.update(re.findall(r"^(FLOTILLA_ARGUMENT_\d+)=(.*)", file.read(), re.MULTILINE))
+
+    def filled(word: str) -> str:
+        def value(match: re.Match[str]) -> str:
+            if match[1] not in values:
+                raise OSError(f"no --env-file has the variable {match[1]}: deploy the service again")
+            # a health check of several words is JSON itself
+            return str(values[match[1]][1:-1] if word.startswith(WORDS) else json.loads(values[match[1]]))
+
+        return re.sub(r"@(FLOTILLA_ARGUMENT_\d+)@", value, word)
+
+    return [filled(word) for word in words]
+
+
 class Container:
     """One container, by its name."""
 
@@ -230,9 +262,10 @@ class Container:
     def _make(self, arguments: list[str], how: tuple[str, ...]) -> str:
         """Why there is no container, "" when it runs."""
         try:
-            words = ["--name", self.name, "--label=flotilla", *with_replica_ports(arguments)]
+            arguments = with_secrets(with_replica_ports(arguments))
         except OSError as error:
             return f"Error: {error}\n"
+        words = ["--name", self.name, "--label=flotilla", *arguments]
         if isinstance(self.engine, Podman):
             # it takes such a list itself, but one of a single word for a text
             alone = [word for word in arguments if word.startswith(WORDS) and '", "' not in word]
