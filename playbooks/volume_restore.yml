@@ -55,5 +55,5 @@
         # else one that was made later would be the newest, and come back with another machine
         - name: Save the restored data as the newest backup
           ansible.builtin.command:
-            argv: [systemctl, start, --no-block, "{{ __volume.saver }}"]
+            argv: [systemctl, restart, "{{ __volume.saver }}"]
           changed_when: true

@@ -50,6 +50,9 @@ class Keys:
     def move(self, name: str) -> str:
         return f"{self.prefix}move/{name}"
 
+    def backup(self, name: str = "") -> str:
+        return f"{self.prefix}backup/{name}"
+
     def request(self, machine: str, number: str = "") -> str:
         return f"{self.prefix}ask/{machine}/{number}"
 

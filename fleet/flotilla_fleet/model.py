@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from functools import cached_property, lru_cache
 from typing import Any, Literal
 
@@ -71,6 +71,12 @@ class Unit:
     def is_global(self) -> bool:
         return self.needs.is_global
 
+    @property
+    def has_final_backup(self) -> bool:
+        """Whether it saves its volumes when it is stopped, so that another machine can restore them."""
+        stops = (option.value for option in self.options if option.name in ("ExecStop", "ExecStopPost"))
+        return any("fleetctl volumes leave " in command for command in stops)
+
 
 @dataclass(frozen=True)
 class Machine:
@@ -119,6 +125,39 @@ class Target:
     data: str = ""
     moved: str = field(default="", compare=False)
     """Why it is not on the machine any more that it was on before, or ""; decides nothing."""
+    kept: int = 0
+    """While the unit is kept from leaving because its data are not saved: the revision of its :class:`BackupState`."""
+
+
+@dataclass(frozen=True)
+class BackupState:
+    """What the cluster remembers of the backups of one replica.
+
+    ``fleetctl volumes`` writes it, and it outlives the unit.
+    """
+
+    repository: str = ""
+    """Address of the repository that has the newest backup, without credentials; "" before the first backup."""
+    time: str = ""
+    """When the newest backup was made, in ISO 8601."""
+    saved_by: str = ""
+    """Id of the machine that made it."""
+    unsaved_on: str = ""
+    """Id of the machine on which the replica has run since its last final backup, or ""."""
+    error: str = ""
+    """Why the final backup on that machine has not succeeded. It is set before the backup begins."""
+    warning: str = ""
+    """What the last scheduled backup or start has found that needs attention."""
+    revision: int = field(default=0, compare=False)
+    """The revision of etcd at which it was written; 0: there is no record."""
+
+    @property
+    def failure(self) -> str:
+        """Why the data on ``unsaved_on`` are in no backup, once the replica has stopped there."""
+        return f"its final backup failed: {self.error}" if self.error else "it was stopped without a final backup"
+
+
+BACKUP_FIELDS = tuple(one.name for one in fields(BackupState) if one.name != "revision")
 
 
 @dataclass(frozen=True)
@@ -252,6 +291,7 @@ def encode_target(target: Target, epoch: int = 0) -> str:
         {"done": target.done, "machine": target.machine, "reason": target.reason},
         data=target.data,
         epoch=epoch,
+        kept=target.kept,
         leaves=target.leaves,
         moved=target.moved,
     )
@@ -260,8 +300,17 @@ def encode_target(target: Target, epoch: int = 0) -> str:
 def decode_target(key: str, text: bytes | str) -> Target:
     record = _load(key, text)
     done = int(_number(key, record, "done"))
-    machine, reason, *more = (_text(key, record, name) for name in ("machine", "reason", "leaves", "data", "moved"))
-    return Target(machine, reason, done, *more)
+    texts = {name: _text(key, record, name) for name in ("machine", "reason", "leaves", "data", "moved")}
+    return Target(**texts, done=done, kept=int(_number(key, record, "kept")))
+
+
+def encode_backup(state: BackupState) -> str:
+    return _dump({}, **{name: getattr(state, name) for name in BACKUP_FIELDS})
+
+
+def decode_backup(key: str, text: bytes | str, revision: int = 0) -> BackupState:
+    record = _load(key, text)
+    return BackupState(**{name: _text(key, record, name) for name in BACKUP_FIELDS}, revision=revision)
 
 
 def encode_state(state: UnitState) -> str:

@@ -22,7 +22,7 @@ from urllib.parse import urlsplit
 from . import etcd as e
 from .config import Window
 from .keys import Keys
-from .model import Machine
+from .model import INACTIVE, Machine, RecordError, decode_backup, decode_target, decode_unit
 from .presence import now
 from .state_files import StateFiles
 from .systemd import Systemd, SystemdError
@@ -62,6 +62,8 @@ class Situation:
     """How many are on this machine."""
     problems: tuple[str, ...] = ()
     """Why the cluster cannot spare this machine, or, after its reboot, what is not well on the machine itself."""
+    unsaved: tuple[str, ...] = ()
+    """A sentence for each replica that has not left the drained machine with its data."""
 
     @property
     def is_due(self) -> bool:
@@ -74,6 +76,8 @@ def next_step(seen: Situation) -> tuple[Step, str]:
     if seen.is_holder and seen.is_due:
         if not seen.drained:
             return "drain", ""
+        if seen.unsaved:
+            return "wait", seen.unsaved[0]
         if seen.units:
             return "wait", f"{seen.units} units are still here"
         return ("wait", seen.problems[0]) if seen.problems else ("reboot", "")
@@ -146,7 +150,7 @@ class Rebooter:
             try:
                 step, reason = await self.go_on()
                 self._report(step, reason)
-            except (e.EtcdError, SystemdError) as exc:
+            except (e.EtcdError, RecordError, SystemdError) as exc:
                 log.info("cannot tell whether this machine may reboot: %s", exc)
             seconds = {"rest": REST_SECONDS, "wait": WAIT_SECONDS}.get(step, STEP_SECONDS)
             await asyncio.sleep(seconds * random.uniform(0.5, 1.0))
@@ -158,6 +162,8 @@ class Rebooter:
         lock, drain = kvs.pop(LOCK, None), await self.etcd.get(self.keys.drain(self.machine.id))
         missing = await self._missing()
         seen = self._situation(lock, drain)
+        if seen.is_holder and seen.is_due and drain is not None:
+            seen = replace(seen, unsaved=await self._unsaved())
         step, reason = next_step(seen)
         # what costs more is asked only when it matters
         if step == "release":
@@ -200,6 +206,19 @@ class Rebooter:
         elif step == "release":
             kvs = [kv for kv in (lock, drain) if kv]
             await self.etcd.txn([e.if_mod(kv.key, kv.mod) for kv in kvs], [e.op_delete(kv.key) for kv in kvs])
+
+    async def _unsaved(self) -> tuple[str, ...]:
+        """Replicas whose newest data are only here, also in the moment between their stop and their new start."""
+        here, found = self.machine.id, []
+        for kv in (await self.etcd.prefix(self.keys.backup())).kvs:
+            name, backup = self.keys.split(kv.key)[2], decode_backup(kv.key, kv.value)
+            if backup.unsaved_on != here or not (stored := await self.etcd.get(self.keys.unit(name))):
+                continue
+            unit, target = decode_unit(stored.key, name, stored.value), await self.etcd.get(self.keys.target(name))
+            place = decode_target(target.key, target.value).machine if target else ""
+            if unit.desired != INACTIVE and unit.has_final_backup and place in ("", here):
+                found.append(f"{name} has data here that are in no backup{backup.error and f': {backup.error}'}")
+        return tuple(found)
 
     async def _missing(self) -> list[str]:
         """Machines that were there and are not. One that was removed for good is forgotten after a day."""

@@ -323,7 +323,7 @@ async def test_an_engine_that_was_paused_writes_nothing(cluster: Cluster) -> Non
     await cluster.until(lambda: cluster.leaders() not in ([], [leader]), "another leader")
     zombie.etcd = cluster.etcd
     zombie._epoch = epoch
-    from flotilla_fleet.engine.scheduler import Change
+    from flotilla_fleet.engine.snapshot import Change
     from flotilla_fleet.model import Target
 
     await zombie._apply([Change("u.service", Target("", "zombie"), unassign=(image.targets["u.service"].machine,))])

@@ -18,9 +18,10 @@ from flotilla_fleet import reboot
 from flotilla_fleet.config import ConfigError, Window, read
 from flotilla_fleet.etcd import Unreachable, op_delete, op_put
 from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import Machine
+from flotilla_fleet.model import BackupState, Machine, Unit, encode_backup, encode_unit
 from flotilla_fleet.reboot import LOCK, OWN_DRAIN, Members, Rebooter, Situation, next_step
 from flotilla_fleet.state_files import StateFiles
+from flotilla_fleet.unit.option import UnitOption
 
 SUNDAY = datetime.datetime(2026, 12, 20)
 
@@ -166,6 +167,20 @@ async def test_an_operators_drain_stays(lab: Lab) -> None:
     reboot.REQUEST.unlink()
     assert await lab.steps("a") == ["release"]
     assert (lab.value(lab.keys.drain("a")), lab.value(LOCK)) == ("{}", "")
+
+
+async def test_no_reboot_while_a_replica_has_data_here_that_are_in_no_backup(lab: Lab) -> None:
+    """It is on no machine just now: fleet has stopped it for the drain, and is about to start it here again."""
+    leave = UnitOption("Service", "ExecStopPost", "/usr/local/bin/fleetctl volumes leave db.service db db:/data")
+    records = {
+        lab.keys.unit("db.service"): encode_unit(Unit("db.service", (leave,), "launched")),
+        lab.keys.backup("db.service"): encode_backup(BackupState(unsaved_on="a", error="disk full")),
+    }
+    lab.server.txn([], [op_put(key, text) for key, text in records.items()], [])
+    assert await lab.steps("a", 2) == ["lock", "drain"]
+    assert await lab.machines["a"].go_on() == ("wait", "db.service has data here that are in no backup: disk full")
+    lab.server.txn([], [op_put(lab.keys.backup("db.service"), "{}")], [])
+    assert await lab.steps("a") == ["reboot"]
 
 
 async def test_what_keeps_a_machine_from_rebooting(lab: Lab) -> None:

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from flotilla_fleet.engine.scheduler import Change, Snapshot, plan
-from flotilla_fleet.model import Assignment, JobState, Machine, Target, Unit, UnitState
+from flotilla_fleet.engine.scheduler import plan
+from flotilla_fleet.engine.snapshot import Change, Snapshot
+from flotilla_fleet.model import Assignment, BackupState, JobState, Machine, Target, Unit, UnitState
 from flotilla_fleet.unit.option import UnitOption
 
 A, B, C = "a" * 32, "b" * 32, "c" * 32
@@ -35,6 +36,7 @@ class World:
     waiting: dict[str, str] = field(default_factory=dict)
     moves: dict[str, str] = field(default_factory=dict)
     takeover_limit: int = 0
+    backups: dict[str, BackupState] = field(default_factory=dict)
     fails: set[str] = field(default_factory=set)
     """Units that do not come up with what they are assigned now."""
     written: dict[str, Unit] = field(default_factory=dict)
@@ -55,6 +57,7 @@ class World:
             dict(self.waiting),
             dict(self.moves),
             self.takeover_limit,
+            backups=dict(self.backups),
         )
 
     def step(self) -> tuple[Change, ...]:

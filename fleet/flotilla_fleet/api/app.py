@@ -6,8 +6,8 @@
 Where it differs from upstream on purpose is listed in ``tests/fleet/test_contract.py``, with the reasons. New here:
 ``Unit.reason`` (why a wanted unit is not placed), ``namePrefix`` and ``withReason`` of ``/units``,
 ``GET /fleet/v1/events``, what a machine says of a unit (``/units/NAME/status``, ``journal``, ``restart``),
-``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``, and
-roles over TCP.
+``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
+``/backups``, and roles over TCP.
 ``GET /records`` is for the page of ``fleetctl web``.
 """
 
@@ -122,6 +122,7 @@ def _routes(units: Handlers, streams: Streams, files: Files) -> dict[str, Handle
         "/machines/{machine}/usage": _resource("usage", GET=units.get_usage),
         "/machines/{machine}/volumes": _resource("volumes", GET=units.get_volumes),
         "/files": _resource("files", GET=files.list, PUT=files.put, DELETE=files.delete),
+        "/backups": _resource("backups", GET=units.get_backup, PATCH=units.patch_backup),
         "/notices": _resource("notices", GET=units.list_notices),
         "/rebalance": _resource("rebalance", GET=units.rebalance, POST=units.rebalance),
         "/events": _resource("events", GET=streams.get_events),

@@ -150,6 +150,7 @@ class Stream:
 
     def lines(self) -> Iterator[bytes]:
         """Until the stream is stopped, lost or silent for too long."""
+        # callers treat the end of the stream as a lost connection
         with contextlib.suppress(OSError, WireError):
             yield from self._response.lines()
 
@@ -251,6 +252,11 @@ class Client(FleetApi):
     def unsaved(self, machine: str) -> list[str]:
         """The volumes of a machine that have no backup, each with who uses it."""
         return list(self._of_machine(machine, "volumes", "tell which volumes machines have")["unsaved"])
+
+    def backup(self, name: str, **changes: str) -> Json:
+        """The fields of a replica's :class:`~..model.BackupState` that are not empty, after these changes."""
+        path = f"/backups?{urlencode({'name': name})}"
+        return self._only_ours("PATCH" if changes else "GET", path, "remember backups", changes or None)
 
     def _of_machine(self, machine: str, what: str, ability: str) -> Json:
         connection, response = self.open("GET", f"{PREFIX}/machines/{path_part(machine)}/{what}", ASK_TIMEOUT)

@@ -384,8 +384,8 @@ COMMANDS = {
     "version": Command("", "print the version", example="fleetctl version"),
     "volumes": Command(
         "volumes:volumes",
-        "save and restore the volumes of a replica, which its units do; or list its backups, on its machine",
-        "ACTION UNIT [CONTAINER SOURCE:FOLDER...]",
+        "list or prune a replica's backups on its machine; release its unsaved data, or forget its lost backups",
+        "list|prune|release|forget UNIT",
         example="fleetctl volumes list db@1.service",
     ),
     "web": Command(

@@ -234,7 +234,10 @@ class _Moves:
             legend = self._session.machine_legend(move["source"])
             if time.monotonic() - self._begun < _STAYS:
                 return Progress(WAITING, f"it is on {legend} still")
-            return Progress(FAILED, f"Unit {name} stayed on {legend}: by now it would not be better off elsewhere")
+            why = "by now it would not be better off elsewhere"
+            if unit.moved and (error := self._session.client.backup(name).get("error")):
+                why = f"its final backup failed: {error}"
+            return Progress(FAILED, f"Unit {name} stayed on {legend}: {why}")
         step = progress(Goal(name, "launched" if unit is None else unit.desired_state), unit, states)
         # A unit that is between two machines has no place for a moment, and one that has run to its end has arrived.
         kinds = {UNPLACED: WAITING, ENDED: DONE}

@@ -28,7 +28,8 @@ from ..presence import now as presence_now
 from ..state_files import StateFiles
 from ..unit.file import requirements
 from .image import Image
-from .scheduler import Change, plan
+from .scheduler import plan
+from .snapshot import Change
 from .transactions import Write, batches, describe, writes_of
 
 log = logging.getLogger(__name__)

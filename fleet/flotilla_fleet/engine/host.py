@@ -62,6 +62,8 @@ class Host:
     memory: int = 0
     cpus: float = 0.0
     groups: Counter[str] = field(default_factory=Counter)
+    kept: set[str] = field(default_factory=set)
+    """Replicas that stay even during a drain, as their data are in no backup, and the units that run beside them."""
 
     def add(self, name: str, needs: Requirements) -> None:
         self.holds[name] = needs
@@ -99,7 +101,8 @@ class Host:
 
     def mismatch(self, needs: Requirements) -> str:
         """Why the machine itself is wrong for the unit, or ""."""
-        if self.machine.draining:
+        # A replica that stays needs the units beside it, and global ones such as the proxy for names.
+        if self.machine.draining and not (self.kept and (needs.is_global or self.kept.intersection(needs.peers))):
             return "is being drained"
         if needs.machine_id and needs.machine_id not in (self.machine.id, self.machine.id[:8]):
             return f"is not machine {needs.machine_id}"

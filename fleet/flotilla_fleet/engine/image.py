@@ -14,19 +14,21 @@ from .. import etcd as e
 from ..keys import OF_MACHINES, Keys
 from ..model import (
     Assignment,
+    BackupState,
     Machine,
     RecordError,
     Target,
     Unit,
     UnitState,
     decode_assignment,
+    decode_backup,
     decode_machine,
     decode_places,
     decode_state,
     decode_target,
     decode_unit,
 )
-from .scheduler import Snapshot
+from .snapshot import Snapshot
 
 log = logging.getLogger(__name__)
 
@@ -51,6 +53,7 @@ class Image:
         self.metadata: dict[tuple[str, str], str] = {}
         self.draining: dict[str, str] = {}
         self.moves: dict[str, str] = {}
+        self.backups: dict[str, BackupState] = {}
         self.places: dict[str, dict[str, str]] = {}
         """Below "" what machines are called that are missed when they are gone."""
         self.mods: dict[str, int] = {}
@@ -66,6 +69,7 @@ class Image:
             "metadata": self.metadata,
             "drain": self.draining,
             "move": self.moves,
+            "backup": self.backups,
             "notices": self.places,
         }
         for kv in kvs:
@@ -146,6 +150,7 @@ class Image:
             moves=self.moves,
             takeover_limit=takeover_limit,
             places=self.places.get("", {}),
+            backups=self.backups,
         )
 
 
@@ -161,6 +166,8 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
         return decode_state(kv.key, machine, name, kv.value)
     if kind in ("presence", "member"):
         return decode_machine(kv.key, machine, kv.value)
+    if kind == "backup":
+        return decode_backup(kv.key, kv.value, kv.mod)
     if kind == "notices":
         return decode_places(kv.key, kv.value)
     return kv.value.decode("utf-8", "replace")

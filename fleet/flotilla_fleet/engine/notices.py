@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from ..model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from ..unit.file import runs_once
-from ..unit.records import Unit
+from ..unit.records import KEPT, Unit
 from .image import Image
 
 KINDS = ("command", "etcd", "machine", "unit")
@@ -178,7 +178,8 @@ def of_units(image: Image) -> Iterator[Notice]:
     """Units that nothing but a person brings up."""
     for name, unit in image.units.items():
         target = image.targets.get(name, Target())
-        if Unit(name, (), unit.desired, "", target.machine, target.reason).has_no_place and unit.desired != INACTIVE:
+        has_no_place = Unit(name, (), unit.desired, "", target.machine, target.reason).has_no_place
+        if has_no_place and unit.desired != INACTIVE and KEPT not in target.reason:
             text = f"unit {name} has no machine: {target.reason}; change its section [X-Fleet], or the machines"
             yield Notice("unit", name, text, lasts=LATER)
     for machine_id, name in dict.fromkeys([*image.states, *image.assigns]):
@@ -220,6 +221,25 @@ def _due(assigned: Assignment | None, state: UnitState | None) -> str:
     if state.active == "reloading" or state.hash != assigned.hash or state.digest not in ("", assigned.digest):
         return "updating"
     return "starting" if state.job != assigned.desired else ""
+
+
+def of_backups(image: Image) -> Iterator[Notice]:
+    """Replicas whose data are in no backup, also after they were destroyed, and what backups have warned of."""
+    for key, backup in image.backups.items():
+        name = key.partition("/")[0]
+        state, reason = image.states.get((backup.unsaved_on, name)), image.targets.get(name, Target()).reason
+        if reason.startswith(KEPT):
+            yield Notice("unit", f"{key} unsaved", f"unit {name} {reason}", lasts=SOON)
+        elif backup.error and not (state and state.active == "deactivating"):
+            machine = image.presence.get(backup.unsaved_on, Machine(backup.unsaved_on))
+            text = (
+                f"unit {name} has data on {_legend(machine.id, _place(machine))} that are in no backup, because "
+                f"{backup.failure}; repair the backup target and start the unit, or give up those data with "
+                f"'fleetctl volumes release {name}'"
+            )
+            yield Notice("unit", f"{key} unsaved", text, lasts=SOON)
+        if backup.warning and name in image.units:
+            yield Notice("unit", f"{key} backup", f"unit {name}: {backup.warning}")
 
 
 def _of_state(state: UnitState, starts: bool, subject: str, legend: str) -> Iterator[Notice]:

@@ -51,7 +51,11 @@ def run_command(path: str, text: str) -> bool:
     """Whether the command took the text; blocks."""
     try:
         done = subprocess.run(
-            command_line(path, text), capture_output=True, timeout=COMMAND_SECONDS + 30, check=False, text=True
+            command_line(path, text),
+            capture_output=True,
+            timeout=COMMAND_SECONDS + 30,
+            check=False,  # the caller counts a failure, and tries again
+            text=True,
         )
     except (OSError, subprocess.TimeoutExpired) as exc:
         log.warning("cannot run the command in %s: %s", path, exc)
@@ -161,6 +165,7 @@ class Notifier:
         problems = [
             *n.of_machines(machines, image),
             *n.of_units(image),
+            *n.of_backups(image),
             *n.of_etcd(answering, image.broken),
             *n.of_command(self._presence.machine, self._failures),
         ]

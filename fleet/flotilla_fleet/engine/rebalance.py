@@ -9,7 +9,8 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from .host import Host, group_of
-from .scheduler import Planner, Snapshot
+from .scheduler import Planner
+from .snapshot import Snapshot
 
 
 @dataclass(frozen=True)

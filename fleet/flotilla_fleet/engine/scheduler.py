@@ -13,54 +13,17 @@ from __future__ import annotations
 
 import bisect
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 
-from ..model import INACTIVE, LAUNCHED, Assignment, Machine, Target, Unit, UnitState
+from ..model import INACTIVE, LAUNCHED, Assignment, Target, Unit, UnitState
 from ..unit.file import Requirements, requirements
 from ..unit.glob import glob_match
-from ..unit.records import HAS_RUN
+from ..unit.records import HAS_RUN, KEPT
+from . import unsaved
 from .host import Host, counted, group_of, images_of
 from .quadlets import resolve
-
-
-@dataclass(frozen=True)
-class Snapshot:
-    """What the engine knows at one moment.
-
-    ``states`` are what machines publish, by (machine, unit); ``frozen`` are units of which a record cannot be read:
-    they keep what they have. ``waiting`` gives, for a unit that may not be started elsewhere yet because its lost
-    machine may still run it, the words that say so. ``moves`` asks to bring a unit to a machine. ``takeover_limit`` is
-    set while most machines are lost: so many units a machine may hold when it takes over those of a lost one; 0: any.
-    ``places`` are names and addresses of machines, also of some that are gone.
-    """
-
-    units: Mapping[str, Unit]
-    machines: Mapping[str, Machine]
-    targets: Mapping[str, Target]
-    assigns: Mapping[tuple[str, str], Assignment]
-    states: Mapping[tuple[str, str], UnitState] = field(default_factory=dict)
-    frozen: frozenset[str] = frozenset()
-    waiting: Mapping[str, str] = field(default_factory=dict)
-    moves: Mapping[str, str] = field(default_factory=dict)
-    takeover_limit: int = 0
-    places: Mapping[str, str] = field(default_factory=dict)
-
-
-@dataclass(frozen=True)
-class Change:
-    """All that happens to one unit, written in one transaction.
-
-    ``target`` is the new target record (None: leave it, see ``drop_target``); ``assign`` the assignments to write by
-    machine; ``unassign`` the machines whose assignment is removed.
-    """
-
-    name: str
-    target: Target | None = None
-    drop_target: bool = False
-    assign: tuple[tuple[str, Assignment], ...] = ()
-    unassign: tuple[str, ...] = ()
-    drop_move: bool = False
+from .snapshot import Change, Snapshot
 
 
 class Planner:
@@ -74,6 +37,8 @@ class Planner:
         self.placed: dict[str, str] = {}
         self.fixed: dict[str, str] = {}
         """Units that keep their target whatever becomes of it, with that machine."""
+        self.kept: dict[str, int] = {}
+        """Replicas that would leave their machine if their data were saved, with the revision of their BackupState."""
         self.reasons: dict[str, str] = {}
         self.leaving: dict[str, tuple[str, str]] = {}
         """Units that have to leave their machine: that machine, and why."""
@@ -109,9 +74,10 @@ class Planner:
         """Enter units that stay where they are; returns the single units that look for a machine, sorted."""
         singles = []
         self._hold_frozen()
+        self._keep_unsaved()
         for name in sorted(self.snap.units):
             unit = self.snap.units[name]
-            if name in self.snap.frozen:
+            if name in self.snap.frozen or name in self.fixed:
                 continue
             if unit.desired != INACTIVE and not unit.is_global and not self._keeps_target(unit):
                 singles.append(name)
@@ -133,6 +99,17 @@ class Planner:
         for (machine_id, name), copy in self.snap.assigns.items():
             if name in self.snap.frozen and machine_id in self.hosts:
                 self.hosts[machine_id].add(name, requirements(name, copy.options))
+
+    def _keep_unsaved(self) -> None:
+        """A replica whose final backup has not succeeded goes back to its machine, or waits for it."""
+        for unit, backup in unsaved.replicas(self.snap):
+            machine_id, host = backup.unsaved_on, self.hosts.get(backup.unsaved_on)
+            self._fix(unit, machine_id)
+            if why := self._is_away(machine_id) or self.hosts[machine_id].unfit(unit.needs):
+                self.reasons[unit.name] = unsaved.reason(unit.name, backup, self._called(machine_id), why, bool(host))
+                self.kept[unit.name] = backup.revision
+            if host:
+                host.kept |= unsaved.with_followers(unit.name, self.snap)
 
     def _keeps_target(self, unit: Unit) -> bool:
         """Units that are finished, that stick, or that wait for a lost machine to be surely dead."""
@@ -160,9 +137,12 @@ class Planner:
         return False
 
     def _sticks(self, machine_id: str, why: str) -> str:
-        """Nobody else knows the name of one that is gone."""
+        return f"sticks to machine {self._called(machine_id)}, which {why}"
+
+    def _called(self, machine_id: str) -> str:
+        """The id of a machine that is present, else its name: clients cannot look up one that is gone."""
         name = machine_id if machine_id in self.hosts else self.snap.places.get(machine_id, machine_id)
-        return f"sticks to machine {name.partition('/')[0]}, which {why}"
+        return name.partition("/")[0]
 
     def _is_away(self, machine_id: str) -> str:
         """Why what sticks to the machine has to wait, or ""."""
@@ -387,7 +367,7 @@ class Planner:
         if not self.hosts:
             return "no machine is present"
         for peer in needs.peers:
-            if self.reasons.get(peer, "").startswith("sticks "):
+            if self.reasons.get(peer, "").startswith(("sticks ", KEPT)):
                 return f"needs {peer}, which {self.reasons[peer]}"
         refusals = {
             machine_id: self.refusal(name, needs, host)
@@ -448,8 +428,8 @@ class Planner:
         if machine_id is None:
             return set()
         host = self.hosts.get(machine_id)
-        # Nothing stays on a machine that is being drained, not even what will return to it.
-        return set() if host is not None and host.machine.draining else {machine_id}
+        # Nothing stays on a machine that is being drained, not even what will return to it, unless its data keep it.
+        return set() if host is not None and host.machine.draining and name not in host.kept else {machine_id}
 
     def _assignments(self, unit: Unit, wanted: set[str]) -> tuple[tuple[str, Assignment], ...]:
         """Assignments to write: new ones and changed states at once, changed content as fast as the unit allows."""
@@ -564,7 +544,7 @@ class Planner:
             return (new if is_needed and new != known else None), known is not None and not is_needed
         reason, done = self.reasons.get(name, ""), self.done.get(name, 0)
         if name in self.fixed:
-            new = Target(self.fixed[name], reason, done)
+            new = Target(self.fixed[name], reason, done, kept=self.kept.get(name, 0))
         elif name in self.placed:
             new = Target(self.placed[name], reason, done)
         elif unit.is_global and not reason:

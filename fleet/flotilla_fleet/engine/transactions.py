@@ -12,7 +12,7 @@ from functools import cached_property, lru_cache
 from .. import etcd as e
 from ..model import Assignment, encode_assignment, encode_target
 from .image import Image
-from .scheduler import Change
+from .snapshot import Change
 
 MOST = e.MAX_TXN_OPS - 1  # compares or operations of a transaction; one more compares who leads
 

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .._unit.events import Events
-from .._unit.records import Machine
+from .._unit.records import KEPT, Machine
 from .._unit.relocation import Outcome, Relocation
 from .client import describe_machine, fleet_client, with_names
 
@@ -118,6 +118,11 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
             client.patch_metadata(machine.id, todo.metadata)
         if todo.drain is not None:
             client.set_drain(machine.id, todo.drain)
+        elif params["drained"] and any(
+            u.machine_id == machine.id and u.reason.startswith(KEPT) for u in client.units()
+        ):
+            client.set_drain(machine.id, True)  # has those replicas try their final backup again
+            result["changed"] = True
         if relocation is not None:
             # what changes between the first look and the stream's beginning is seen by the next look, at once
             outcome = relocation.wait(lambda: Events(client.events(), first_look=0), params["timeout"])

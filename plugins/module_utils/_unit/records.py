@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 HAS_RUN = "has run to completion"
 """The reason that fleet gives for a unit which it does not start again."""
+KEPT = "stays on machine "
+"""Beginning of the reason for a replica that should leave its machine, and has data there that are in no backup."""
 BUILT = "built-image."
 """Beginning of keys of metadata which say that a machine has an image that no registry has."""
 NO_IMAGE = "lacks the image that was built for it"
@@ -56,10 +58,10 @@ class Unit(NamedTuple):
     def has_no_place(self) -> bool:
         """Whether no machine can take it: it neither waits until one may, nor is on its way to another, nor has run.
 
-        One that sticks to a machine that is away or drained has that machine all the same.
+        One that sticks to a machine that is away or drained, or is kept there, has that machine all the same.
         """
         waits = self.reason.startswith(("waits ", "leaves ", "moves ", HAS_RUN))
-        sticks = self.reason.startswith("sticks ")
+        sticks = self.reason.startswith(("sticks ", KEPT))
         return sticks or (bool(self.reason) and not self.machine_id and not waits)
 
     @property

@@ -18,7 +18,7 @@ from .api import FleetApi
 from .events import Events
 from .file import runs_once
 from .progress import DONE, ENDED, UNPLACED, WAITING, Goal, Patience, Progress, everywhere, fits, progress
-from .records import BUILT, Machine, Unit, UnitState
+from .records import BUILT, KEPT, Machine, Unit, UnitState
 
 STUCK = "stuck"
 """The unit has to leave a machine, and the machine reports an error instead."""
@@ -99,6 +99,8 @@ def judge(unit: Unit | None, states: Sequence[UnitState], machines: Mapping[str,
     :param unit: None if it was destroyed
     :param states: those of this unit on all machines
     """
+    if unit is not None and unit.reason.startswith(KEPT):
+        return Progress(STUCK, f"Unit {unit.name} {unit.reason}", machine=unit.machine_id)
     step = _running(unit, states, machines)
     for state in states:
         machine = machines.get(state.machine_id)
@@ -140,7 +142,9 @@ class Relocation:
             self._names |= affected(machine, self._keys, units.values(), states)
             here = [state.name for state in states if state.machine_id == machine.id]
             if machine.draining and self._keys is None:
-                left[machine.id] = here
+                # A replica whose final backup has failed has no state for a moment, before it is started here again.
+                reasons = (f"leaves machine {machine.id}", f"waits until machine {machine.id}", KEPT + machine.id)
+                left[machine.id] = sorted({*here, *(name for name in units if units[name].reason.startswith(reasons))})
             for name in units.keys() - here:
                 if _depends_on(units[name], self._keys) and _may_come(units[name], machine):
                     steps[name] = Progress(POSSIBLE, f"unit {name} may come")
@@ -175,6 +179,10 @@ class Relocation:
             # A unit that systemd starts once more has not come any further.
             failed = {name: step for name, step in failed.items() if steps[name].reached}
             failed.update((name, steps[name]) for name in steps if left[name] == 0)
+            if any(self._units[name].reason.startswith(KEPT) for name in failed.keys() & self._units.keys()):
+                # The units that it needs stay with it, so there is no point in waiting for them.
+                pending = {name: step for name, step in steps.items() if step.kind not in (POSSIBLE, WAITING)}
+                return outcome._replace(pending=pending)
             if now >= end or all(self._is_hopeless(name, failed) for name in steps):
                 pending = {name: step for name, step in {**steps, **failed}.items() if step.kind != POSSIBLE}
                 return outcome._replace(pending=pending)

@@ -94,7 +94,7 @@ def problems_of(
 
 # The keys are those of docs/fleet-contract.md. Kinds that end with a slash stand for all keys below them.
 ENGINE = ("leader", "notices", "target/", "assign/", "move/")
-API = ("unit/", "file/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/")
+API = ("unit/", "file/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "backup/")
 # with playbooks/reboot.yml: its lock, and which machines it has drained
 REBOOT = {"access": "readwrite", "key": "/flotilla/reboot/", "prefix": True}
 UNITS = {"access": "readwrite", "key": "/_coreos.com/keys/", "prefix": True}

@@ -10,7 +10,7 @@ import dataclasses
 import typing as t
 
 from ...module_utils._unit.records import FILES
-from .._service import changes, data, ports, problems, units
+from .._service import backup, changes, data, ports, problems, units
 from .hosts import Cluster, Controller, Host
 
 Record = t.Mapping[str, t.Any]
@@ -26,6 +26,7 @@ class Plan(changes.Changes):
     :ivar prepare: whether anything has to be done before units go to fleet
     :ivar finish: whether anything has to be done when they are up
     :ivar paths: what M(flotilla.cluster.fleet_file) has to return of C(files) for the units to be right
+    :ivar backup_check: input of C(fleetctl volumes check) for backups whose settings change, or ""
     :ivar last_files: certificates that replace others
     :ivar environment_files: whether services read such files of machines
     :ivar outdated: metadata that take away the keys of images that were built before, by the ids of machines
@@ -38,6 +39,7 @@ class Plan(changes.Changes):
     prepare: bool = False
     finish: bool = False
     paths: list[dict[str, str]] = dataclasses.field(default_factory=list)
+    backup_check: str = dataclasses.field(default="", repr=False)
     last_files: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     environment_files: bool = False
     outdated: dict[str, dict[str, str]] = dataclasses.field(default_factory=dict)
@@ -126,7 +128,8 @@ def plan(
         gathered if gathered and asked else {}, cluster.group(values["fleet_group"]) if composed else ()
     )
     # Most files stay what they are. Then no second decision is needed when they are stored.
-    paths = {**units.paths_in(stored, group), **{file["name"]: file["path"] for file in files}}
+    in_use = units.paths_in(stored, group)
+    paths = {**in_use, **{file["name"]: file["path"] for file in files}}
     wanted = changes.decide(
         *(services, stored, group, proxies, controller.now, paths, _address(host, present)),
         machines=(machines or None) if values["service_builds"] else {},
@@ -160,6 +163,7 @@ def plan(
         prepare=bool(look or wanted.packages or wanted.names or wanted.files),
         finish=bool(last or wanted.certificates["old"] or environment_files or composed.get("outdated")),
         paths=[{"name": file["name"], "path": paths.get(file["name"], f"{FILES}/{file['name']}")} for file in first],
+        backup_check=backup.to_check(services, group, [name for name in paths if paths[name] != in_use.get(name)]),
         last_files=last,
         environment_files=environment_files,
         outdated=dict(composed.get("outdated", {})),

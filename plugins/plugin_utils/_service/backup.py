@@ -43,6 +43,29 @@ def file_of(service: Service, group: str) -> dict[str, t.Any] | None:
     return {"name": f"{group}/{service.name}-backup", "content": json.dumps(content, sort_keys=True), "mode": "0400"}
 
 
+def to_check(services: t.Iterable[Service], group: str, changed: t.Collection[str]) -> str:
+    """The input of C(fleetctl volumes check), which holds passwords: JSON with an object for each replica.
+
+    :arg changed: names of files with a new content; "" is returned when the settings of no backup are among them
+    """
+    replicas = []
+    for service in services:
+        file, limits = file_of(service, group), service.constraints
+        if not file or file["name"] not in changed:
+            continue
+        count = 1 if service.alone or service.replicas is None else service.replicas
+        replicas += [
+            {
+                "unit": service.unit(str(number)),
+                "container": service.container.replace("%i", str(number)),
+                "settings": json.loads(file["content"]),
+                "anywhere": not (limits.metadata or limits.machine_id or limits.machine_of),
+            }
+            for number in range(1, count + 1)
+        ]
+    return json.dumps(replicas) if replicas else ""
+
+
 def sidekicks(service: Service) -> dict[str, _proxy.Sections]:
     """What saves the volumes of each replica, and its timer, by names with C(%i) for its number."""
     if not service.backup:
@@ -95,8 +118,8 @@ def problems(service: Service) -> list[str]:
         sentences.append(
             f'backup.times is "{backup.times}": give a calendar event of systemd, such as hourly or *-*-* 03:30:00'
         )
-    if backup.keep < 1:
-        sentences.append(f"backup.keep is {backup.keep}: give 1 or more")
+    if backup.keep < 0:
+        sentences.append(f"backup.keep is {backup.keep}: give 1 or more, or 0 to keep all backups")
     folders = [volume.partition(":")[2].rstrip("/") for volume in service.data_volumes]
     for folder, copy in backup.copies.items():
         if folder not in folders:

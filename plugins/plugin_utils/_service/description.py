@@ -323,10 +323,8 @@ def render(service: Service, group: str) -> str:
     alone = _turns.held_by(command) or service.constraints.single
     # restores what is missing, or asked for by hand
     prepares = [("ExecStartPre", volumes_command("prepare", service))] if service.backup else []
-    # saves what another machine will need, when the container has stopped
-    leaves = (
-        [("ExecStop", f"-{volumes_command('leave', service)}")] if service.backup and service.backup.restore else []
-    )
+    # The final backup, for the next machine. Unlike ExecStop, this also runs for a container that never became healthy.
+    leaves = [("ExecStopPost", volumes_command("leave", service))] if service.backup and service.backup.restore else []
     update = ("ExecReload", f"{PROGRAM} --update {'instead' if alone else 'beside'} {grace}")
     kind = [
         # a job has no time by which it must have ended
@@ -349,9 +347,11 @@ def render(service: Service, group: str) -> str:
                 *prepares,
                 ("ExecStart", command),
                 *([] if service.ends else [update]),
+                # "-": the container may have ended by itself
                 ("ExecStop", f"-/usr/bin/docker stop --time={grace} {container}"),
-                *leaves,
+                # "-": the next start removes what is left, and the final backup refuses a container that still runs
                 ("ExecStopPost", f"-{PROGRAM} --remove {container}"),
+                *leaves,
                 *_life(service),
                 ("TimeoutStopSec", str(grace + (LEAVING if leaves else 20))),
             ],

@@ -183,7 +183,7 @@ argument_specs:
               instead of the folder. Databases need this, because their files change during a backup.
             type: dict
           keep:
-            description: How many backups to keep.
+            description: How many backups to keep. V(0) removes none, as an append-only target requires.
             type: int
             default: 7
           restore:

@@ -18,6 +18,7 @@
     argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'images.sh'), 'sh'] + __service_compose.unknown }}"
   register: __service_images
   changed_when: false
+  # the next task fails with a clearer message
   failed_when: false
   check_mode: false
   run_once: true

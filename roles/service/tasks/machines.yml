@@ -5,4 +5,5 @@
   register: __service_machine
   changed_when: false
   check_mode: false
+  # the plan refuses a service whose data may be on a host that did not answer
   ignore_unreachable: true

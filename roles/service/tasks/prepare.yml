@@ -34,3 +34,7 @@
   vars:
     __service_asked: true
   when: __service_files.files | default([]) != __service_plan.paths
+
+- name: prepare | Check new settings of backups
+  ansible.builtin.include_tasks: backups.yml
+  when: __service_plan.backup_check | length > 0

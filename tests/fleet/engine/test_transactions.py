@@ -15,7 +15,7 @@ from support.etcd import EtcdProcess, etcd_or_skip
 
 from flotilla_fleet.api.handlers import BODY_MAX
 from flotilla_fleet.engine.image import Image
-from flotilla_fleet.engine.scheduler import Change
+from flotilla_fleet.engine.snapshot import Change
 from flotilla_fleet.engine.transactions import Write, batches, writes_of
 from flotilla_fleet.etcd import MAX_TXN_BYTES, MAX_TXN_OPS, op_put
 from flotilla_fleet.keys import Keys

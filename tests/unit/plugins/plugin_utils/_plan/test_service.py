@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import json
 import typing as t
 from pathlib import Path
 
@@ -42,6 +43,16 @@ def test_machines_are_asked_only_for_what_comes_for_the_first_time() -> None:
     assert (first.look, first.prepare, first.finish) == (True, True, False)
     again = planned([WEB], stored=stored(first))
     assert (again.look, again.prepare, again.back) == (False, False, [])
+
+
+def test_only_new_settings_of_backups_are_checked_against_their_repositories() -> None:
+    db = {**DB, "replicas": 2, "backup": {"target": "rest:http://192.0.2.1/", "password": "correct horse"}}
+    old, new = ([{"name": "shop/db-backup", "path": f"/run/fleet/files/shop/db-backup@{n * 16}"}] for n in "01")
+    units = stored(planned([db], files=old))
+    assert planned([db], stored=units, files=old).backup_check == ""
+    checked = json.loads(planned([db], stored=units, files=new).backup_check)
+    assert [(one["unit"], one["container"]) for one in checked] == [("db@1.service", "db-1"), ("db@2.service", "db-2")]
+    assert checked[0]["settings"]["environment"]["RESTIC_PASSWORD"] == "correct horse"
 
 
 def test_containers_of_others_are_in_the_way_by_name_or_volume() -> None:

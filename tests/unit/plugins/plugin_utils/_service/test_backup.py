@@ -52,7 +52,7 @@ def test_a_replica_stays_with_its_data_unless_it_restores_them() -> None:
     assert stays["X-Fleet", "Sticky"] == ["true"]
     assert stays["Service", "ExecStop"] == ["-/usr/bin/docker stop --time=10 db-%i"]
     assert ("X-Fleet", "Sticky") not in moves
-    assert moves["Service", "ExecStop"][1] == "-/usr/local/bin/fleetctl volumes leave db@%i.service db-%i db:/data"
+    assert moves["Service", "ExecStopPost"][1] == "/usr/local/bin/fleetctl volumes leave db@%i.service db-%i db:/data"
     # so that turning it on later starts no container anew
     assert stays["Service", "ExecStartPre"] == moves["Service", "ExecStartPre"]
     own_will = units(constraints={"sticky": False})["db@1.service"]
@@ -97,7 +97,7 @@ def test_the_password_is_in_no_unit_and_another_one_restarts_nothing() -> None:
             {"constraints": {"sticky": True}, "backup": {**BACKUP, "restore": True}},
             "are mutually exclusive: with the first",
         ),
-        ({"backup": {**BACKUP, "keep": 0}}, "backup.keep is 0: give 1 or more"),
+        ({"backup": {**BACKUP, "keep": -1}}, "backup.keep is -1: give 1 or more"),
         ({"backup": {**BACKUP, "times": "at noon;"}}, 'backup.times is "at noon;": give a calendar event'),
         (
             {"backup": {**BACKUP, "copies": {"/x": "/data/x"}}},
