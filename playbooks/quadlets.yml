@@ -38,6 +38,7 @@
             src: "{{ source }}/{{ item }}"
             dest: "{{ folder }}{{ item }}"
             mode: "0600"
+          # grep fails when no file is encrypted
           loop: "{{ query('ansible.builtin.lines', 'cd ' ~ source | quote ~ ' && grep -Rl ^.ANSIBLE_VAULT . || :') }}"
           changed_when: false
           diff: false

@@ -63,8 +63,10 @@
               unit=${path##*/}
               echo "stopping $unit"
               systemctl stop "$unit" || if systemctl is-active --quiet "$unit"; then exit 1; fi
+              # it may never have been enabled
               systemctl disable --runtime --quiet "$unit" || true
               rm -f "$path" "/run/systemd/system/$unit"
+              # systemd may have forgotten the unit already
               systemctl reset-failed "$unit" 2>/dev/null || true
           done
           systemctl daemon-reload

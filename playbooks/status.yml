@@ -31,7 +31,7 @@
         certificates: "{{ __status_host.etcd.certificates }}"
         limits: {}
       register: __status_member
-      failed_when: false
+      failed_when: false # what is wrong is part of the report
       when: inventory_hostname not in __status_fleet
 
     - name: Check docker's firewall rules
@@ -39,7 +39,7 @@
         argv: "{{ __status_host.docker.rules_check.argv }}"
       register: __status_rules
       changed_when: false
-      failed_when: false
+      failed_when: false # what is wrong is part of the report
       check_mode: false
       when:
         - inventory_hostname in __status_fleet
@@ -53,7 +53,7 @@
           - cat /proc/uptime; systemctl show --property=Id,NRestarts,ExecMainStartTimestampMonotonic '*.service'
       register: __status_restarts
       changed_when: false
-      failed_when: false
+      failed_when: false # the rest of the report is still of use
       check_mode: false
 
     - name: Query etcd

@@ -180,6 +180,7 @@ class Executor:
         is_long = request.what in ("journal", "usage")
         waits = request.follow or request.what == "usage"
         limit = self._followed if request.follow else self._asked
+        # the client that gets no last piece reports that
         with suppress(e.EtcdError):
             count = size = 0
             if request.follow or request.what == "restart":
@@ -235,6 +236,7 @@ async def run(request: Request, service: str = "") -> AsyncGenerator[Answer, Non
         yield Answer(decoder.decode(b"", final=True), await process.wait())
     finally:
         if process.returncode is None:
+            # it may have ended just now
             with suppress(ProcessLookupError):
                 process.kill()
             while await process.stdout.read(CHUNK):  # asyncio waits for ever for a process whose output nobody reads
@@ -262,6 +264,7 @@ async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request)
     finally:
         keeper.cancel()
         await asyncio.gather(keeper, return_exceptions=True)
+        # the lease expires by itself
         with suppress(e.EtcdError):
             await client.lease_revoke(lease.id)
 

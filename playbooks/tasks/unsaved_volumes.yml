@@ -4,6 +4,7 @@
     argv: [fleetctl, volumes, unsaved]
   register: __unsaved
   changed_when: false
+  # the last task warns of a failure; no volume is removed either way
   failed_when: false
   check_mode: false
 

@@ -298,6 +298,7 @@ def read_data(data_dir: str, bootstrap_file: str | None) -> dict[str, t.Any]:
     """Return what the host has of a member."""
     bootstrap = ""
     if bootstrap_file:
+        # the file exists only until the member has joined
         with suppress(FileNotFoundError), open(bootstrap_file, encoding="utf-8") as handle:
             bootstrap = parse_bootstrap(handle.read())
     disk = _limits.read_disk(data_dir)

@@ -178,6 +178,7 @@ def _typed(name: str, option: Values, given: t.Any) -> t.Any:
 
 def _number(name: str, kind: str, given: t.Any) -> float:
     """In quotes, or from a template, a number is a text."""
+    # what is no number is refused below
     with contextlib.suppress(TypeError, ValueError, OverflowError):
         number = float(given)
         if not isinstance(given, bool) and math.isfinite(number) and (kind == "float" or number.is_integer()):

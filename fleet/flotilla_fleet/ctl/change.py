@@ -312,6 +312,7 @@ def _wait(session: Session, goals: list[Goal]) -> list[Outcome]:
 
 def _tell_last_words(session: Session, name: str) -> None:
     """Show why a unit has failed, if its machine can be asked."""
+    # the failure itself has been reported, with or without the journal
     with contextlib.suppress(CtlError):
         answer = session.client.ask("journal", name, "", session.client.timeout, lines="10", output="cat")
         for line in answer.text.splitlines() if answer else ():

@@ -97,6 +97,7 @@ class Upstream:
         with contextlib.closing(connection):
             if response.status != 200:
                 text = ""
+                # an answer that is no JSON gets the general message below
                 with contextlib.suppress(ValueError):
                     text = error_message(json.loads(response.read()))
                 raise CtlError(text or "this fleetd is too old for the page: run site.yml, which upgrades it")
@@ -163,6 +164,7 @@ class Handler(BaseHTTPRequestHandler):
         query = parse_qs(urlsplit(self.path).query)
         timeout = STREAM_TIMEOUT if "/records" in self.path else ASK_TIMEOUT if self.command == "GET" else None
         connection, response = self.server.upstream.request(self.command, self.path, timeout)
+        # the browser sees the answer break off, and connects again
         with contextlib.closing(connection), contextlib.suppress(WireError):
             told = {name: response.headers.get(name.lower(), "") for name in ("Content-Type", "X-Exit-Status")}
             self._head(response.status, told)
@@ -175,6 +177,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def _watch_browser(self, connection: Connection) -> None:
         """End the request to fleetd when the browser is gone: a quiet journal would be followed for ever."""
+        # a connection that fails is a browser that has gone
         with contextlib.suppress(OSError):
             self.connection.recv(1)
         connection.interrupt()

@@ -50,6 +50,7 @@ def parse_wanted(params: t.Mapping[str, t.Any]) -> Wanted:
     """
     number = 0
     if params["id"] is not None:
+        # a text that is no number is refused below
         with suppress(ValueError):
             number = int(params["id"], 16)
         if not 0 < number < 1 << 64:

@@ -87,6 +87,7 @@ def choose(client: EtcdClusterClient, open_member: OpenMember) -> tuple[tuple[st
         # without a majority nobody gives the list, and a member's own data are all the more worth saving
         left = []
         for endpoint in client.endpoints:
+            # another member may answer; it is an error below when none does
             with suppress(ClusterError):
                 left.append(client.status(endpoint))
         if not left:
@@ -246,7 +247,8 @@ def restore(wanted: Restore, snapshot: Snapshot, run: RunCommand) -> str:
     target = os.path.join(wanted.data_dir, ".restore")
     try:
         owner = os.stat(wanted.data_dir)
-        shutil.rmtree(target, ignore_errors=True)
+        if os.path.lexists(target):  # from a restore that was interrupted
+            shutil.rmtree(target)
         arguments, warning = command(wanted, snapshot, run, target)
         code, out, errors = run(arguments)
         if code != 0:
@@ -258,7 +260,7 @@ def restore(wanted: Restore, snapshot: Snapshot, run: RunCommand) -> str:
             for path in [folder, *(os.path.join(folder, name) for name in names)]:
                 os.chown(path, owner.st_uid, owner.st_gid)
         os.rename(os.path.join(target, "member"), os.path.join(wanted.data_dir, "member"))
-        shutil.rmtree(target, ignore_errors=True)
+        shutil.rmtree(target)
     except OSError as error:
         raise ClusterError(
             f"{wanted.data_dir} cannot be made: {os.strerror(error.errno or 0).lower()}; run as root, with the"

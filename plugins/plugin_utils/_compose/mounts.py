@@ -126,6 +126,7 @@ def _absolute(mount: Model, place: str, project: Project, mounts: Mounts, report
     if source.startswith(f"{project.folder}/"):
         # As with ${PWD}. Only a file that is read is safe to bring: a machine may have data at such a path.
         if read_only and os.path.isfile(source):
+            # a file that cannot be brought is reported below
             with contextlib.suppress(UnfitError):
                 mounts.files += _brought(source, target)
                 return

@@ -102,6 +102,7 @@ def _source(paths: t.Iterable[str], folder: str, controller: Controller) -> Sour
     """The files as they are written; docker compose tells of those that cannot be read."""
 
     def text_of(path: str) -> str:
+        # docker compose reads the file next, and reports what is wrong with it
         with contextlib.suppress(OSError, ValueError):
             return controller.text(path)
         return ""

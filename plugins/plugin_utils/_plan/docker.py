@@ -323,6 +323,7 @@ class Machine:
         return {"path": LISTEN, "content": f"{WRITTEN}[Socket]\nListenStream={self.asked.listen}\nFreeBind=yes\n"}
 
     def _live_restore_files(self) -> list[File]:
+        # "-": docker has to stop even if this script fails
         drop_in = f"{WRITTEN}[Service]\nExecStop=-{LIBRARY}/docker-live-restore\n"
         return [
             self._script("docker-live-restore"),
@@ -386,6 +387,7 @@ class Machine:
         program = "#!/usr/bin/python3 -IS\n" + self._render("container.py")
         drop_in = (
             f"{WRITTEN}[Unit]\n# However often it dies, it is needed.\nStartLimitIntervalSec=0\n\n[Service]\n"
+            # "-": a container that cannot be removed must not keep docker from starting
             f"ExecStartPost=-{LIBRARY}/docker-leftovers\n"
         )
         parts = ("container_run.py", "container_update.py")

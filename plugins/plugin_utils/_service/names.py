@@ -171,6 +171,7 @@ def sections(services: t.Sequence[Service], group: str, known: t.Mapping[str, st
         ("ExecStartPre", f"/usr/sbin/ip route replace unreachable {block}.0/24"),
         ("ExecStartPre", f"/usr/sbin/ip route replace local {block}.0/24 dev lo"),
         ("ExecStartPre", f'/usr/sbin/nft "add table {table}; delete table {table}; {rules}"'),
+        # "-": a start that failed may not have added them
         ("ExecStopPost", f'-/usr/sbin/nft "delete table {table}"'),
         ("ExecStopPost", f"-/usr/sbin/ip route delete local {block}.0/24 dev lo"),
     ]

@@ -273,6 +273,7 @@ def sections(proxy: Proxy, group: str) -> dict[str, Sections]:
             ("RuntimeDirectoryMode", "0750"),
             # its last configuration outlives a restart that etcd is not there for
             ("RuntimeDirectoryPreserve", "yes"),
+            # "-": without etcd it starts with its last configuration
             ("ExecStartPre", f"-{render}"),
             ("ExecReload", f"/bin/sh -c '[ {file} -nt {UNITS}/{unit} ] || {{ {renew}; }}'"),
             ("ExecReload", f"{CHECK} {file}"),

@@ -128,6 +128,7 @@ class Podman:
     def inspect(self, name: str) -> bytes:
         import subprocess
 
+        # the exit status is judged below
         done = subprocess.run(["docker", "inspect", "--type=container", name], capture_output=True, check=False)
         if done.returncode and b"no such" not in done.stderr.lower():
             raise Away(done.stderr.decode(errors="replace").strip())
@@ -137,6 +138,7 @@ class Podman:
         import subprocess
 
         command = ["docker", "logs", "--follow", f"--since={int(since)}", name]
+        # without its log, the container is only waited for; the caller inspects how it ended
         if subprocess.run(command, check=False).returncode:
             subprocess.run(["docker", "wait", name], stdout=subprocess.DEVNULL, check=False)
 
@@ -146,7 +148,7 @@ def write(stream: int, data: bytes) -> None:
     try:
         while data:
             data = data[os.write(stream, data) :]
-    except OSError:
+    except OSError:  # only lines of the log are lost
         pass
 
 
@@ -455,7 +457,7 @@ def remove_old_images() -> None:
     try:
         if time.time() - os.stat(path).st_mtime < 86400:
             return
-    except FileNotFoundError:
+    except FileNotFoundError:  # the first time since the machine booted
         pass
     os.close(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600))
     os.utime(path)
@@ -523,7 +525,7 @@ class Failures:
             with open(self._path, errors="surrogateescape") as file:
                 count, _newline, text = file.read().partition("\n")
             os.unlink(self._path)
-        except FileNotFoundError:
+        except FileNotFoundError:  # it has not failed before
             pass
         else:
             if text == self._text:

@@ -7,6 +7,7 @@
 - name: backup | Find reachable hosts
   ansible.builtin.ping:
   register: __etcd_reached
+  # any host that answers can save the snapshot; the next task fails if none does
   ignore_unreachable: true
   any_errors_fatal: false
 

@@ -5,6 +5,7 @@
   delegate_to: "{{ __etcd_removed }}"
   register: __etcd_reached
   run_once: true
+  # a host that is gone has nothing to stop; the next task warns of it
   ignore_unreachable: true
   any_errors_fatal: false
 
