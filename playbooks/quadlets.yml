@@ -48,6 +48,11 @@
             argv: "{{ __quadlets_plan.command + [folder] }}"
           register: result
           changed_when: result.stdout | length > 0
+
+        - name: Show the warnings of fleetctl
+          ansible.builtin.debug:
+            msg: "{{ result.stderr_lines }}"
+          when: result.stderr_lines | length > 0
       always:
         - name: Remove the folder from the machine
           ansible.builtin.file:

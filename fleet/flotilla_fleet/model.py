@@ -17,8 +17,9 @@ from functools import cached_property, lru_cache
 from typing import Any, Literal
 
 from .unit.file import Requirements, requirements, serialize, unit_hash
+from .unit.name import is_part, is_quadlet
 from .unit.option import UnitOption
-from .unit.quadlet import dependencies, own_options
+from .unit.quadlet import dependencies, implied_by, own_options, references
 
 JobState = Literal["inactive", "loaded", "launched"]
 
@@ -65,7 +66,9 @@ class Unit:
     @cached_property
     def dependencies(self) -> set[str]:
         """The units that it has an order with, needs or starts, as its file calls them."""
-        return dependencies(self.name, self.options)
+        named = (*references(self.name, self.options), *implied_by(self.name, self.options))
+        joined = [name for name in named if not is_part(name)] if is_quadlet(self.name) else []
+        return dependencies(self.name, self.options).union(joined)
 
     @property
     def is_global(self) -> bool:
@@ -115,7 +118,8 @@ class Target:
     A reason beside a machine says what the unit waits for there. ``done`` is the revision of the unit that has run to
     completion (Type=oneshot), which is not run again; 0: none. ``leaves`` is the machine that was told to let go a unit
     that must not run twice (OnPartition=stop), until it has stopped it; ``data`` is where a unit that sticks keeps its
-    data, for when it comes again. The record outlives the unit for both.
+    data, for when it comes again. The record outlives the unit for both. ``volumes`` names those data of a Quadlet,
+    such as "volume db" and "path /srv/db", so that a unit of another name finds them.
     """
 
     machine: str = ""
@@ -127,6 +131,7 @@ class Target:
     """Why it is not on the machine any more that it was on before, or ""; decides nothing."""
     kept: int = 0
     """While the unit is kept from leaving because its data are not saved: the revision of its :class:`BackupState`."""
+    volumes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -294,6 +299,7 @@ def encode_target(target: Target, epoch: int = 0) -> str:
         kept=target.kept,
         leaves=target.leaves,
         moved=target.moved,
+        volumes=target.volumes,
     )
 
 
@@ -301,7 +307,10 @@ def decode_target(key: str, text: bytes | str) -> Target:
     record = _load(key, text)
     done = int(_number(key, record, "done"))
     texts = {name: _text(key, record, name) for name in ("machine", "reason", "leaves", "data", "moved")}
-    return Target(**texts, done=done, kept=int(_number(key, record, "kept")))
+    volumes = record.get("volumes", [])
+    if not isinstance(volumes, list) or not all(isinstance(text, str) for text in volumes):
+        raise RecordError(f"field volumes of etcd key {key} is not a list of strings")
+    return Target(**texts, done=done, volumes=tuple(volumes), kept=int(_number(key, record, "kept")))
 
 
 def encode_backup(state: BackupState) -> str:

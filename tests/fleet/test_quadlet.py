@@ -19,8 +19,8 @@ from flotilla_fleet.unit.file import parse_unit, serialize
 from flotilla_fleet.unit.name import UNIT_TYPES, is_part, validate_unit_name
 from flotilla_fleet.unit.quadlet import (
     Options,
-    container_of,
     own_options,
+    podman_name,
     quadlet_options,
     references,
     refusals,
@@ -154,7 +154,7 @@ def test_no_section_becomes_a_file_elsewhere() -> None:
     ],
 )
 def test_what_podman_calls_the_container(name: str, text: str, container: str) -> None:
-    assert container_of(name, options(text)) == container
+    assert podman_name(name, options(text)) == container
 
 
 def test_an_empty_part_has_content() -> None:

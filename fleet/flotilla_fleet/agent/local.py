@@ -18,7 +18,7 @@ from ..state_files import StateFiles
 from ..unit.file import UnitFileError, parse_unit, requirements, unit_hash
 from ..unit.name import UnitNameError, is_part, is_quadlet, is_template, validate_unit_name
 from ..unit.option import UnitOption
-from ..unit.quadlet import own_options, service_of, triggered
+from ..unit.quadlet import implied_by, own_options, service_of, triggered
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +67,13 @@ def _restarts(option: UnitOption) -> bool:
 def way_to(new: Iterable[UnitOption], old: Iterable[UnitOption]) -> Way:
     """How a unit that runs with ``old`` comes to run with ``new``."""
     new, old = tuple(new), tuple(old)
-    if [*filter(_restarts, old)] == [*filter(_restarts, new)]:
+    # a Quadlet that only makes what the unit names may come and go: what runs has that already
+    implied = {*implied_by("", new), *implied_by("", old)}
+
+    def deciding(options: Iterable[UnitOption]) -> list[UnitOption]:
+        return [one for one in options if _restarts(one) and one.section.rpartition(":")[0] not in implied]
+
+    if deciding(old) == deciding(new):
         return Way.REWRITE
     return Way.RELOAD if requirements("", new).update_by == "reload" else Way.RESTART
 

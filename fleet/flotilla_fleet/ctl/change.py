@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import glob
 import os
@@ -37,22 +36,21 @@ from ..unit.option import UnitOption
 from ..unit.progress import DONE, ENDED, FAILED, Goal
 from ..unit.quadlet import (
     dependencies,
-    local_files,
+    implied_by,
     quadlet_options,
     references,
     service_of,
     triggered,
-    with_files,
-    with_parts,
 )
-from ..unit.records import FILE_MAX, FILES, Unit
+from ..unit.records import Unit
+from ..unit.resources import bundle, collision, providers_of, quadlet_warnings, usage_of
 from .errors import CtlError, UsageError
+from .quadlet_files import upload
 from .session import Session, err, mangle, out
 from .wait import SOMEWHERE, Outcome, Waiter, judge, read
 
 LEVELS = ("inactive", "loaded", "launched")
 _FILE_MAX = 1024 * 1024  # bytes; the server takes no more
-_ALONE = ("ContainerName", "PodName", "PublishPort", "Volume")  # of which two Quadlets cannot have the same
 
 
 # -- where units come from -----------------------------------------------------
@@ -189,25 +187,12 @@ class _Files:
 
 
 def _bring_files(session: Session, files: _Files, options: list[UnitOption] | None) -> list[UnitOption] | None:
-    """The options with the cluster's paths of files that lie beside a Quadlet; the cluster gets those."""
+    """The options of a unit file as the cluster stores them; the cluster gets the files that a Quadlet names."""
     if options is None:
         return None
     # a part, such as a volume, stays: it is nothing that runs, and another content restarts all that name it
     options = options if is_part(files.name) else [*options, *_mark(session)]
-    if not is_quadlet(files.name):
-        return options
-    paths = {}
-    for file in local_files(options):
-        try:
-            with open(files.path(file), "rb") as opened:
-                content = base64.b64encode(opened.read(FILE_MAX + 1)).decode()
-        except OSError as exc:
-            told = f"Error creating units: {files.name} needs {files.path(file)}: {exc.strerror}"
-            raise CtlError(f"{told}. Single files come along; name others by a path that machines have") from None
-        name = f"{prefix_of(files.name)}/{os.path.basename(file)}"
-        stored = session.client.put_file({"name": name, "content": content, "mode": "0444", "versioned": True})
-        paths[file] = f"{FILES}/{stored['name']}"
-    return with_files(options, paths)
+    return upload(session.client, files.name, files.folder, options)
 
 
 def _mark(session: Session) -> list[UnitOption]:
@@ -241,7 +226,10 @@ def _content_for(session: Session, files: _Files, templates: dict[str, Unit | No
         if name not in templates:
             templates[name] = session.client.unit(name)
         template = templates[name]
-        options = template.options if template is not None else _bring_files(session, files, files.template())
+        if template is None:
+            options = _bring_files(session, files, files.template())
+        else:  # its files whose paths depend on the instance
+            options = upload(session.client, files.name, files.folder, template.options)
     if options is None:
         raise CtlError(f"Error creating units: unable to find Unit({files.name}) in Registry or on filesystem")
     return options
@@ -250,6 +238,8 @@ def _content_for(session: Session, files: _Files, templates: dict[str, Unit | No
 def _warn_of_requirements(name: str, options: Sequence[UnitOption]) -> None:
     for other in () if is_quadlet(name) else sorted(filter(is_quadlet, dependencies(name, options))):
         err(f"WARNING: Unit {name}: systemd ignores the dependency on {other}: write {service_of(other)}")
+    for text in quadlet_warnings(name, options):
+        err(f"WARNING: Unit {name}: {text}")
     needs = requirements(name, options)
     for key in needs.unknown:
         err(f'WARNING: Unit {name}: unrecognized requirement in [X-Fleet] section: "{key}"')
@@ -367,7 +357,8 @@ def _digests(session: Session, plans: Sequence[Plan]) -> dict[str, str]:
     contents = {unit.name: unit.options for unit in session.client.units()}
     contents.update((plan.name, tuple(plan.options)) for plan in plans)
     quadlets = (plan.name for plan in plans if is_quadlet(plan.name))
-    return {name: digest_of(serialize(with_parts(name, contents[name], contents.get)[0])) for name in quadlets}
+    providers = providers_of(contents)
+    return {name: digest_of(serialize(bundle(name, contents, providers)[0])) for name in quadlets}
 
 
 def _raise_to(session: Session, arguments: list[str], level: str, verb: str) -> int:
@@ -433,10 +424,13 @@ def _gone(session: Session, arguments: list[str]) -> list[Unit]:
     return [unit for unit in brought if kept.isdisjoint((unit.name, template_of(unit.name)))]
 
 
-def _make_way(session: Session, arguments: list[str], plans: Iterable[Plan]) -> None:
+def _make_way(session: Session, arguments: list[str], plans: Sequence[Plan]) -> None:
     """Before new units come, destroy what goes and has a port, a name or a volume that they need for themselves."""
-    needed = {option for plan in plans if plan.stored is None for option in plan.options if option.name in _ALONE}
-    names = [unit.name for unit in _gone(session, arguments) if needed.intersection(unit.options)] if needed else []
+    new = [usage_of(one.name, tuple(one.options)) for one in plans if one.write is not None and is_quadlet(one.name)]
+    gone = {unit.name: usage_of(unit.name, unit.options) for unit in _gone(session, arguments)} if new else {}
+    claims = tuple(claim for usage in new for claim in usage.claims)
+    data = {one for plan in plans if plan.stored is None for one in usage_of(plan.name, tuple(plan.options)).data}
+    names = [name for name, usage in gone.items() if collision(claims, usage.claims) or data & usage.data]
     if names:
         destroy(session, names)
         Waiter(session.client, 0, lambda _name, _unit: None, err).wait([Goal(name, "inactive") for name in names])
@@ -518,9 +512,10 @@ def _without_needed(session: Session, names: list[str], arguments: list[str]) ->
     stored = {unit.name: unit.options for unit in session.client.units()} if spare else {}
     users = [name for name in stored if is_quadlet(name) and _runs(name) and name not in names]
     named: dict[str, str] = {}
+    providers = providers_of(stored)
     # a part may be named by one that is not of the folder
     for user in users:
-        for name in references(user, stored[user]):
+        for name in (*references(user, stored[user]), *implied_by(user, bundle(user, stored, providers)[0])):
             for part in (name, template_of(name)):
                 if is_part(part) and part in stored and part not in named:
                     named[part] = user

@@ -19,7 +19,7 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from ..unit.name import ALL_TYPES, REMOVED_TYPES, expand, is_template
-from ..unit.quadlet import container_of, service_of
+from ..unit.quadlet import podman_name, service_of
 from ..unit.records import Machine, Unit
 from .client import ASK_TIMEOUT, Answer
 from .errors import CtlError, UsageError
@@ -286,7 +286,7 @@ exit 1
 def container_name(unit: Unit) -> str:
     """What the unit calls its container on the command line that runs it; "" when it does not say."""
     if unit.name.endswith(".container"):
-        return container_of(unit.name, unit.options)
+        return podman_name(unit.name, unit.options)
     commands = (option.value for option in unit.options if option.name == "ExecStart")
     names = [match[1] for match in map(_NAME.search, commands) if match]
     return expand(names[-1], unit.name) if names else ""

@@ -16,6 +16,7 @@ from ..unit.file import Requirements
 from ..unit.glob import glob_match
 from ..unit.name import instance_of, template_of
 from ..unit.records import BUILT, NO_IMAGE
+from ..unit.resources import collision
 
 
 def group_of(name: str) -> str:
@@ -125,6 +126,10 @@ class Host:
         if needs.conflicts:
             for other in self.holds:
                 if other != name and any(glob_match(pattern, other) for pattern in needs.conflicts):
+                    return other
+        if needs.claims:
+            for other, theirs in self.holds.items():
+                if other != name and collision(needs.claims, theirs.claims):
                     return other
         if self.choosy:
             for other, theirs in self.holds.items():

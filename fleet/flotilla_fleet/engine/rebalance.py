@@ -26,7 +26,7 @@ def rebalance(snapshot: Snapshot, most: int) -> tuple[Move, ...]:
     """At most ``most`` moves that even out the number of units on machines, each to a machine where the unit fits.
 
     A unit takes with it what follows it. A move is worth its stop only when the machines differ by more units than go.
-    Units that stick, that follow others, and one-shot units that ran are left where they are.
+    Units that stick, that have data, that follow others, and one-shot units that ran are left where they are.
     """
     planner = Planner(snapshot)
     planner.keep_what_may_stay()
@@ -72,7 +72,7 @@ def _with_followers(planner: Planner, host: Host, name: str) -> list[str]:
     units = [name]
     for leader in units:
         units += [other for other, needs in host.holds.items() if leader in needs.peers and other not in units]
-    return units if all(one in planner.placed for one in units) else []
+    return units if all(one in planner.placed and not host.holds[one].returns for one in units) else []
 
 
 def _fits(source: Host, target: Host, name: str) -> bool:

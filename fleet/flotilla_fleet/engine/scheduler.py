@@ -20,6 +20,7 @@ from ..model import INACTIVE, LAUNCHED, Assignment, Target, Unit, UnitState
 from ..unit.file import Requirements, requirements
 from ..unit.glob import glob_match
 from ..unit.records import HAS_RUN, KEPT
+from ..unit.resources import collision
 from . import unsaved
 from .host import Host, counted, group_of, images_of
 from .quadlets import resolve
@@ -30,9 +31,11 @@ class Planner:
     """State of one run of :func:`plan`; thrown away after it."""
 
     def __init__(self, snapshot: Snapshot) -> None:
-        quadlets = resolve(snapshot.units, snapshot.targets, snapshot.machines)
+        quadlets = resolve(snapshot.units, snapshot.targets, snapshot.machines, snapshot.assigns)
         self.snap = replace(snapshot, units=quadlets.units)
         self.incomplete, self.grouped = quadlets.incomplete, quadlets.grouped
+        self.followers = quadlets.followers
+        self.volumes, self.adopted, self.yielding = quadlets.volumes, quadlets.adopted, quadlets.yielding
         self.hosts = {machine_id: Host(machine) for machine_id, machine in snapshot.machines.items()}
         self.placed: dict[str, str] = {}
         self.fixed: dict[str, str] = {}
@@ -58,7 +61,7 @@ class Planner:
     def run(self) -> tuple[Change, ...]:
         singles = self.keep_what_may_stay()
         self.spread_globals()
-        self._drop_unfit(lambda: sorted(self.placed))
+        self._drop_unfit(lambda: sorted(self.placed, key=lambda name: (name not in self.yielding, name)))
         self._move_on_request()
         self._place(singles)
         self.reasons.update((name, HAS_RUN) for name in self.done)
@@ -170,8 +173,12 @@ class Planner:
         self.reasons[name] = reason
 
     def spread_globals(self) -> None:
-        """A global unit goes to each machine that fits and has nothing in conflict with it, in order of names."""
-        for name in sorted(self.snap.units):
+        """A global unit goes to each machine that fits and has nothing in conflict with it, in order of names.
+
+        A new Quadlet comes last, so that it takes no port from one that runs.
+        """
+        units = self.snap.units
+        for name in sorted(units, key=lambda name: (name not in self.held and bool(units[name].needs.claims), name)):
             unit = self.snap.units[name]
             if unit.desired == INACTIVE or not unit.is_global or name in self.snap.frozen:
                 continue
@@ -211,7 +218,8 @@ class Planner:
                 return f"does not run {peer}"
         other = host.conflict(name, needs)
         if other:
-            return f"runs {other}, which conflicts"
+            claim = collision(needs.claims, host.holds[other].claims)
+            return f"runs {other}, which conflicts{f' over {claim}' if claim else ''}"
         other = self._replacer(name, needs, host)
         return f"runs {other}, which replaces it" if other else ""
 
@@ -283,6 +291,8 @@ class Planner:
             host = self.hosts[machine_id]
             if self.refusal(name, unit.needs, host) or host.no_room(name, unit.needs):
                 continue
+            if not home and self._refuses_follower(name, host):
+                continue
             if lost and self.snap.takeover_limit and len(host.holds) >= self.snap.takeover_limit:
                 limited = True
                 continue
@@ -300,10 +310,18 @@ class Planner:
         self.reasons[name] = self._why_nowhere(name, unit.needs)
         return False
 
+    def _refuses_follower(self, name: str, host: Host) -> str:
+        """Why a Quadlet that has to go with this one could not run on the host, or ""."""
+        for follower in self.followers.get(name, ()):
+            if other := host.conflict(follower, self.snap.units[follower].needs):
+                return f"runs {other}, which conflicts with {follower}"
+        return ""
+
     def _home(self, unit: Unit) -> tuple[str, str]:
         """The machine that has data of a unit which comes, and why it waits for it; "" for none.
 
-        One that does not stick goes elsewhere instead, and so does one that asks for other machines by now.
+        One that does not stick goes elsewhere instead, and so does one that asks for other machines by now. A Quadlet
+        with data leaves them only when their machine is lost or drained.
         """
         needs = unit.needs
         home = self.snap.targets.get(unit.name, Target()).data or needs.data_on
@@ -315,6 +333,8 @@ class Planner:
             if host.mismatch(needs) or any(peer not in host.holds for peer in needs.peers):
                 return "", ""
             why = self.refusal(unit.name, needs, host) or host.no_room(unit.name, needs)
+            if why and needs.returns and not needs.sticky:
+                return home, f"has its data on machine {home}, which {why}"
         if why and not needs.sticky:
             return "", ""
         return home, why and self._sticks(home, why)
@@ -372,6 +392,7 @@ class Planner:
         refusals = {
             machine_id: self.refusal(name, needs, host)
             or host.no_room(name, needs)
+            or self._refuses_follower(name, host)
             or "fits only when others have moved"
             for machine_id, host in self.hosts.items()
         }
@@ -467,8 +488,12 @@ class Planner:
         globs = unit.needs.conflicts + unit.needs.replaces
         leaving = []
         for other in self.outgoing.get(machine_id, ()):
-            theirs = self.snap.units[other].needs.conflicts if other in self.snap.units else ()
-            if any(glob_match(glob, other) for glob in globs) or any(glob_match(glob, unit.name) for glob in theirs):
+            theirs = self.snap.units[other].needs if other in self.snap.units else Requirements()
+            if (
+                any(glob_match(glob, other) for glob in globs)
+                or any(glob_match(glob, unit.name) for glob in theirs.conflicts)
+                or (other != unit.name and collision(unit.needs.claims, theirs.claims))
+            ):
                 leaving.append(other)
         if leaving:
             self.reasons[unit.name] = f"waits until machine {machine_id} has stopped {min(leaving)}"
@@ -538,8 +563,11 @@ class Planner:
         """The target record to write, and whether to remove it."""
         known = self.snap.targets.get(name)
         data = known.data if known and name not in self.leaving else ""
+        volumes = self.volumes.get(name, known.volumes if known else ())
         if unit is None or unit.desired == INACTIVE:
-            new = Target(leaves=self._leaves(name), data=data)
+            new = Target(leaves=self._leaves(name))
+            if data and name not in self.adopted:
+                new = replace(new, data=data, volumes=volumes)
             is_needed = new != Target()
             return (new if is_needed and new != known else None), known is not None and not is_needed
         reason, done = self.reasons.get(name, ""), self.done.get(name, 0)
@@ -551,8 +579,10 @@ class Planner:
             return None, known is not None
         else:
             new = Target("", reason, done, self._leaves(name))
-        if unit.needs.sticky or unit.needs.returns:
-            new = replace(new, data=new.machine or data)
+        if name in self.incomplete:  # its machine keeps the content that it has
+            new = replace(new, data=data, volumes=known.volumes if known else ())
+        elif unit.needs.sticky or unit.needs.returns:
+            new = replace(new, data=new.machine or data, volumes=volumes)
         return (None if known == new else replace(new, moved=self._moved(name, known or Target()))), False
 
     def _moved(self, name: str, known: Target) -> str:

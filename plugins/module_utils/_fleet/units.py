@@ -46,6 +46,7 @@ from .._unit.progress import (
 )
 from .._unit.quadlet import quadlet_options
 from .._unit.records import NO_IMAGE, Machine, Unit, UnitState
+from .._unit.resources import quadlet_warnings
 from .client import FleetClient, describe, fleet_client, with_names
 
 if t.TYPE_CHECKING:
@@ -158,6 +159,7 @@ def doubts(wanted: t.Iterable[WantedUnit]) -> list[str]:
             f"unit {unit.name}: fleet ignores MachineMetadata {printable(text)!r}, which is not key=value"
             for text in needs.ignored
         ]
+        sentences += [f"unit {unit.name}: {text}" for text in quadlet_warnings(unit.name, unit.options or ())]
     return sentences
 
 

@@ -17,11 +17,14 @@ import hashlib
 import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import cast
+from typing import TYPE_CHECKING, cast
 
 from .glob import glob_match
 from .name import expand, quote
 from .option import UnitOption
+
+if TYPE_CHECKING:
+    from .resources import Claim
 
 LINE_MAX = 2048  # bytes with the newline, as upstream
 SECTION = "X-Fleet"
@@ -288,6 +291,7 @@ class Requirements:
     rolling: int = 0  # copies of the group that may be updated at one time, 0: all
     update_by: str = "restart"  # or "reload": the unit itself replaces what runs when it is told to reload
     podman: str = ""  # the oldest release of podman that knows all that a Quadlet asks for, "": none is needed
+    claims: tuple[Claim, ...] = ()  # ports and names of a Quadlet, which no other unit of its machine can have
     unknown: tuple[str, ...] = ()
     ignored: tuple[str, ...] = ()
 

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from .file import Requirements
-from .records import BUILT, HAS_RUN, Machine, Unit, UnitState
+from .records import BUILT, CANNOT, HAS_RUN, Machine, Unit, UnitState
 
 UP = "up"
 STARTING = "starting"
@@ -155,6 +155,8 @@ def _on_machine(goal: Goal, unit: Unit, state: UnitState | None) -> Progress:
     if state.error and not is_stop and (is_old or _standing(state) == REFUSED):
         done = "loaded" if goal.state == "loaded" else "started"
         return Progress(REFUSED, f"Unit {name} was not {done}: {state.error}")
+    if is_old and unit.reason.startswith((CANNOT, "needs ", "depends on ")):
+        return Progress(REFUSED, f"Unit {name} keeps its old content: it {unit.reason}")
     if is_old:
         return Progress(WAITING, f"unit {name} has its old content on its machine")
     if current != goal.state:

@@ -11,15 +11,22 @@ the standard library only.
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import lru_cache
 
 from .file import SECTION, serialize
-from .name import QUADLET_TYPES, expand, instance_of, is_instance, is_part, is_quadlet, is_template, template_of
+from .name import QUADLET_TYPES, instance_of, is_instance, is_part, is_quadlet, is_template, prefix_of, template_of
 from .option import UnitOption
+from .records import FILES
 
 Options = tuple[UnitOption, ...]
+
+MARKS = "X-Flotilla"
+"""The section of what fleet records about a unit; systemd and podman ignore it."""
+_IMPLIED = UnitOption(MARKS, "Implied", "true")
+"""In a Quadlet that comes with a unit which does not name its file, but what podman makes of it."""
 
 _NAME = rf"[\w:.@%\\-]+\.(?:{'|'.join(QUADLET_TYPES)})"
 _VALUES = {
@@ -55,12 +62,37 @@ def service_of(name: str, options: Iterable[UnitOption] = ()) -> str:
     return f"{stem}.service" if kind in ("container", "kube") else f"{stem}-{kind}.service"
 
 
-def container_of(name: str, options: Iterable[UnitOption]) -> str:
-    """What podman calls the container of ``web.container``."""
-    options = tuple(options)
-    named = [option.value for option in options if option.name == "ContainerName"]
-    stem = service_of(name, options).removesuffix(".service")
-    return expand(named[-1], name) if named else f"systemd-{stem.replace('@', '_')}"
+def values_of(options: Iterable[UnitOption], section: str, key: str) -> list[str]:
+    """The values of a key in their order, with continued lines joined. An empty one clears those before it."""
+    values: list[str] = []
+    for option in options:
+        if option.name == key and option.section == section:
+            values = [*values, option.value.replace("\\\n", " ").strip()] if option.value else []
+    return values
+
+
+def expand_specifiers(text: str, name: str, options: Iterable[UnitOption] = ()) -> str:
+    """``text`` with the specifiers replaced that systemd takes from the name of the unit's service.
+
+    These are ``%n %N %p %P %i %I %j %J`` of systemd.unit(5); any other stays, and so does ``%%``.
+    """
+    if "%" not in text:
+        return text
+    service = service_of(name, options)
+    prefix, instance = prefix_of(service), instance_of(service)
+    values = {"p": prefix, "i": instance, "j": prefix.rpartition("-")[2]}
+    values.update({key.upper(): value.replace("-", "/") for key, value in values.items()})
+    values.update(n=service, N=service.rpartition(".")[0])
+    return re.sub(r"%(.)", lambda match: values.get(match[1], match[0]), text)
+
+
+def podman_name(name: str, options: Iterable[UnitOption]) -> str:
+    """What podman calls the container, pod, volume or network that it makes of a Quadlet."""
+    options, section = tuple(options), _heading(name)
+    if named := values_of(options, section, f"{section}Name"):
+        return expand_specifiers(named[-1], name, options)
+    file = service_of(name, options) if section == "Container" else _file_name(name)
+    return f"systemd-{file.rpartition('.')[0].replace('@', '_')}"
 
 
 def pod_of(name: str, options: Iterable[UnitOption]) -> str:
@@ -68,7 +100,7 @@ def pod_of(name: str, options: Iterable[UnitOption]) -> str:
     if not name.endswith(".container"):
         return ""
     pods = [option.value for option in options if (option.section, option.name) == ("Container", "Pod")]
-    return _meant(name, pods[-1]) if pods else ""
+    return meant(name, pods[-1]) if pods else ""
 
 
 _RESTART = """\
@@ -98,29 +130,87 @@ def quadlet_options(name: str, options: Iterable[UnitOption]) -> list[UnitOption
 
 # -- files that lie beside a Quadlet ---------------------------------------------
 
-_PATHS = ("ConfigMap", "EnvironmentFile", "Volume", "Yaml")
+_RELATIVE = re.compile(r"^([^/%].*|%[nNpPiIjJ].*)", re.DOTALL)
+_PATHS = {
+    **dict.fromkeys(("ConfigMap", "EnvironmentFile", "Yaml"), _RELATIVE),
+    "Mount": re.compile(r"(?:^|,)(?:source|src)=(\.[^,]*)"),
+    "Volume": re.compile(r"^(\.[^:]*)"),
+}
+"""How keys name a file beside the Quadlet. Specifiers of directories, such as ``%h``, begin absolute paths."""
 
 
-def _local_file(option: UnitOption) -> str:
-    """The path of a file beside the Quadlet that the option names, "" for none."""
-    if option.name not in _PATHS or option.section not in ("Container", "Kube", "Pod"):
-        return ""
-    path = option.value.partition(":")[0] if option.name == "Volume" else option.value
-    is_local = path.startswith(".") if option.name == "Volume" else not path.startswith(("/", "%"))
-    return path if is_local else ""
+def _local_file(option: UnitOption) -> re.Match[str] | None:
+    """Its first group is the path of a file beside the Quadlet that the option names."""
+    pattern = _PATHS.get(option.name) if option.section in ("Container", "Kube", "Pod") else None
+    return pattern.search(option.value) if pattern else None
 
 
 def local_files(options: Iterable[UnitOption]) -> tuple[str, ...]:
-    """Paths in a Quadlet that begin where it lies, which no other machine has."""
-    return tuple(dict.fromkeys(filter(None, map(_local_file, options))))
+    """Paths in a Quadlet that begin where it lies, which no other machine has; specifiers are not expanded."""
+    return tuple(dict.fromkeys(match[1] for match in map(_local_file, options) if match))
 
 
 def with_files(options: Iterable[UnitOption], paths: Mapping[str, str]) -> list[UnitOption]:
-    """The options with other paths in place of the local ones."""
+    """The options with other paths in place of those local ones that ``paths`` has."""
+
+    def rewritten(option: UnitOption) -> UnitOption:
+        match = _local_file(option)
+        if match is None or match[1] not in paths:
+            return option
+        return option._replace(value=option.value[: match.start(1)] + paths[match[1]] + option.value[match.end(1) :])
+
+    return [rewritten(option) for option in options]
+
+
+# -- secrets ---------------------------------------------------------------------
+
+
+def secret_source(value: str) -> str:
+    """The name of the secret in a value of ``Secret=``, such as ``pw,type=env`` or ``source=pw,type=env``."""
+    fields = value.split(",")
+    return next((field[len("source=") :] for field in fields if field.startswith("source=")), fields[0])
+
+
+def with_secret_source(value: str, source: str, target: str) -> str:
+    """The value of ``Secret=`` with another source. ``target`` is its name in the container, unless it has one."""
+    old = secret_source(value)
+    fields = [field for field in value.split(",") if field not in (old, f"source={old}")]
+    has_target = any(field.startswith("target=") for field in fields)
+    return ",".join([source, *fields, *([] if has_target else [f"target={target}"])])
+
+
+def with_secrets(options: Iterable[UnitOption], change: Callable[[str], str]) -> list[UnitOption]:
+    """The options with each secret of a container's ``Secret=`` as ``change`` returns it."""
     return [
-        option._replace(value=paths[path] + option.value[len(path) :]) if (path := _local_file(option)) else option
+        option._replace(value=re.sub(r"[^\s\\]+", lambda match: change(match[0]), option.value))
+        if (option.section, option.name) == ("Container", "Secret")
+        else option
         for option in options
     ]
+
+
+def _with_podman_secrets(name: str, options: Iterable[UnitOption]) -> list[UnitOption]:
+    """The options with a secret of podman for each ``Secret=`` that names one of the cluster's files.
+
+    It exists while the service runs, and has a name of its own, so that no secret of the machine is replaced. Its
+    driver reads the file, which is in memory; podman's default driver would keep a copy on the disk.
+    """
+    commands: list[UnitOption] = []
+
+    def change(value: str) -> str:
+        path = secret_source(value)
+        if not re.fullmatch(rf"{FILES}/[\w.-]+/[\w.@-]+", path):  # it becomes part of a command
+            return value
+        secret = "fleet-" + hashlib.sha256(f"{name} {path}".encode()).hexdigest()[:24]
+        driver = f'--driver=shell "--driver-opts=lookup=cat {path},store=cat >/dev/null,list=true,delete=true"'
+        commands.append(
+            UnitOption("Service", "ExecStartPre", f"podman secret create --replace {driver} {secret} {path}")
+        )
+        commands.append(UnitOption("Service", "ExecStopPost", f"-podman secret rm {secret}"))  # it may not be there
+        return with_secret_source(value, secret, path.rpartition("/")[2].partition("@")[0])
+
+    changed = with_secrets(options, change)
+    return [*changed, *commands]
 
 
 # -- what names what -----------------------------------------------------------
@@ -133,9 +223,9 @@ def _pattern(option: UnitOption) -> re.Pattern[str] | None:
     return None if option.section.startswith("X-") else _VALUES.get(option.name)
 
 
-def _meant(name: str, word: str) -> str:
+def meant(name: str, word: str) -> str:
     """The Quadlet that the unit ``name`` means: an instance that names a template means the instance of its own."""
-    word = word.replace("%i", instance_of(name)) if is_instance(name) else word
+    word = expand_specifiers(word, name)
     return word.replace("@.", f"@{instance_of(name)}.") if is_instance(name) and is_template(word) else word
 
 
@@ -148,7 +238,7 @@ def references(name: str, options: Iterable[UnitOption]) -> tuple[str, ...]:
 def _references(name: str, options: Options) -> tuple[str, ...]:
     pairs = ((option, _pattern(option)) for option in options)
     words = (word for option, pattern in pairs if pattern for word in pattern.findall(option.value))
-    return tuple(dict.fromkeys(_meant(name, word) for word in words))
+    return tuple(dict.fromkeys(meant(name, word) for word in words))
 
 
 def triggered(name: str, options: Iterable[UnitOption]) -> str:
@@ -157,14 +247,20 @@ def triggered(name: str, options: Iterable[UnitOption]) -> str:
     if kind not in ("path", "socket", "timer"):
         return ""
     named = [option.value for option in options if option.name in ("Unit", "Service")]
-    return _meant(name, named[-1]) if named else f"{stem}.service"
+    return meant(name, named[-1]) if named else f"{stem}.service"
 
 
 def dependencies(name: str, options: Iterable[UnitOption]) -> set[str]:
     """The units that a unit has an order with, needs or starts, as its file calls them."""
     options = tuple(options)
     values = [triggered(name, options), *(option.value for option in options if _pattern(option) is _WORD)]
-    return {_meant(name, word) for value in values for word in value.split()}
+    return {meant(name, word) for value in values for word in value.split()}
+
+
+def implied_by(name: str, options: Iterable[UnitOption]) -> list[str]:
+    """The Quadlets that :func:`with_parts` was given as ``implied``, and has added."""
+    files = (option.section.rpartition(":")[0] for option in options if option[1:] == _IMPLIED[1:])
+    return [file for file in files if file != name and re.fullmatch(_NAME, file)]
 
 
 def own_options(name: str, options: Options) -> Options:
@@ -175,14 +271,17 @@ def own_options(name: str, options: Options) -> Options:
 
 
 def with_parts(
-    name: str, options: Options, content_of: Callable[[str], Options | None]
+    name: str, options: Options, content_of: Callable[[str], Options | None], implied: Iterable[str] = ()
 ) -> tuple[Options, tuple[str, ...]]:
     """All that podman's generator has to know to make the services of a Quadlet, and the names that nobody knows.
 
     :param content_of: the options of a Quadlet, None: there is none
+    :param implied: Quadlets that it needs besides those whose files it names
     """
     bundle, unknown, seen = list(options), [], {name}
-    waiting = list(references(name, options))
+    named = references(name, options)
+    implied = [other for other in implied if other not in named]
+    waiting = [*named, *implied]
     while waiting:
         other = waiting.pop(0)
         if other in seen:
@@ -196,13 +295,13 @@ def with_parts(
             continue
         if is_part(other):
             waiting += references(other, content)
-        bundle += _as_part(other, content)
+        bundle += _as_part(other, (*content, _IMPLIED) if other in implied else content)
     return tuple(bundle), tuple(unknown)
 
 
 def _as_part(name: str, options: Options) -> Iterator[UnitOption]:
     for section, key, value in options:
-        if section != SECTION and (is_part(name) or key in _NAMES):
+        if section != SECTION and (is_part(name) or key in _NAMES or key == _IMPLIED.name):
             text = value.replace("%i", instance_of(name)) if is_part(name) and is_instance(name) else value
             yield UnitOption(f"{name}:{section}", key, text)
 
@@ -215,17 +314,37 @@ def _file_name(name: str) -> str:
     return name.replace("@", "-") if is_part(name) else name
 
 
-def sources(name: str, options: Options) -> dict[str, str]:
-    """The files that podman's generator reads for a Quadlet, by name; ``options`` are those of :func:`with_parts`."""
+def contents_of(name: str, options: Iterable[UnitOption]) -> dict[str, list[UnitOption]]:
+    """Split what :func:`with_parts` has joined into the options of each Quadlet, by its name."""
     contents: dict[str, list[UnitOption]] = {name: []}
     for section, key, value in options:
         match = _OF_PART.fullmatch(section)  # the name becomes that of a file
         file, own = match.groups() if match else (name, section)
         contents.setdefault(file, []).append(UnitOption(own, key, value))
+    return contents
+
+
+def sources(name: str, options: Options) -> dict[str, str]:
+    """The files that podman's generator reads for a Quadlet, by name; ``options`` are those of :func:`with_parts`."""
+    contents = contents_of(name, options)
+    contents[name] = _with_podman_secrets(name, contents[name])
+    for file, own in contents.items():
+        own += _defaults(file, own)
+    for file in implied_by(name, options):
+        contents[name] += [UnitOption("Unit", "Requires", file), UnitOption("Unit", "After", file)]
     for file in list(contents):
         for other in references(file, contents[file]):
             contents.setdefault(other, [])
     return {_file_name(file): _source(file, contents) for file in contents}
+
+
+def _defaults(name: str, options: list[UnitOption]) -> list[UnitOption]:
+    """What a Quadlet needs on a machine to do what it says, and that on one host people would set up by hand."""
+    if name.endswith(".build") and not any("BUILDAH_FORMAT" in option.value for option in options):
+        return [UnitOption("Service", "Environment", "BUILDAH_FORMAT=docker")]  # the OCI format has no HEALTHCHECK
+    if values_of(options, _heading(name), "AutoUpdate"):
+        return [UnitOption("Unit", "Wants", "podman-auto-update.timer")]
+    return []
 
 
 def _source(name: str, contents: dict[str, list[UnitOption]]) -> str:
@@ -244,7 +363,7 @@ def _translated(name: str, option: UnitOption, contents: dict[str, list[UnitOpti
         return option
 
     def write(match: re.Match[str]) -> str:
-        other = _meant(name, match[1])
+        other = meant(name, match[1])
         written = service_of(_file_name(other), contents[other]) if pattern is _WORD else _file_name(other)
         return match[0].replace(match[1], written)
 

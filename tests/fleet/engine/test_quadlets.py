@@ -10,10 +10,22 @@ from dataclasses import replace
 import pytest
 from world import A, B, C, World
 
-from flotilla_fleet.model import JobState, Machine, Unit, decode_machine, encode_machine
+from flotilla_fleet.agent.local import Way, way_to
+from flotilla_fleet.engine.rebalance import rebalance
+from flotilla_fleet.model import (
+    Assignment,
+    JobState,
+    Machine,
+    Target,
+    Unit,
+    decode_machine,
+    decode_target,
+    encode_machine,
+    encode_target,
+)
 from flotilla_fleet.unit.file import parse_unit
 from flotilla_fleet.unit.name import is_part, is_template
-from flotilla_fleet.unit.quadlet import quadlet_options
+from flotilla_fleet.unit.quadlet import quadlet_options, sources
 
 
 def quadlet(name: str, *lines: str, needs: str = "", desired: JobState = "launched") -> Unit:
@@ -248,3 +260,245 @@ def test_a_machine_must_know_all_keys_also_of_the_parts(lines: list[str], podman
     w.machines[C] = Machine(C, podman=f"{podman}.0")
     w.settle()
     assert w.where("a.container") == C
+
+
+# -- data --------------------------------------------------------------------------
+
+STORAGE = [
+    "Volume=db:/data",
+    "Volume=%N-data:/data:Z",
+    "Volume=/srv/db:/data",
+    "Volume=%h/db:/data",
+    "Mount=type=volume,source=db,destination=/data",
+    "Mount=type=bind,src=/srv/db,dst=/data",
+    "PodmanArgs=--memory 1g -v db:/data",
+    "PodmanArgs=--mount=type=volume,src=db,dst=/data",
+    "Rootfs=/srv/root",
+]
+
+
+def container(name: str, *lines: str, needs: str = "") -> Unit:
+    return quadlet(f"{name}.container", "Image=a", *lines, needs=needs)
+
+
+def deploy(w: World, *units: Unit) -> None:
+    w.units |= {unit.name: unit for unit in units}
+    w.settle()
+
+
+def destroy(w: World, *names: str) -> None:
+    for name in names:
+        del w.units[name]
+    w.settle()
+
+
+def crowd(w: World, machine: str) -> None:
+    """Make the machine the last one that a new unit would go to."""
+    deploy(w, *(plain(f"{machine[0]}{n}.service", f"[X-Fleet]\nMachineID={machine}") for n in range(4)))
+
+
+@pytest.mark.parametrize(
+    "unit", [*(container("db", line) for line in STORAGE), quadlet("db.pod", STORAGE[0]), quadlet("db.kube", "Yaml=/a")]
+)
+def test_a_unit_returns_to_its_data_however_it_names_them(unit: Unit) -> None:
+    w = world(unit)
+    destroy(w, unit.name)
+    crowd(w, A)
+    deploy(w, unit)
+    assert w.where(unit.name) == A
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ["Volume=/data"],
+        ["Volume=/etc/localtime:/a"],
+        ["Volume=/srv/a:/a:ro"],
+        ["Volume=%t/a:/a"],
+        [STORAGE[0], "Volume="],
+    ],
+)
+def test_what_holds_no_data_leaves_no_record(lines: list[str]) -> None:
+    w = world(container("db", *lines))
+    destroy(w, "db.container")
+    assert not w.targets
+
+
+def test_a_renamed_unit_finds_the_data_also_after_they_have_moved() -> None:
+    w = world(container("a", STORAGE[0]))
+    destroy(w, "a.container")
+    crowd(w, A)
+    deploy(w, container("b", STORAGE[0]))
+    assert w.where("b.container") == A
+    w.moves["b.container"] = C
+    w.settle()
+    destroy(w, "b.container")
+    deploy(w, container("a", STORAGE[0]))
+    assert w.where("a.container") == C
+    assert decode_target("k", encode_target(w.targets["a.container"])).volumes == ("volume db",)
+
+
+def test_a_running_unit_gets_no_empty_copy_of_a_volume_that_another_machine_has() -> None:
+    w = world(container("a", STORAGE[0]), container("b"))
+    destroy(w, "a.container")
+    before = w.assigns[B, "b.container"]
+    deploy(w, container("b", STORAGE[0]))
+    assert w.assigns[B, "b.container"] == before
+    assert w.why("b.container").startswith(f"cannot have volume db on machine {B}, as its data are on machine {A}")
+    deploy(w, container("b", STORAGE[0], needs=f"MachineID={A}"))
+    assert (w.where("b.container"), w.why("b.container")) == (A, "")
+
+
+def test_a_unit_waits_for_room_on_the_machine_with_its_data() -> None:
+    db = container("db", STORAGE[0], "PublishPort=80:80")
+    w = world(db)
+    destroy(w, db.name)
+    deploy(w, container("web", "PublishPort=80:80"))
+    deploy(w, db)
+    assert w.why(db.name) == f"has its data on machine {A}, which runs web.container, which conflicts over port 80/tcp"
+    destroy(w, "web.container")
+    assert w.where(db.name) == A
+
+
+def test_a_unit_that_returns_to_its_group_restarts_no_other() -> None:
+    first = container("a", "Volume=data.volume:/data")
+    w = world(DATA, NET, DB, first)
+    destroy(w, first.name)
+    w.units[first.name] = first
+    assert [change.name for change in w.step()] == [first.name]
+
+
+def test_rebalancing_moves_no_unit_away_from_its_data() -> None:
+    w = World(machines={A: Machine(A, podman="5.4.2")})
+    deploy(w, container("a", "Volume=a:/a"), container("b", "Volume=b:/a"), container("c"), container("d", STORAGE[2]))
+    w.machines[B] = Machine(B, podman="5.4.2")
+    assert [move.name for move in rebalance(w.snapshot(), 9)] == ["c.container"]
+
+
+@pytest.mark.parametrize("line", ["Network=app.network", "Volume=a:/more"])
+def test_units_with_data_on_two_machines_are_not_brought_together(line: str) -> None:
+    w = world(NET, container("a", "Volume=a:/a", "Network=app.network"), container("b", "Volume=b:/b"))
+    before = dict(w.assigns)
+    deploy(w, container("b", "Volume=b:/b", line))
+    assert w.assigns == before
+    assert w.why("b.container").startswith(f"cannot run beside a.container, whose data are on machine {A}")
+    deploy(w, container("b", "Volume=b:/b", line, needs=f"MachineID={A}"))
+    assert w.where("a.container") == w.where("b.container") == A
+
+
+def test_units_that_an_older_fleetd_has_put_on_different_machines_keep_their_volumes() -> None:
+    units = {A: container("a", STORAGE[0], "Network=lan"), B: container("b", STORAGE[0], "Network=lan")}
+    w = world()
+    w.units = {unit.name: unit for unit in units.values()}
+    w.snapshot()
+    for machine, unit in units.items():
+        w.targets[unit.name] = Target(machine)
+        w.assigns[machine, unit.name] = Assignment(
+            unit.name, unit.options, "launched", False, w.units[unit.name].revision
+        )
+    before = dict(w.assigns)
+    w.settle()
+    assert w.assigns == before
+    deploy(w, container("b", STORAGE[0], "Network=lan", "Label=new"))
+    assert (w.where("b.container"), w.why("b.container"), w.targets["b.container"].data) == (B, "", B)
+
+
+# -- names and ports -----------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        ("ContainerName=vpn", "Network=container:vpn"),
+        ("ContainerName=%N-1", "PodmanArgs=--pid container:a-1"),
+        ("PodmanArgs=--name vpn", "PodmanArgs=--net=container:vpn"),
+        ("Label=a", "PodmanArgs=--volumes-from systemd-a:ro"),
+        ("Label=a", "PodmanArgs=--requires=systemd-a"),
+        ("Label=a", "Network=a.container"),
+        ("Volume=db:/a", "Mount=type=volume,src=db,dst=/a,ro"),
+        ("Volume=data.volume:/a", "Volume=systemd-data:/a"),
+        ("Volume=/srv/a/b:/a", "Volume=/srv/a/:/a:ro"),
+        ("Volume=/srv/a:/a", "Volume=/srv/a/b:/a:ro"),
+        ("Network=lan", "Network=lan:alias=b"),
+        ("Network=app.network", "PodmanArgs=--network systemd-app"),
+    ],
+)
+def test_every_way_to_name_another_unit_brings_both_to_one_machine(one: str, other: str) -> None:
+    w = world(DATA, NET, container("a", one), container("b", other))
+    assert w.where("a.container") == w.where("b.container") != ""
+    w.lose(w.where("a.container"))
+    w.settle()
+    assert w.where("a.container") == w.where("b.container") != ""
+
+
+@pytest.mark.parametrize("line", ["Network=host", "Volume=/srv/a:/a:ro", "Volume=/tmp:/tmp", "Volume=%N:/a"])
+def test_what_joins_nothing(line: str) -> None:
+    w = world(container("a", line), container("b", line))
+    assert w.where("a.container") != w.where("b.container")
+
+
+@pytest.mark.parametrize(
+    ("lines", "service"),
+    [
+        (["Network=systemd-app"], "app-network.service"),
+        (["[Unit]", "Wants=data-volume.service"], "data-volume.service"),
+        (["Network=container:systemd-other"], "other.service"),
+    ],
+)
+def test_a_unit_starts_after_what_makes_the_name_that_it_uses(lines: list[str], service: str) -> None:
+    unit = container("a", *lines)
+    w = world(DATA, NET, OTHER, unit)
+    copy = w.assigns[w.where(unit.name), unit.name]
+    assert f"Requires={service}\nAfter={service}\n" in sources(unit.name, copy.options)[unit.name]
+    assert copy.hash == unit.hash
+    assert way_to(copy.options, unit.options) is Way.REWRITE, "an upgrade of fleet must not restart it"
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "collide"),
+    [
+        ("PublishPort=8080:80", "PublishPort=8080:81", True),
+        ("PublishPort=8080:80", "PublishPort=127.0.0.1:8080:80/tcp", True),
+        ("PublishPort=[::]:8000-8090:8000-8090", "PodmanArgs=-p 8080:80", True),
+        ("PublishPort=8080:80", "PodmanArgs=--publish=8080:80", True),
+        ("IP=10.88.0.9", "IP=10.88.0.9", True),
+        ("ContainerName=systemd-b", "Label=a", True),
+        ("PublishPort=53:53", "PublishPort=53:53/udp", False),
+        ("PublishPort=127.0.0.1:80:80", "PublishPort=127.0.0.2:80:80", False),
+        ("PublishPort=80", "PublishPort=80", False),
+        ("PublishPort=127.0.0.1::80", "PublishPort=127.0.0.1::80", False),
+    ],
+)
+def test_units_that_need_the_same_of_a_machine_run_on_different_ones(one: str, other: str, collide: bool) -> None:
+    w = world()
+    crowd(w, B)
+    crowd(w, C)
+    deploy(w, container("a", one), container("b", other))
+    assert (w.where("a.container") != w.where("b.container")) is collide
+
+
+def test_a_group_goes_where_the_ports_of_all_its_units_are_free() -> None:
+    w = world(container("old", "PublishPort=80:80"))
+    crowd(w, B)
+    crowd(w, C)
+    deploy(w, quadlet("p.pod", "PublishPort=80:80"), container("a", "Pod=p.pod"))
+    assert w.where("p.pod") == w.where("a.container") == B
+
+
+@pytest.mark.parametrize(("line", "moves"), [("Label=a", True), (STORAGE[0], False)])
+def test_an_update_takes_no_port_from_a_unit_that_has_it(line: str, moves: bool) -> None:
+    w = world()
+    crowd(w, B)
+    crowd(w, C)
+    deploy(w, container("a", "PublishPort=80:80"), container("b", line))
+    deploy(w, container("b", line, "PublishPort=80:80"))
+    assert (w.where("a.container"), w.where("b.container") != A) == (A, moves)
+    assert w.why("b.container").startswith("cannot have port 80/tcp, which a.container has") is not moves
+
+
+def test_a_port_of_a_global_unit_is_taken_everywhere() -> None:
+    w = world(container("proxy", "PublishPort=80:80", needs="Global=true"), container("a"))
+    deploy(w, container("a", "PublishPort=80:80"), container("b", "PublishPort=80:80", needs="Global=true"))
+    assert w.machines_with("proxy.container") == [A, B, C]
+    assert w.why("a.container").startswith("cannot have port 80/tcp")
+    assert "conflicts over port 80/tcp" in w.why("b.container")
