@@ -64,7 +64,8 @@ class ActionModule(ActionBase):
             packed.flush()
             t.cast("t.Any", self)._transfer_file(packed.name, remote)
         words = ["docker", "build", f"--tag={asked['name']}", f"--file={asked['dockerfile']}", *asked["options"], "-"]
-        self._call(f"{shlex.join(words)} <{shlex.quote(remote)}")
+        # podman's default, the OCI format, has no HEALTHCHECK; docker ignores the variable
+        self._call(f"BUILDAH_FORMAT=docker {shlex.join(words)} <{shlex.quote(remote)}")
 
     def _call(self, command: str) -> None:
         """Run a command on the host. Raises AnsibleActionFail with the end of what it says."""

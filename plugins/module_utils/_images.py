@@ -37,12 +37,14 @@ class Image(t.NamedTuple):
 
     Where the archive names an index, as for an image with attestations, its digest stands for that of the manifest.
     With several images in such an index, each has its architecture, and a host takes one of them.
+    `healthcheck` says whether its configuration has a health check.
     """
 
     config: str
     manifest: str
     tags: tuple[str, ...]
     architecture: str = ""
+    healthcheck: bool = False
 
     @property
     def ids(self) -> tuple[str, ...]:
@@ -192,6 +194,11 @@ def _oci_names(entry: t.Any) -> tuple[str, ...]:
     return (full_name(name),) if ":" in name or "/" in name else ()
 
 
+def _has_healthcheck(configuration: t.Any) -> bool:
+    test = ((configuration.get("config") or {}).get("Healthcheck") or {}).get("Test") or ["NONE"]
+    return bool(test[0] != "NONE")
+
+
 def _read_oci(members: _Members) -> Archive:
     images, written = [], []
     for entry in members.json("index.json").get("manifests") or []:
@@ -199,9 +206,10 @@ def _read_oci(members: _Members) -> Archive:
         for manifest in manifests:
             config = manifest["config"]["digest"]
             tags = _oci_names(entry)
-            architecture = str(members.json(members.blob(config))["architecture"]) if len(manifests) > 1 else ""
+            configuration = members.json(members.blob(config))
+            architecture = str(configuration["architecture"]) if len(manifests) > 1 else ""
             # docker on containerd knows an image by what the archive's own index names, be it an index again
-            images.append(Image(config, entry["digest"], tags, architecture))
+            images.append(Image(config, entry["digest"], tags, architecture, _has_healthcheck(configuration)))
             layers = [members.blob(layer["digest"]) for layer in manifest["layers"]]
             written.append({"Config": members.blob(config), "RepoTags": list(tags), "Layers": layers})
     return Archive(tuple(images), False, json.dumps(written).encode())
@@ -240,7 +248,7 @@ def _read_docker(members: _Members) -> Archive:
         config = _digest(members.read(entry["Config"]))
         tags = tuple(full_name(tag) for tag in entry.get("RepoTags") or [])
         manifest = _manifest_of_containerd(members, entry) if by_config is None else by_config.get(config, "")
-        images.append(Image(config, manifest, tags))
+        images.append(Image(config, manifest, tags, healthcheck=_has_healthcheck(members.json(entry["Config"]))))
     return Archive(tuple(images), True, json.dumps(content).encode())
 
 
@@ -274,13 +282,28 @@ def read_archive(path: str) -> Archive:
     return content
 
 
-def write_for_docker(path: str, target: str, manifest: bytes) -> None:
-    """Copy an archive of an OCI layout and add what an older docker needs to load it, at `target`, uncompressed."""
+def _copy(path: str, target: str, manifest: bytes, without: tuple[str, ...] = ()) -> None:
+    """Copy an archive to `target`, uncompressed, with this manifest.json and without the members named."""
     with tarfile.open(path) as archive, tarfile.open(target, "w") as written:
         for member in archive:
-            if member.isfile():
-                member.name = member.name.lstrip("./")
-                written.addfile(member, archive.extractfile(member))
+            member.name = member.name.lstrip("./")
+            if (member.isfile() or member.issym()) and member.name not in ("manifest.json", *without):
+                written.addfile(member, archive.extractfile(member) if member.isfile() else None)
         added = tarfile.TarInfo("manifest.json")
         added.size = len(manifest)
         written.addfile(added, io.BytesIO(manifest))
+
+
+def write_for_docker(path: str, target: str, manifest: bytes) -> None:
+    """Copy an archive of an OCI layout and add what an older docker needs to load it, at `target`, uncompressed."""
+    _copy(path, target, manifest)
+
+
+def write_without_oci(path: str, target: str, manifest: bytes) -> None:
+    """Copy an archive in docker's form alone and without the names of its images, to `target`, uncompressed.
+
+    podman prefers the OCI layout in an archive that has both, and ignores the health check of an OCI image. Loading
+    this copy afterwards brings the check back; the image keeps its id and names.
+    """
+    nameless = [{**entry, "RepoTags": []} for entry in json.loads(manifest)]
+    _copy(path, target, json.dumps(nameless).encode(), ("index.json", "oci-layout", "repositories"))

@@ -18,6 +18,8 @@ description:
   - Of an image for several architectures a host takes the one for its own.
   - An image is known by the digest of its configuration, never by its name; a name that points at another image, or at
     none, is set.
+  - An image keeps its health check, which C(podman load) drops from archives with an OCI layout. One that has lost its
+    check is loaded again.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
 options:
@@ -58,6 +60,10 @@ options:
         description: The architecture that it is for, where the archive has it for several.
         type: str
         default: ''
+      healthcheck:
+        description: Whether the image has a health check.
+        type: bool
+        default: false
 notes:
   - Needs docker's command on the host, and nothing else.
 seealso:
@@ -83,6 +89,7 @@ images:
       manifest: ''
       tags: [shop/web:1.4]
       architecture: ''
+      healthcheck: false
 loaded:
   description: Whether the archive was loaded, or in check mode would be.
   returned: success
@@ -129,6 +136,12 @@ class Engine:
         """Images of this host and their names."""
         return images.parse_listing(self.call(*LISTING))
 
+    def lacks_healthcheck(self, wanted: t.Iterable[images.Image], present: t.Container[str]) -> bool:
+        """Whether one of the images is here without the health check that its archive has."""
+        ids = [image.config for image in wanted if image.healthcheck and image.config in present]
+        checks = self.call("image", "inspect", "--format", "{{json .Config.Healthcheck}}", *ids) if ids else ""
+        return "null" in checks.splitlines()
+
 
 def difference(
     wanted: t.Sequence[images.Image], present: t.Mapping[str, t.AbstractSet[str]], done: bool
@@ -146,20 +159,29 @@ def difference(
     return {"before": before, "after": "".join(rows["after"]) if done else before}
 
 
-def load(module: AnsibleModule, engine: Engine, archive: images.Archive) -> None:
-    """Load the archive, after its SHA-256. Raises ArchiveError."""
-    path, wanted = module.params["src"], (module.params["sha256"] or "").lower()
-    digest = sha256_of(path) if wanted else ""
-    if digest != wanted:
-        raise images.ArchiveError(f"{path} has the SHA-256 {digest}, not {wanted}: nothing was loaded")
+def load(module: AnsibleModule, engine: Engine, archive: images.Archive, wanted: t.Sequence[images.Image]) -> None:
+    """Load the archive, after its SHA-256, so that the wanted images have their health checks. Raises ArchiveError."""
+    path, expected = module.params["src"], (module.params["sha256"] or "").lower()
+    digest = sha256_of(path) if expected else ""
+    if digest != expected:
+        raise images.ArchiveError(f"{path} has the SHA-256 {digest}, not {expected}: nothing was loaded")
+
+    def load_copy(write: t.Callable[[str, str, bytes], None]) -> None:
+        with tempfile.TemporaryDirectory(prefix="flotilla-", dir=os.path.dirname(path)) as folder:
+            target = os.path.join(folder, "archive.tar")
+            write(path, target, archive.manifest)
+            engine.call("load", "--input", target)
+
     if archive.docker:
         engine.call("load", "--input", path)
-        return
-    # An older docker does not know OCI's layout, a newer one takes both.
-    with tempfile.TemporaryDirectory(prefix="flotilla-", dir=os.path.dirname(path)) as folder:
-        target = os.path.join(folder, "archive.tar")
-        images.write_for_docker(path, target, archive.manifest)
-        engine.call("load", "--input", target)
+    else:  # An older docker does not know OCI's layout, a newer one takes both.
+        load_copy(images.write_for_docker)
+    if any(image.healthcheck for image in wanted) and engine.lacks_healthcheck(wanted, engine.present()):
+        load_copy(images.write_without_oci)
+        if engine.lacks_healthcheck(wanted, engine.present()):
+            raise images.ArchiveError(
+                f"the engine has loaded {path} without the health check of its image: remove the image, and try again"
+            )
 
 
 def work(module: AnsibleModule) -> dict[str, t.Any]:
@@ -171,10 +193,12 @@ def work(module: AnsibleModule) -> dict[str, t.Any]:
     wanted = images.suited(archive.images if archive else given, os.uname().machine)
     present = engine.present()
     decision = images.decide(wanted, present)
+    if engine.lacks_healthcheck(wanted, present):
+        decision = decision._replace(load=True)
     if not module.check_mode and decision.changed:
         if decision.load:
             # of an archive that has just come from the controller nothing is known here but its images
-            load(module, engine, archive or images.read_archive(params["src"]))
+            load(module, engine, archive or images.read_archive(params["src"]), wanted)
             after = images.decide(wanted, engine.present())
         else:
             after = decision
@@ -208,6 +232,7 @@ def main() -> None:
                     "manifest": {"type": "str", "default": ""},
                     "tags": {"type": "list", "elements": "str", "default": []},
                     "architecture": {"type": "str", "default": ""},
+                    "healthcheck": {"type": "bool", "default": False},
                 },
             },
         },

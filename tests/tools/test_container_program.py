@@ -489,6 +489,23 @@ def test_a_new_version_is_healthy_before_the_old_one_stops(engine: Engine) -> No
     assert f"docker stop --time=7 {old}; docker rm --force --volumes {old}" in later
 
 
+def test_waiting_for_the_check_of_an_image_that_has_none_is_an_error(engine: Engine) -> None:
+    engine.looks(state("running"), state("exited"))
+    assert engine.run("web-1", "image-healthy", "image")[0] == 1
+    assert engine.ready().startswith("ERRNO=5\nSTATUS=its image has no health check")
+    engine.looks(*[checked("healthy", "CMD", "check")] * 2, state("exited"))
+    assert engine.run("web-1", "image-healthy", "image:2")[0] == 0
+    assert engine.ready() == "READY=1\nERRNO=0\nSTATUS=container is healthy"
+
+
+def test_a_new_version_whose_image_has_lost_its_check_stops_nothing(engine: Engine) -> None:
+    played_unit(engine, "web-1", "image-healthy", "image:2")
+    engine.looks(state("created"))
+    assert engine.run("--update", "instead", "7")[0] == 1
+    assert engine.calls()[1:] == ["rm --force --volumes web-1.new"]
+    assert engine.ready().startswith("STATUS=its image has no health check")
+
+
 def test_a_new_version_is_up_when_the_check_of_its_image_has_passed(engine: Engine) -> None:
     played_unit(engine, "web-1", "started", "image:2")
     engine.looks(checked("starting", "CMD", "check"))

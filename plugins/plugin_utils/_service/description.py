@@ -313,7 +313,7 @@ def render(service: Service, group: str) -> str:
     """The unit file of each replica of a service."""
     name, container, grace = service.name, service.container, service.stop_timeout
     copy = "" if service.alone else ", copy %i"
-    ready = "healthy" if service.health else "started"
+    ready = ("image-healthy" if service.health.from_image else "healthy") if service.health else "started"
     command = _command_line.command([PROGRAM, container, ready, *run_arguments(service)])
     sidekicks = [("Wants", sidekick_of(service, port)) for port in service.announce]
     # the names of other services lead there, from before the container starts until it has stopped

@@ -4,10 +4,11 @@
     container --update beside|instead GRACE
     container --remove NAME
 
-READY is "started" or "healthy": when systemd is told that the service is up. ARGUMENT... is what "docker run" takes
-from its options to the image and its command. The container belongs to dockerd, not to this process: it lives on while
-dockerd restarts (live-restore), and this process waits for it and copies its output to the journal. The unit's ExecStop
-stops it and its ExecStopPost removes it, so that it is gone even when this process was killed.
+READY says when systemd is told that the service is up: "started", "healthy", or "image-healthy", which is healthy by
+the image's own check and fails without one. ARGUMENT... is what "docker run" takes from its options to the image and
+its command. The container belongs to dockerd, not to this process: it lives on while dockerd restarts (live-restore),
+and this process waits for it and copies its output to the journal. The unit's ExecStop stops it and its ExecStopPost
+removes it, so that it is gone even when this process was killed.
 
 The second form is for the unit's ExecReload: it puts a container with the unit's new command in place of the one that
 runs. The new one is up before the old one stops (beside), or where they cannot run side by side its image is there by

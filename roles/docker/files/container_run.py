@@ -322,6 +322,18 @@ class Container:
                     sys.exit(1)
             time.sleep(1)
 
+    def missing_check(self, ready: str) -> str:
+        """Why it can never be as ready as its unit asks, or ""."""
+        known = self.look() if ready == "image-healthy" else b""
+        if not known or check_of(self.name, known):
+            return ""
+        problem = (
+            "its image has no health check to wait for: give the service one, or add HEALTHCHECK to the image (podman"
+            " ignores it in images of the OCI format)"
+        )
+        self.say(problem)
+        return problem
+
     def await_health(self, patient: bool = True) -> bytes:
         """What the engine knows of it once it is healthy or has no check, or has ended, or is unhealthy and nobody is
         patient.
@@ -562,10 +574,11 @@ def main(name: str, ready: str, arguments: list[str]) -> int:
     failures.rest()
     container = Container(name)
     code = 1
-    if problem := container.run(arguments):
+    if problem := container.run(arguments) or container.missing_check(ready):
         # who waits for the unit hears of it at once, and need not see it fail again and again
         notify(f"ERRNO=5\nSTATUS={sentence_of(problem)}")
     else:
+        ready = ready.removeprefix("image-")
         known = container.await_health() if ready == "healthy" else container.look()
         runs = says(known, "Running")
         if runs:

@@ -91,12 +91,16 @@ def is_up(container: Container, before: set[int], end: float) -> bool:
 def update(way: str, grace: str) -> int:
     """Puts a container with the unit's new command in place of the one that runs; 0 when it has come up."""
     signal.signal(signal.SIGTERM, lambda *_args: sys.exit(1))
-    (_program, name, _ready, *arguments), limit = own_unit()
+    (_program, name, ready, *arguments), limit = own_unit()
     end = time.monotonic() + max(limit - SPARE, limit / 2)
     # another update may come before this one's old container has gone
     new, old = Container(f"{name}.new"), f"{name}.old-{os.getpid()}"
     if problem := new.run(arguments, ("create",)):
         notify(f"STATUS={sentence_of(problem)}")
+        return 1
+    if problem := new.missing_check(ready):
+        new.remove()
+        notify(f"STATUS={problem}")
         return 1
     replaced = False
     # the unit's main process waits until it is decided which container is the unit's

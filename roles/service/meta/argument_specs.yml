@@ -203,7 +203,8 @@ argument_specs:
               shell.
             type: raw
           from_image:
-            description: In place of C(command), whether to wait for the image's own health check, with its own timing.
+            description: >-
+              In place of C(command), whether to wait for the image's own health check, with its own timing. An image without one fails.
             type: bool
             default: false
           interval:

@@ -146,6 +146,18 @@ def test_an_older_docker_gets_a_layout_in_its_own_form(tmp_path: Path) -> None:
     assert {entry["Config"], *entry["Layers"]} <= names
 
 
+@pytest.mark.parametrize(("test", "has"), [(["CMD", "true"], True), (["NONE"], False), (None, False)])
+def test_whether_an_image_has_a_health_check(tmp_path: Path, test: list[str] | None, has: bool) -> None:
+    files = {**saved("a:1"), f"{ID[7:]}.json": json.dumps({"config": {"Healthcheck": {"Test": test}}}).encode()}
+    assert images.read_archive(write(tmp_path / "a", files)).images[0].healthcheck is has
+
+
+def test_podman_gets_an_archive_without_its_oci_layout_and_without_names(tmp_path: Path) -> None:
+    path, target = write(tmp_path / "a", layout("a:1")[0], "w:gz"), str(tmp_path / "b")
+    images.write_without_oci(path, target, images.read_archive(path).manifest)
+    assert images.read_archive(target).images == (images.Image(ID, "", ()),)
+
+
 BAD_DIGEST = {"index.json": json.dumps({"manifests": [{"digest": "md5:../../etc/passwd"}]}).encode()}
 
 

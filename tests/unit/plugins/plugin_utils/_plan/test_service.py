@@ -114,7 +114,7 @@ def test_dockers_socket_is_no_data_that_would_keep_two_versions_apart() -> None:
 
 
 def test_the_check_of_an_image_is_waited_for_when_asked() -> None:
-    assert "container web-%i healthy " in planned([{**WEB, "health": {"from_image": True}}]).units[1]["content"]
+    assert "container web-%i image-healthy " in planned([{**WEB, "health": {"from_image": True}}]).units[1]["content"]
     assert "health needs either command" in planned([{**WEB, "health": {"interval": 3}}]).problems[0]
 
 
