@@ -28,7 +28,7 @@ from .keys import Keys
 from .presence import Lease
 from .rate_limit import RateLimit
 from .unit.name import UnitNameError, validate_unit_name
-from .unit.quadlet import restart_command
+from .unit.quadlet import restart_command, service_of
 
 log = logging.getLogger(__name__)
 
@@ -187,7 +187,7 @@ class Executor:
                 # May take long: an empty piece tells at once that the machine is there.
                 await self._put(number, count, Answer(""), lease)
                 count = 1
-            service = self._services().get(request.unit, "")
+            service = self._services().get(request.unit) or service_of(request.unit)  # parts are not among them
             async with aclosing(self._usage() if request.what == "usage" else run(request, service)) as answers:
                 async for answer in answers:
                     wait = limit.wait(time.monotonic()) if is_long else 0.0

@@ -12,11 +12,13 @@ from pathlib import Path
 import pytest
 from api_server import Server
 from ctl_runner import Ctl
-from memory_store import Cluster, MemoryStore
+from memory_store import Behaviour, Cluster, MemoryStore
 
 from flotilla_fleet.ctl.client import Client
+from flotilla_fleet.remote_exec import Answer
 from flotilla_fleet.unit.file import parse_unit, serialize
 from flotilla_fleet.unit.name import UNIT_TYPES, is_part, validate_unit_name
+from flotilla_fleet.unit.progress import GRACE, REFUSED, Goal, progress
 from flotilla_fleet.unit.quadlet import (
     Options,
     own_options,
@@ -29,6 +31,8 @@ from flotilla_fleet.unit.quadlet import (
     sources,
     with_parts,
 )
+from flotilla_fleet.unit.records import Unit, UnitState
+from flotilla_fleet.unit.resources import quadlet_warnings, usage_of
 
 
 def options(text: str) -> Options:
@@ -67,6 +71,7 @@ def test_every_type_is_a_unit_of_fleet_and_none_of_systemd(kind: str) -> None:
         ("[Container]\nVolume=data@%i.volume:/data", ("data@7.volume",)),
         ("[Container]\nMount=type=volume,source=data.volume,destination=/x", ("data.volume",)),
         ("[Container]\nNetwork=app.network:ip=10.0.0.2\nNetwork=host", ("app.network",)),
+        ("[Container]\nNetwork=%p.network", ("web.network",)),
         ("[Container]\nImage=x.image", ("x.image",)),
         ("[Container]\nImage=files.example.org/x.image", ()),
         ("[Container]\nExec=cat data.volume", ()),
@@ -157,6 +162,53 @@ def test_what_podman_calls_the_container(name: str, text: str, container: str) -
     assert podman_name(name, options(text)) == container
 
 
+def test_a_file_of_the_cluster_becomes_a_secret_of_podman_while_the_service_runs() -> None:
+    path = "/run/fleet/files/web/pw@0123456789abcdef"
+    text = given("web.container", f"[Container]\nImage=web\nSecret={path},mode=0400\nSecret=own\n")["web.container"]
+    made = {option.name: option.value for option in reversed(parse_unit(text))}
+    secret, _comma, rest = made["Secret"].partition(",")
+    assert rest == "mode=0400,target=pw"
+    assert made["ExecStartPre"].endswith(f" {secret} {path}")
+    assert made["ExecStopPost"] == f"-podman secret rm {secret}"
+    assert "Secret=own\n" in text
+    assert text.count("ExecStartPre") == 1
+
+
+def test_auto_update_starts_the_timer_of_podman() -> None:
+    text = "[Container]\nImage=web\nAutoUpdate=registry\n"
+    assert "Wants=podman-auto-update.timer" in given("web.container", text)["web.container"]
+    assert "Wants" not in given("web.container", f"{text}AutoUpdate=\n")["web.container"]
+
+
+def test_a_build_keeps_the_health_check() -> None:
+    bundle = with_parts("a.container", options("[Container]\nImage=a.build"), lambda _name: options("[Build]\nFile=/a"))
+    assert "[Service]\nEnvironment=BUILDAH_FORMAT=docker\n" in sources("a.container", bundle[0])["a.build"]
+
+
+@pytest.mark.parametrize(
+    ("text", "sign"),
+    [
+        ("Volume=%h/data:/data", "Volume="),
+        ("UserNS=keep-id", "UserNS="),
+        ("Volume=/run/user/1000/a:/a", "Volume="),
+        ("[Install]\nWantedBy=default.target", "WantedBy="),
+        ("UserNS=auto\n[Install]\nWantedBy=default.target", ""),
+        ("[Install]\nWantedBy=multi-user.target default.target", ""),
+        ("Exec=date +%%h", ""),
+    ],
+)
+def test_a_file_for_rootless_podman_is_warned_of(text: str, sign: str) -> None:
+    warnings = quadlet_warnings("web.container", options(f"[Container]\n{text}"))
+    assert [f"(see its {sign}), but fleet runs it as root" in one for one in warnings] == [True] * bool(sign)
+
+
+def test_new_content_that_the_engine_holds_back_ends_the_wait() -> None:
+    unit = Unit("a.container", (), "launched", "launched", "m", "cannot have port 80/tcp")
+    state = UnitState(unit.name, "m", "old", "loaded", "active", "running")
+    step = progress(Goal(unit.name, "launched", "new"), unit, [state])
+    assert (step.kind, step.text) == (REFUSED, "Unit a.container keeps its old content: it cannot have port 80/tcp")
+
+
 def test_an_empty_part_has_content() -> None:
     assert quadlet_options("data.volume", [])
     assert quadlet_options("app.pod", [])
@@ -189,10 +241,13 @@ def ctl(tmp_path: Path, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.M
     (tmp_path / "shop/web.container.d/10-more.conf").write_text("[Container]\nEnvironment=B=2\n")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(Client, "put_file", lambda _client, file: {"name": f"{file['name']}@0", "changed": True})
+    monkeypatch.setattr(Client, "files", lambda _client: ["secrets/stored"])
     store = MemoryStore()
-    Cluster(store)
+    cluster = Cluster(store)
     with Server(store, tmp_path / "fleet.sock") as server:
-        yield Ctl(server, store, capfd)
+        runner = Ctl(server, store, capfd)
+        runner.cluster = cluster
+        yield runner
 
 
 def test_a_container_brings_the_parts_beside_it_its_drop_ins_and_files(ctl: Ctl) -> None:
@@ -292,3 +347,86 @@ def test_the_api_starts_no_part_by_itself(ctl: Ctl) -> None:
     assert "it goes where units are that name it" in json.loads(answer.body)["error"]["message"]
     assert ctl.server.put("data.volume", desiredState="inactive", **body).status == 201
     assert is_part("data.volume")
+
+
+@pytest.mark.parametrize(
+    ("line", "file", "stored"),
+    [
+        ("EnvironmentFile=./%n.env", "a.service.env", "EnvironmentFile=/run/fleet/files/a/a.service.env@0"),
+        ("EnvironmentFile=%N.env", "a.env", "EnvironmentFile=/run/fleet/files/a/a.env@0"),
+        ("EnvironmentFile=.env", ".env", "EnvironmentFile=/run/fleet/files/a/file.env@0"),
+        ("Mount=type=bind,src=./%p.conf,dst=/a", "a.conf", "Mount=type=bind,src=/run/fleet/files/a/a.conf@0,dst=/a"),
+        ("Secret=pw,type=env,target=PW", "secrets/pw", "Secret=/run/fleet/files/a/secrets_pw@0,type=env,target=PW"),
+        (
+            "Secret=source=%N-pw,type=env",
+            "secrets/a-pw",
+            "Secret=/run/fleet/files/a/secrets_a-pw@0,type=env,target=a-pw",
+        ),
+        ("Secret=stored", "other", "Secret=/run/fleet/files/secrets/stored,target=stored"),
+    ],
+)
+def test_files_and_secrets_come_along_however_they_are_named(ctl: Ctl, line: str, file: str, stored: str) -> None:
+    Path("secrets").mkdir()
+    Path(file).write_text("A=1")
+    Path("a.container").write_text(f"[Container]\nImage=a\n{line}\n")
+    assert ctl("submit", "a.container") == (0, "Unit a.container inactive\n", "")
+    assert ctl("cat", "a.container")[1].splitlines()[-1] == stored
+
+
+def test_a_secret_that_the_cluster_does_not_have_is_left_to_podman_with_a_warning(ctl: Ctl) -> None:
+    Path("a.container").write_text("[Container]\nImage=a\nSecret=own\n")
+    assert "WARNING: Unit a.container: secret own is not one of the cluster's files" in ctl("submit", "a.container")[2]
+    assert ctl("cat", "a.container")[1].endswith("Secret=own\n")
+
+
+def test_each_instance_of_a_stored_template_brings_its_own_file(ctl: Ctl) -> None:
+    Path("a@.container").write_text("[Container]\nImage=a\nEnvironmentFile=./%i/env\n")
+    Path("1").mkdir()
+    Path("1/env").write_text("A=1")
+    assert ctl("submit", "a@.container")[0] == ctl("start", "a@1.container")[0] == 0
+    assert ctl("cat", "a@1.container")[1].endswith("EnvironmentFile=/run/fleet/files/a/1_env@0\n")
+    assert ctl("start", "--replace", "a@1.container") == (0, "", "")
+
+
+def test_the_ports_and_volumes_in_the_yaml_of_a_kube_count(ctl: Ctl) -> None:
+    Path("a.kube").write_text("[Kube]\nYaml=a.yml\n")
+    Path("a.yml").write_text("""
+spec:
+  containers:
+  - ports:
+    - containerPort: 53
+      protocol: UDP
+      hostPort: 5353
+    # - hostPort: 1
+    - {containerPort: 80, hostPort: 8080}
+    livenessProbe:
+      httpGet: {path: /healthy}
+  volumes:
+  - name: a
+    persistentVolumeClaim:
+      claimName: rows
+  - name: b
+    hostPath:
+      path: /srv/b
+""")
+    assert ctl("submit", "a.kube")[0] == 0
+    usage = usage_of("a.kube", ctl.store.units["a.kube"].options)
+    assert list(map(str, usage.claims)) == ["port 5353/udp", "port 8080/tcp"]
+    assert sorted(map(str, usage.data)) == ["path /srv/b", "volume rows"]
+
+
+def test_a_part_stays_that_another_unit_knows_by_the_name_that_podman_gives_it(ctl: Ctl) -> None:
+    Path("blog.container").write_text("[Container]\nImage=blog\nNetwork=systemd-app\n")
+    assert ctl("start", "shop/", "blog.container")[0] == 0
+    assert ctl("destroy", "shop/")[2] == "Unit app.network stays, as blog.container names it\n"
+
+
+def test_a_network_that_fails_has_a_journal(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(GRACE, REFUSED, 0.1)
+    reason = "app-network.service, which it needs, did not start"
+    ctl.cluster.behave["web.container"] = Behaviour(active="inactive", sub="dead", error=reason)
+    ctl.store.answers = [Answer("Error: subnet is already used\n", 0)]
+    status, _out, err = ctl("start", "shop/")
+    assert (status, err.splitlines()[-1]) == (1, "  Error: subnet is already used")
+    assert ctl("journal", "app.network")[:2] == (0, "Error: subnet is already used\n")
+    assert ctl.store.asked[-1][1].unit == "app.network"

@@ -204,14 +204,7 @@ def test_kube_image_and_build_become_services(podman: Podman) -> None:
     assert "image pull a.example/b" in made["a-image.service"]
 
 
-@pytest.mark.parametrize(
-    ("line", "told"),
-    [
-        ("Mount=type=bind,source=./pages,target=/srv", "web.container needs ./pages"),
-        ("Image=web.build", "web.build needs ./"),
-    ],
-)
-def test_what_lies_beside_a_quadlet_and_cannot_come_along_is_refused(podman: Podman, line: str, told: str) -> None:
+def test_a_build_that_needs_the_folder_of_its_file_is_refused(podman: Podman) -> None:
     build = "[Build]\nImageTag=localhost/web:2\nFile=Containerfile\nSetWorkingDirectory=unit\n"
-    with pytest.raises(NotUpError, match=f"{told} beside its file"):
-        agent_makes(podman, "web.container", f"{WEB}{line}\n", web_build=build)
+    with pytest.raises(NotUpError, match=r"web\.build needs \./ beside its file"):
+        agent_makes(podman, "web.container", f"{WEB}Image=web.build\n", web_build=build)

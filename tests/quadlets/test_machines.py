@@ -8,16 +8,21 @@ A test continues with what the one before has left.
 
 from __future__ import annotations
 
+import hashlib
+import io
+import json
 import os
 import shutil
 import subprocess
 import sys
+import tarfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
+from typing import Any
 
 import pytest
-from daytwo.lab import Lab, unchanged
+from daytwo.lab import Lab, unchanged, words
 from support.deployed import wait
 
 PHOTOS = Path(__file__).resolve().parent / "photos"
@@ -51,6 +56,7 @@ END
 fleetctl start ./
 """
 CONTAINER = "[Container]\nImage=localhost/flotilla/busybox:1\nRunInit=true\nVolume=rows.volume:/rows\n"
+SLEEP = "[Container]\nImage=localhost/flotilla/busybox:1\nRunInit=true\nExec=sleep infinity\n"
 ONCE = "[Service]\nType=oneshot\n"
 SLOW = "[Service]\nExecStartPre=sleep 5\n"
 BUILD = f"{SLOW}[Build]\nImageTag=localhost/tool:1\nSetWorkingDirectory=/srv/tool\nFile=/srv/tool/%s\n"
@@ -88,6 +94,21 @@ class Machines(Lab):
         """The address of each running container's machine, as ``host`` knows it."""
         rows = [line.split() for line in self.on(host, "fleetctl list-units --no-legend").splitlines()]
         return {row[0]: row[1].rpartition("/")[2] for row in rows if row[2:4] == ["active", "running"]}
+
+    def place(self, unit: str) -> str:
+        """The host that runs a unit."""
+        return self.hosts[self.addresses.index(self.where(self.hosts[0])[unit])]
+
+    def inside(self, unit: str, command: str) -> str:
+        """The output of a command in a unit's container."""
+        return self.on(self.place(unit), f"fleetctl exec {unit} -- {command}").strip()
+
+    def deploy(self, folder: Path, files: Mapping[str, str], fails: bool = False) -> str:
+        """Write the files into the folder and deploy it; returns what the play said."""
+        for name, text in files.items():
+            (folder / name).parent.mkdir(exist_ok=True)
+            (folder / name).write_text(text)
+        return self.play("quadlets.yml", quadlets=str(folder), fails=fails)
 
 
 @pytest.fixture(scope="module")
@@ -172,12 +193,7 @@ def test_jobs_builds_and_pods_of_kubernetes(machines: Machines, tmp_path: Path) 
         recipe = "printf 'FROM localhost/flotilla/busybox:1\\nENV V=%s\\n' $v >/srv/tool/$v"
         machines.on(one, f"mkdir /srv/tool; for v in first second; do {recipe}; done")
 
-    def place(unit: str) -> str:
-        return machines.hosts[machines.addresses.index(machines.where(host)[unit])]
-
-    def inside(unit: str, command: str) -> str:
-        return machines.on(place(unit), f"fleetctl exec {unit} -- {command}").strip()
-
+    place, inside = machines.place, machines.inside
     machines.play("quadlets.yml", quadlets=str(tmp_path))
     assert inside("db.container", "ls /rows") == "migrated"
     assert inside("app.kube", "hostname") == "app"
@@ -194,6 +210,104 @@ def test_jobs_builds_and_pods_of_kubernetes(machines: Machines, tmp_path: Path) 
     (tmp_path / "tool.build").write_text(BUILD % "none")
     assert "tool-build.service" in machines.play("quadlets.yml", quadlets=str(tmp_path), fails=True)
     machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+
+
+def test_data_ports_and_names_decide_where_units_run(machines: Machines, tmp_path: Path) -> None:
+    host = machines.hosts[0]
+    files = {
+        "plain.container": f"{SLEEP}Volume=plain:/data\nPublishPort=8070:80\n",
+        "second.container": f"{SLEEP}PodmanArgs=-p 8070:80\n",
+        "vpn.container": f"{SLEEP}ContainerName=tunnel\nNetwork=wan\n[Service]\nExecStartPre=sleep 3\n",
+        "client.container": f"{SLEEP}Network=container:tunnel\n",
+        "outer.network": "[Network]\nNetworkName=wan\n",
+    }
+    machines.deploy(tmp_path, files)
+    where = machines.where(host)
+    assert where["plain.container"] != where["second.container"]
+    assert where["vpn.container"] == where["client.container"]
+
+    machines.inside("plain.container", "touch /data/row")
+    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+    machines.deploy(tmp_path / "renamed", {"a.container": SLEEP, "rows.container": f"{SLEEP}Volume=plain:/data\n"})
+    assert machines.inside("rows.container", "ls /data") == "row"
+    machines.play("quadlets.yml", quadlets=str(tmp_path / "renamed"), quadlets_state="absent")
+
+
+def test_secrets_come_from_the_cluster_and_go_with_their_unit(machines: Machines, tmp_path: Path) -> None:
+    unit = f"{SLEEP}Secret=pw,type=env,target=PW\nSecret=pw\nEnvironmentFile=./%n.env\n"
+    for password in ("first", "second"):
+        machines.deploy(tmp_path, {"keys.container": unit, "secrets/pw": password, "keys.service.env": "A=1\n"})
+        assert {f"PW={password}", "A=1"} <= set(machines.inside("keys.container", "env").split())
+        assert machines.inside("keys.container", "cat /run/secrets/pw") == password
+    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+    for host in machines.hosts:
+        wait(f"no secret on {host}", 30, lambda host=host: not machines.on(host, "podman secret ls --quiet").strip())
+
+
+def test_auto_update_brings_a_new_image(machines: Machines, tmp_path: Path) -> None:
+    for host in machines.hosts:
+        machines.on(host, "podman tag localhost/flotilla/busybox:1 localhost/moving:1")
+    machines.deploy(tmp_path, {"moving.container": f"{SLEEP}Image=localhost/moving:1\nAutoUpdate=local\n"})
+    place = machines.place("moving.container")
+    assert machines.on(place, "systemctl is-active podman-auto-update.timer").strip() == "active"
+    build = "printf 'FROM localhost/flotilla/busybox:1\\nENV V=2\\n' | podman build --tag localhost/moving:1 -"
+    machines.on(place, f"{build} && systemctl start podman-auto-update.service")
+    wait("the new container", 30, lambda: "moving.container" in machines.where(place))
+    assert "V=2" in machines.inside("moving.container", "env")
+    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+
+
+def test_a_network_that_podman_cannot_make_says_why(machines: Machines, tmp_path: Path) -> None:
+    files = {"bad.network": "[Network]\nDriver=nonsense\n", "lost.container": f"{SLEEP}Network=bad.network\n"}
+    assert "unsupported driver nonsense" in words(machines.deploy(tmp_path, files, fails=True))
+    assert "unsupported driver nonsense" in machines.on(machines.hosts[0], "fleetctl journal bad.network")
+    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+
+
+def test_an_image_keeps_its_health_check_when_it_is_built_and_loaded(machines: Machines, tmp_path: Path) -> None:
+    (tmp_path / "image").mkdir()
+    (tmp_path / "image/Dockerfile").write_text("FROM localhost/flotilla/busybox:1\nHEALTHCHECK CMD true\n")
+    play, archive = str(Path(__file__).with_name("healthcheck.yml")), tmp_path / "both.tar"
+    machines.play(play, context=str(tmp_path / "image"), archive=str(tmp_path / "built.tar.gz"))
+    add_oci_layout(tmp_path / "built.tar.gz", archive)
+    check = "podman image inspect --format '{{json .Config.Healthcheck}}' checked:1"
+    # the first host has lost the check by a plain "podman load"; the others do not have the image
+    machines.on(machines.hosts[0], "podman rmi checked:1")
+    machines.play(play, archive=str(archive), by_hand=True)
+    assert machines.on(machines.hosts[0], check).strip() == "null"
+    machines.play(play, archive=str(archive))
+    assert all("CMD-SHELL" in machines.on(host, check) for host in machines.hosts)
+    assert unchanged(machines.play(play, archive=str(archive)))
+
+
+def add_oci_layout(source: Path, target: Path) -> None:
+    """Copy an archive of one image as docker 25 and later save it: with an OCI layout beside manifest.json."""
+    with tarfile.open(source) as old, tarfile.open(target, "w") as new:
+
+        def add(name: str, content: bytes) -> None:
+            member = tarfile.TarInfo(name)
+            member.size = len(content)
+            new.addfile(member, io.BytesIO(content))
+
+        def blob(content: bytes, kind: str) -> dict[str, Any]:
+            digest = hashlib.sha256(content).hexdigest()
+            add(f"blobs/sha256/{digest}", content)
+            return {
+                "mediaType": f"application/vnd.oci.image.{kind}",
+                "digest": f"sha256:{digest}",
+                "size": len(content),
+            }
+
+        files = {member.name: old.extractfile(member).read() for member in old if member.isfile()}
+        (entry,) = json.loads(files["manifest.json"])
+        config = blob(files[entry["Config"]], "config.v1+json")
+        layers = [blob(files[name], "layer.v1.tar") for name in entry["Layers"]]
+        image = blob(json.dumps({"schemaVersion": 2, "config": config, "layers": layers}).encode(), "manifest.v1+json")
+        image["annotations"] = {"io.containerd.image.name": "docker.io/library/checked:1"}
+        first, *rest = (f"blobs/sha256/{one['digest'][7:]}" for one in (config, *layers))
+        add("index.json", json.dumps({"schemaVersion": 2, "manifests": [image]}).encode())
+        add("oci-layout", b'{"imageLayoutVersion": "1.0.0"}')
+        add("manifest.json", json.dumps([{"Config": first, "RepoTags": ["checked:1"], "Layers": rest}]).encode())
 
 
 def test_role_service_deploys_to_machines_with_podman(machines: Machines) -> None:

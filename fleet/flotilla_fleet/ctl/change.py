@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import glob
 import os
+import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
@@ -23,6 +24,7 @@ from ..unit.file import (
 )
 from ..unit.name import (
     ALL_TYPES,
+    PART_TYPES,
     UnitNameError,
     is_instance,
     is_part,
@@ -46,6 +48,7 @@ from ..unit.records import Unit
 from ..unit.resources import bundle, collision, providers_of, quadlet_warnings, usage_of
 from .errors import CtlError, UsageError
 from .quadlet_files import upload
+from .remote import machines_with_part
 from .session import Session, err, mangle, out
 from .wait import SOMEWHERE, Outcome, Waiter, judge, read
 
@@ -297,7 +300,20 @@ def _wait(session: Session, goals: list[Goal]) -> list[Outcome]:
             err(session.with_names(outcome.text))
         if not outcome.ok and outcome.ran:
             _tell_last_words(session, outcome.name)
+        if not outcome.ok:
+            _tell_of_failed_part(session, outcome.text)
     return outcomes
+
+
+def _tell_of_failed_part(session: Session, text: str) -> None:
+    """Show the journal of the network, volume, image or build whose service a unit's failure names."""
+    if match := re.search(rf"(\S+)-({'|'.join(PART_TYPES)})\.service, which it needs", text):
+        part = f"{match[1]}.{match[2]}"
+        with contextlib.suppress(CtlError):
+            for machine in machines_with_part(session, part)[:1]:
+                answer = session.client.ask("journal", part, machine, session.client.timeout, lines="10", output="cat")
+                for line in answer.text.splitlines() if answer else ():
+                    err(f"  {line}")
 
 
 def _tell_last_words(session: Session, name: str) -> None:

@@ -19,12 +19,21 @@ from collections.abc import Callable
 from typing import NamedTuple, TypeVar
 
 from ..unit.events import SETTLE, taken
-from ..unit.name import is_template, prefix_of
+from ..unit.name import is_part, is_template, prefix_of
 from ..unit.quadlet import service_of
 from ..unit.records import Unit
 from .client import ASK_TIMEOUT, Answer, Stream
 from .errors import CtlError
-from .remote import RemoteCommand, each_machine, machines_of, only_one, replicas, run_on, split_place
+from .remote import (
+    RemoteCommand,
+    each_machine,
+    machines_of,
+    machines_with_part,
+    only_one,
+    replicas,
+    run_on,
+    split_place,
+)
 from .session import Session, err
 from .wait import Events
 from .watch import LOOK, RETRY, still_gone
@@ -69,6 +78,10 @@ def choose(session: Session, argument: str) -> Choice:
 
 def sources(session: Session, choice: Choice) -> set[Source]:
     """Where the units are now: where they are to be, and where a machine still tells of them."""
+    if is_part(choice.name):
+        return {
+            Source(choice.name, one) for one in machines_with_part(session, choice.name) if choice.machine in ("", one)
+        }
     units = {unit.name: unit for unit in session.client.units(namePrefix=choice.name) if choice.has(unit.name)}
     places = {Source(state.name, state.machine_id) for state in session.client.states_named(units.keys())}
     places |= {Source(unit.name, unit.machine_id) for unit in units.values() if unit.machine_id}

@@ -18,9 +18,10 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from ..unit.name import ALL_TYPES, REMOVED_TYPES, expand, is_template
-from ..unit.quadlet import podman_name, service_of
+from ..unit.name import ALL_TYPES, REMOVED_TYPES, expand, is_part, is_quadlet, is_template
+from ..unit.quadlet import contents_of, podman_name, service_of
 from ..unit.records import Machine, Unit
+from ..unit.resources import bundle, providers_of
 from .client import ASK_TIMEOUT, Answer
 from .errors import CtlError, UsageError
 from .session import Session, err, local_machine_id, mangle
@@ -65,8 +66,18 @@ def split_place(argument: str) -> tuple[str, str]:
     return (match[1], match[2]) if match else (mangle(argument), "")
 
 
+def machines_with_part(session: Session, part: str) -> list[str]:
+    """The ids of the machines that have a part, such as a network, for one of their Quadlets."""
+    contents = {unit.name: unit.options for unit in session.client.units() if is_quadlet(unit.name)}
+    providers = providers_of(contents)
+    users = [name for name in contents if part in contents_of(name, bundle(name, contents, providers)[0])]
+    return sorted({state.machine_id for state in session.client.states_named(users)})
+
+
 def _machine_ids(session: Session, unit: Unit) -> list[str]:
     """The machines that have the unit: its target, or for a global unit all that tell of it."""
+    if is_part(unit.name):
+        return machines_with_part(session, unit.name)
     if not unit.needs.is_global:
         return [unit.machine_id] if unit.machine_id else []
     return [state.machine_id for state in session.client.states(unit.name) if state.machine_id]
