@@ -259,8 +259,8 @@ def test_auto_update_brings_a_new_image(machines: Machines, tmp_path: Path) -> N
 
 def test_a_network_that_podman_cannot_make_says_why(machines: Machines, tmp_path: Path) -> None:
     files = {"bad.network": "[Network]\nDriver=nonsense\n", "lost.container": f"{SLEEP}Network=bad.network\n"}
-    assert "unsupported driver nonsense" in words(machines.deploy(tmp_path, files, fails=True))
-    assert "unsupported driver nonsense" in machines.on(machines.hosts[0], "fleetctl journal bad.network")
+    assert "failed to find driver" in words(machines.deploy(tmp_path, files, fails=True))
+    assert "failed to find driver" in machines.on(machines.hosts[0], "fleetctl journal bad.network")
     machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
 
 

@@ -127,4 +127,6 @@ def describe(change: Change) -> str:
         parts.append("away from " + ", ".join(change.unassign))
     if change.target is not None and change.target.reason:
         parts.append(f"not placed: {change.target.reason}")
+    if not parts and change.target is not None and change.target.machine:
+        parts.append(f"stays on {change.target.machine}")
     return f"unit {change.name}: " + ("; ".join(parts) or "no longer wanted")
