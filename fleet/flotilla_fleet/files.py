@@ -6,12 +6,14 @@
 A file is ``GROUP/NAME@VERSION``, or ``GROUP/NAME`` when it has one content at a time. A unit gets it by naming its
 path, :data:`FILES` with that behind it; with ``GROUP/`` alone it gets all of the group. The version is made of the
 content with the cluster's key: another content is another path and so another unit, and nobody can guess it by that.
+A content keeps its version when the key is rotated, so that no unit restarts for it.
 """
 
 from __future__ import annotations
 
 import base64
 import binascii
+import contextlib
 import hashlib
 import hmac
 import json
@@ -71,42 +73,55 @@ def check(name: str, mode: str, size: int) -> None:
 
 
 class Cipher:
-    """Encrypts with the key that all machines of the cluster have in one file."""
+    """Encrypts with the key that all machines of the cluster have in one file.
+
+    It also decrypts with the keys in the file ``*.other-keys`` beside it, one on each line: those that a rotation has
+    replaced, which old snapshots need, and the one that it is about to switch to. Both are read anew for each use.
+    """
 
     def __init__(self, path: Path = KEY) -> None:
         self._path = path
 
-    def _key(self) -> bytes:
+    def _keys(self) -> list[bytes]:
+        """All keys; the first one encrypts."""
+        others = self._path.with_suffix(".other-keys")
         try:
-            secret = self._path.read_bytes().strip()
+            secrets = [self._path.read_bytes().strip(), *(others.read_bytes().split() if others.exists() else ())]
         except OSError as exc:
-            raise FileError(f"cannot read the key for files, {self._path} ({exc.strerror}): run site.yml") from None
-        return hashlib.sha256(b"files of units\0" + secret).digest()
+            raise FileError(f"cannot read the key for files, {exc.filename} ({exc.strerror}): run site.yml") from None
+        return [hashlib.sha256(b"files of units\0" + secret).digest() for secret in secrets]
 
     def versioned(self, file: File) -> File:
         """The same file under a name that stands for its content and mode."""
         what = f"{file.name}\0{file.mode}\0".encode() + file.content
-        return replace(file, name=f"{file.name}@{hmac.new(self._key(), what, 'sha256').hexdigest()[:16]}")
+        return replace(file, name=f"{file.name}@{hmac.new(self._keys()[0], what, 'sha256').hexdigest()[:16]}")
 
     def seal(self, file: File) -> str:
         """What etcd gets. The name and mode are part of it: nobody can pass it off as another file."""
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # only who uses files pays for it
 
         nonce = os.urandom(12)
-        data = nonce + AESGCM(self._key()).encrypt(nonce, file.content, f"{file.name}\0{file.mode}".encode())
+        data = nonce + AESGCM(self._keys()[0]).encrypt(nonce, file.content, f"{file.name}\0{file.mode}".encode())
         return json.dumps({"data": base64.b64encode(data).decode(), "mode": file.mode}, sort_keys=True)
 
     def open(self, name: str, value: bytes) -> File:
+        """The file that etcd holds as this value. Raises :class:`FileError` when no key of this machine fits."""
+        return self.open_with_age(name, value)[0]
+
+    def open_with_age(self, name: str, value: bytes) -> tuple[File, bool]:
+        """Like :meth:`open`, and also whether the value was encrypted with another key than the current one."""
         from cryptography.exceptions import InvalidTag
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-        try:
-            record = json.loads(value)
-            data, mode = base64.b64decode(record["data"], validate=True), str(record["mode"])
-            content = AESGCM(self._key()).decrypt(data[:12], data[12:], f"{name}\0{mode}".encode())
-        except (ValueError, KeyError, TypeError, binascii.Error, InvalidTag):
-            raise FileError(f"file {name} was not encrypted with this cluster's key: deploy it again") from None
-        return File(name, content, mode)
+        for number, key in enumerate(self._keys()):
+            try:
+                record = json.loads(value)
+                data, mode = base64.b64decode(record["data"], validate=True), str(record["mode"])
+                content = AESGCM(key).decrypt(data[:12], data[12:], f"{name}\0{mode}".encode())
+            except (ValueError, KeyError, TypeError, binascii.Error, InvalidTag):
+                continue
+            return File(name, content, mode), number > 0
+        raise FileError(f"file {name} was not encrypted with this cluster's key: deploy it again")
 
 
 class FileStore:
@@ -129,14 +144,42 @@ class FileStore:
         Other versions of it go, but for those that a unit names.
         """
         check(file.name, file.mode, len(file.content))
+        key = self.keys.file(file.name)
+        for kv in (await (self.etcd.prefix(f"{key}@") if versioned else self.etcd.range(key))).kvs:
+            # What no key decrypts is of no use to anybody, and must not keep its replacement out.
+            with contextlib.suppress(FileError):
+                if replace(self.cipher.open(self._name(kv), kv.value), name=file.name) == file:
+                    return self._name(kv), False
         file = self.cipher.versioned(file) if versioned else file
-        known = (await self.etcd.range(self.keys.file(file.name))).kvs
-        if known and (versioned or self.cipher.open(file.name, known[0].value) == file):
-            return file.name, False
         if not dry_run:
             await self.etcd.txn([], [e.op_put(self.keys.file(file.name), self.cipher.seal(file))])
             await self.remove_unused(file.name.partition("@")[0] + "@", keep=file.name)
         return file.name, True
+
+    async def reencrypt(self, dry_run: bool = False) -> dict[str, list[str]]:
+        """Encrypt with the current key what has another one; names and contents stay.
+
+        Returns the names of all files, as ``reencrypted``, ``unchanged`` or ``unreadable`` (no key fits).
+        """
+        result: dict[str, list[str]] = {"reencrypted": [], "unchanged": [], "unreadable": []}
+        for name in await self.names():
+            if outcome := await self._reencrypt(name, dry_run):
+                result[outcome].append(name)
+        return result
+
+    async def _reencrypt(self, name: str, dry_run: bool) -> str:
+        """One file's outcome, "" if it was removed meanwhile. If it changes meanwhile, it is read again."""
+        while kvs := (await self.etcd.range(self.keys.file(name))).kvs:
+            try:
+                file, outdated = self.cipher.open_with_age(name, kvs[0].value)
+            except FileError:
+                return "unreadable"
+            if not outdated:
+                return "unchanged"
+            write = [e.op_put(kvs[0].key, self.cipher.seal(file))]
+            if dry_run or (await self.etcd.txn([e.if_mod(kvs[0].key, kvs[0].mod)], write)).succeeded:
+                return "reencrypted"
+        return ""
 
     async def remove_unused(
         self, beginning: str, keep: str = "", dry_run: bool = False, alone: bool = False

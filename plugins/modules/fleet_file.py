@@ -50,6 +50,12 @@ options:
   remove_unused:
     description: Removes files whose names begin like this, such as C(shop/), and that no unit names.
     type: str
+  reencrypt:
+    description:
+      - Whether to encrypt all stored files with the cluster's current key, as the playbook C(rotate_secrets.yml) does.
+        Their paths and contents stay, and no unit restarts.
+    type: bool
+    default: false
 extends_documentation_fragment:
   - flotilla.cluster._attributes
   - flotilla.cluster._attributes.actiongroup_fleet
@@ -100,6 +106,11 @@ removed:
   returned: success
   type: list
   elements: str
+stored:
+  description: Names of all stored files, as C(reencrypted), C(unchanged), or C(unreadable) where no key decrypts one.
+  returned: with O(reencrypt)
+  type: dict
+  sample: {reencrypted: [report/smtp@0f343b0931126a20], unchanged: [], unreadable: []}
 """
 
 import base64
@@ -127,8 +138,10 @@ def run(module: SecretModule) -> dict[str, t.Any]:
         removed = client.remove_unused_files(beginning, module.check_mode) if beginning else []
         for name in module.params["remove"]:
             removed += client.remove_unused_files(name, module.check_mode, alone=True)
+        outcomes = client.reencrypt_files(module.check_mode) if module.params["reencrypt"] else {}
     return {
-        "changed": any(changed for _file, changed in stored) or bool(removed),
+        "changed": any(changed for _file, changed in stored) or bool(removed or outcomes.get("reencrypted")),
+        **({"stored": outcomes} if outcomes else {}),
         "files": [file for file, _changed in stored],
         "removed": removed,
     }
@@ -151,6 +164,7 @@ def main() -> None:
             },
             "remove": {"type": "list", "elements": "str", "default": []},
             "remove_unused": {"type": "str"},
+            "reencrypt": {"type": "bool", "default": False},
         },
         supports_check_mode=True,
     )

@@ -177,6 +177,28 @@ async def test_new_content_reaches_units_that_run(store: FileStore, tmp_path: Pa
         follower.cancel()
 
 
+async def test_a_rotation_of_the_key_changes_no_name_and_no_content(store: FileStore, tmp_path: Path) -> None:
+    key, others = tmp_path / "files.key", tmp_path / "files.other-keys"
+    name, _changed = await store.put(SECRET)
+    await store.etcd.txn([], [op_put("/t/file/shop/damaged", "{}")])
+    others.write_bytes(key.read_bytes())
+    key.write_text("the next key\n")
+    assert await store.put(SECRET) == (name, False), "another name would restart the unit at its next deployment"
+    expected = {"reencrypted": [name], "unchanged": [], "unreadable": ["shop/damaged"]}
+    assert await store.reencrypt(dry_run=True) == await store.reencrypt() == expected
+    assert (await store.reencrypt())["unchanged"] == [name]
+    stolen = others.rename(tmp_path / "stolen.key")
+    assert [file.content for file in await store.read([name])] == [SECRET.content]
+    with pytest.raises(FileError, match="was not encrypted with this cluster's key"):
+        await FileStore(store.etcd, store.keys, Cipher(stolen)).read([name])
+
+
+async def test_a_file_that_no_key_decrypts_can_be_stored_again(store: FileStore, tmp_path: Path) -> None:
+    await store.put(SECRET, versioned=False)
+    (tmp_path / "files.key").write_text("another key\n")
+    assert await store.put(SECRET, versioned=False) == (SECRET.name, True)
+
+
 def test_the_api_takes_contents_and_tells_names(store: FileStore, tmp_path: Path) -> None:
     with ApiServer(MemoryStore(), tmp_path / "fleet.sock", files=store) as server:
 
@@ -189,6 +211,7 @@ def test_the_api_takes_contents_and_tells_names(store: FileStore, tmp_path: Path
         stored = put()
         assert stored.json == dry.json
         assert server.call("GET", "/fleet/v1/files").json == {"files": [stored.json["name"]]}
+        assert server.call("POST", "/fleet/v1/files").json["unchanged"] == [stored.json["name"]]
         bad = put(content="?")
         assert (bad.status, "not base64" in bad.message) == (400, True)
         assert server.call("DELETE", "/fleet/v1/files?name=shop/").json == {"files": [stored.json["name"]]}

@@ -121,7 +121,7 @@ def _routes(units: Handlers, streams: Streams, files: Files) -> dict[str, Handle
         "/machines/{machine}/drain": _resource("drain", POST=units.set_drain, DELETE=units.set_drain),
         "/machines/{machine}/usage": _resource("usage", GET=units.get_usage),
         "/machines/{machine}/volumes": _resource("volumes", GET=units.get_volumes),
-        "/files": _resource("files", GET=files.list, PUT=files.put, DELETE=files.delete),
+        "/files": _resource("files", GET=files.list, PUT=files.put, POST=files.reencrypt, DELETE=files.delete),
         "/backups": _resource("backups", GET=units.get_backup, PATCH=units.patch_backup),
         "/notices": _resource("notices", GET=units.list_notices),
         "/rebalance": _resource("rebalance", GET=units.rebalance, POST=units.rebalance),

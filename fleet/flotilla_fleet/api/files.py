@@ -53,6 +53,11 @@ class Files:
         CONNECTION.get().what = f"file={quote(stored)}"
         return json_answer({"name": stored, "changed": changed})
 
+    async def reencrypt(self, request: web.Request) -> web.Response:
+        """Encrypt all files with the current key, after a rotation."""
+        CONNECTION.get().what = "file=all"
+        return json_answer(await self.store.reencrypt(request.query.get("dryRun", "") in ("1", "true")))
+
     async def delete(self, request: web.Request) -> web.Response:
         """Remove the files whose names begin like the query's ``name`` and that no unit names."""
         name = request.query.get("name", "")

@@ -105,6 +105,13 @@ class FleetApi:
         """Stores a file of units; its whole C(name), and whether it C(changed)."""
         return self._only_ours("PUT", "/files", "keep files", file)
 
+    def reencrypt_files(self, dry_run: bool = False) -> dict[str, list[str]]:
+        """Encrypts all files with the current key; their names as C(reencrypted), C(unchanged) or C(unreadable)."""
+        answer = self._only_ours("POST", f"/files?dryRun={int(dry_run)}", "encrypt files again")
+        return {
+            kind: [str(name) for name in answer.get(kind) or []] for kind in ("reencrypted", "unchanged", "unreadable")
+        }
+
     def remove_unused_files(self, beginning: str, dry_run: bool = False, alone: bool = False) -> list[str]:
         """Removes files whose names begin so, and that no unit names; their names.
 
