@@ -94,14 +94,15 @@ def refusal(reply: Reply) -> HttpError | EtcdError:
 
 # a member's gateway is a client of that member, and shows the certificate that the member serves with
 _GATEWAY_FIX = "the member's gateway cannot reach it: its server certificate must allow client authentication, too"
-_USER_FIX = "its authentication is on: give username and password; site.yml keeps root's in .pki/CLUSTER/etcd-users"
+_ROOT = "site.yml keeps root's in .pki/CLUSTER/etcd-users, and recover_secrets.yml replaces a lost one"
+_USER_FIX = f"its authentication is on: give username and password; {_ROOT}"
 
 
 def _fix(code: int, message: str) -> str:
     """What to do about an error; by etcd's words where one code has several meanings."""
     for words, fix in (
         ("user name is empty", _USER_FIX),
-        ("authentication failed", "correct username and password"),
+        ("authentication failed", f"correct username and password; {_ROOT}"),
         ("bad certificate", _GATEWAY_FIX),
         ("connection closed", _GATEWAY_FIX),
         ("connection error", _GATEWAY_FIX),

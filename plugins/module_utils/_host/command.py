@@ -26,14 +26,17 @@ class CommandResult(t.NamedTuple):
 
 
 def run(
-    argv: t.Sequence[str], timeout: float = COMMAND_TIMEOUT, environment: t.Mapping[str, str] | None = None
+    argv: t.Sequence[str],
+    timeout: float = COMMAND_TIMEOUT,
+    environment: t.Mapping[str, str] | None = None,
+    stdin: str = "",
 ) -> CommandResult:
     """Run a command without a shell. A missing program gives rc 127, one that takes too long rc 124."""
     try:
         # module.run_command knows no deadline
         done = subprocess.run(  # pylint: disable=ansible-bad-function
             list(argv),
-            stdin=subprocess.DEVNULL,
+            input=stdin.encode(),
             capture_output=True,
             timeout=timeout,
             check=False,
@@ -55,9 +58,10 @@ def must(
     doing: str,
     timeout: float = COMMAND_TIMEOUT,
     environment: t.Mapping[str, str] | None = None,
+    stdin: str = "",
 ) -> CommandResult:
     """Run a command that has to succeed; `doing` says what for. Raises HostError."""
-    result = run(argv, timeout, environment)
+    result = run(argv, timeout, environment, stdin)
     if result.rc != 0:
         said = (result.stderr.strip() or result.stdout.strip()).replace("\n", " ")
         raise HostError(f"{doing} failed: '{shlex.join(argv)}' ended with {result.rc}: {said.rstrip('.')}")

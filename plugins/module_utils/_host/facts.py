@@ -21,6 +21,7 @@ import sys
 import time
 import typing as t
 
+from . import credentials as _credentials
 from . import docker as _host_docker
 from . import seal as _seal
 
@@ -441,6 +442,7 @@ def read_host(
     ports: bool,
     look_at: t.Mapping[str, str] | None = None,
     seals: t.Mapping[str, str] | None = None,
+    credentials: t.Mapping[str, t.Any] | None = None,
 ) -> dict[str, t.Any]:
     """Read everything C(host_info) returns. Raises ValueError for a name that no package can have."""
     for name in packages:
@@ -482,6 +484,8 @@ def read_host(
     }
     host["paths"] = {name: read_path(str(path)) for name, path in (look_at or {}).items()}
     host["seals"] = {name: _seal.read(str(path)) for name, path in (seals or {}).items()}
+    if credentials:
+        host["credentials"] = _credentials.read_credentials(**credentials)
     host["docker"] = _host_docker.read_docker()
     if ports:
         host["listening"] = read_listening()

@@ -441,6 +441,16 @@ def issue(
     return builder.sign(signing, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
 
+def issue_as_wanted(
+    authority: tuple[x509.Certificate | None, t.Any],
+    wanted: Wanted,
+    key: t.Any,
+    valid: tuple[datetime.datetime, datetime.datetime],
+) -> bytes:
+    """Return a certificate in PEM form for a public EC key, without a request; the arguments are those of `issue`."""
+    return issue(authority, _subject(wanted), key, _extensions(wanted, rsa_key=False), valid)
+
+
 def _known_as(authority: x509.Certificate) -> x509.AuthorityKeyIdentifier:
     """How certificates name the key that signed them."""
     try:

@@ -1,0 +1,130 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The secrets and certificates that a host has of its cluster, which the preflight compares with the controller's."""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import hashlib
+import json
+import os
+import re
+import typing as t
+
+#: The key with which fleetd encrypts the files of units.
+FILES_KEY = "/etc/fleet/files.key"
+#: Keys with which it only decrypts, one on each line: those before a rotation, and the next one during it.
+OTHER_FILES_KEYS = "/etc/fleet/files.other-keys"
+#: Lines C(part=user:password) for etcd.
+ETCD_CREDENTIALS = "/etc/fleet/etcd-credentials"
+#: Settings of an etcd member that is no machine, with the password of the API's user.
+MEMBER_SETTINGS = "/etc/flotilla/member.conf"
+#: Settings of the certificates' renewal; on a member they list the public keys of all hosts.
+RENEWAL_SETTINGS = "/etc/flotilla/renewal.json"
+
+#: Name of the key of files among the secrets. Each other secret is named after its user in etcd.
+FILES = "files"
+
+#: What etcd answers to root's password.
+ACCEPTED, REFUSED, DISABLED, UNKNOWN = "accepted", "refused", "disabled", "unknown"
+ANSWER_SECONDS = 3
+
+
+def fingerprint(secret: str) -> str:
+    """Return the SHA-256 of a secret in hexadecimal digits, by which it is compared without leaving its host."""
+    return hashlib.sha256(b"flotilla secret\0" + secret.encode()).hexdigest()
+
+
+def _read(root: str, path: str) -> str:
+    try:
+        with open(root + path, encoding="utf-8", errors="replace") as stream:
+            return stream.read()
+    except (FileNotFoundError, NotADirectoryError, PermissionError):
+        # The preflight refuses a user who is not root with a message of its own.
+        return ""
+
+
+def read_secrets(root: str = "") -> dict[str, list[str]]:
+    """Return the host's secrets by name, each with all its values; the value in use comes first.
+
+    :arg root: a folder that stands for the root of the file system
+    """
+    secrets = {FILES: (_read(root, FILES_KEY) + "\n" + _read(root, OTHER_FILES_KEYS)).split()}
+    for user, password in re.findall(r"^\w+=([^:\s]+):(\S+)$", _read(root, ETCD_CREDENTIALS), re.MULTILINE):
+        secrets[user] = [password]
+    member = dict(re.findall(r"^etcd_(username|password)=(\S+)$", _read(root, MEMBER_SETTINGS), re.MULTILINE))
+    if len(member) == 2:
+        secrets.setdefault(member["username"], []).append(member["password"])
+    return {name: values for name, values in secrets.items() if values}
+
+
+def _read_host_keys(root: str) -> dict[str, list[str]]:
+    try:
+        settings = json.loads(_read(root, RENEWAL_SETTINGS))
+        return {kind: list(settings[kind]) for kind in ("known", "revoked")}
+    except (ValueError, KeyError, TypeError):
+        # Missing or damaged; the next play writes the file again.
+        return {"known": [], "revoked": []}
+
+
+def ask_etcd(directory: str, address: str, port: int, path: str, body: t.Mapping[str, str] | None = None) -> bytes:
+    """Return the body of etcd's answer to a GET, or with C(body) to a POST; b"" when there is no answer in time.
+
+    :arg directory: the folder of the host's certificates
+    """
+    if not os.path.exists(f"{directory}/etcd-client.key"):
+        return b""
+    # Not _http, and only on members: even these take longer to load than all else that host_info needs.
+    import http.client
+    import ssl
+
+    try:
+        context = ssl.create_default_context(cafile=f"{directory}/etcd-client-ca.crt")
+        context.load_cert_chain(f"{directory}/etcd-client.crt", f"{directory}/etcd-client.key")
+        connection = http.client.HTTPSConnection(address, port, timeout=ANSWER_SECONDS, context=context)
+        with contextlib.closing(connection):
+            connection.request("POST" if body else "GET", path, json.dumps(body) if body else None)
+            return connection.getresponse().read()
+    except (OSError, http.client.HTTPException):
+        return b""
+
+
+def try_root_login(directory: str, port: int, password: str) -> str:
+    """Log in as root at the etcd member of this host; return ACCEPTED, REFUSED, DISABLED or UNKNOWN.
+
+    UNKNOWN stands for a member that does not run, or has no quorum.
+
+    :arg directory: the folder of the host's certificates
+    """
+    # Without a password the answer still tells whether authentication is on.
+    answer = ask_etcd(
+        directory, "127.0.0.1", port, "/v3/auth/authenticate", {"name": "root", "password": password or "-"}
+    )
+    signs = {b'"token"': ACCEPTED, b"authentication failed": REFUSED, b"authentication is not enabled": DISABLED}
+    return next((result for sign, result in signs.items() if sign in answer), UNKNOWN)
+
+
+def read_credentials(
+    directory: str, etcd_port: int = 0, root_password: str = "", reveal: bool = False, root: str = ""
+) -> dict[str, t.Any]:
+    """Return what C(host_info) documents as C(host.credentials).
+
+    :arg directory: the folder of the host's certificates
+    :arg etcd_port: client port of the host's etcd member, at which C(root_password) is tried; 0 without a member
+    :arg reveal: whether the secrets themselves are returned in place of their fingerprints
+    :arg root: a folder that stands for the root of the file system
+    """
+    names = sorted(os.path.basename(path) for path in glob.glob(f"{glob.escape(root + directory)}/*.crt"))
+    return {
+        "directory": directory,
+        "secrets": {
+            name: values if reveal else [fingerprint(value) for value in values]
+            for name, values in read_secrets(root).items()
+        },
+        "certificates": {name[: -len(".crt")]: _read(root, f"{directory}/{name}") for name in names},
+        "host_keys": _read_host_keys(root),
+        "root_login": try_root_login(directory, etcd_port, root_password) if etcd_port else UNKNOWN,
+    }
