@@ -3,7 +3,15 @@
 # etcd member with etcd_scale.yml first.
 #
 # etcd accepts anything its CAs have signed, and keeps open connections. So the CAs are replaced, with a rolling restart of the
-# members. Units on the other machines keep running.
+# members, and then the key and the passwords that the machine shared with the others. Units on the other machines keep running.
+- name: Check the secrets before any is replaced
+  hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Run the preflight
+      ansible.builtin.import_tasks: tasks/check_secrets.yml
+
 - name: Replace CAs and certificates
   ansible.builtin.import_playbook: rotate_certs.yml
   vars:
@@ -21,11 +29,25 @@
       retries: 20
       delay: 5
 
+# Its runs of site.yml also remove those machines' records from etcd.
+- name: Replace the key of files, and the passwords of etcd's users
+  ansible.builtin.import_playbook: rotate_secrets.yml
+
+- name: Report what the machines could read
+  hosts: "{{ fleet_group | default('machines') }}"
+  gather_facts: false
+  run_once: true
+  tasks:
+    - name: List the secrets that only you can replace
+      flotilla.cluster.decision:
+        about: revocation
+        given:
+          files: "{{ __reencrypted.stored.reencrypted + __reencrypted.stored.unchanged }}"
+      register: __revocation
+
     - name: Show the remaining steps
       ansible.builtin.debug:
-        msg: >-
-          Only hosts of the inventory get into etcd now. Change the passwords of your services, which all machines could read, and look
-          at 'fleetctl list-unit-files' for units that are not yours.
-
-- name: Remove those machines' records from etcd
-  ansible.builtin.import_playbook: site.yml
+        msg:
+          done: Only hosts of the inventory get into etcd now. The CAs, the key of files and the shared passwords of etcd are new.
+          replace these secrets, which a revoked machine could read: "{{ __revocation.exposed }}"
+          also: Look at 'fleetctl list-unit-files' for units that are not yours, and back up pki_directory again.

@@ -91,6 +91,12 @@
   any_errors_fatal: true
   vars: *roles
   tasks:
+    # Else the preflight would compare the new CAs with those that hosts had when the rotation began.
+    - name: Inspect the hosts again
+      flotilla.cluster.host_info:
+        settings: true
+      register: __flotilla_look
+
     - name: Drop the old CAs
       ansible.builtin.import_tasks: tasks/rotate_authorities.yml
       vars:

@@ -17,6 +17,7 @@ from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight
 from ..plugin_utils._plan.etcd_programs import Release
 from ..plugin_utils._plan.hosts import Cluster, Host
+from ..plugin_utils._vault import Vault
 
 # What a host that takes no part in the play has to say is in the inventory.
 OF_OTHERS = ("ansible_host", "etcd_address", "etcd_name", "fleet_public_ip", "fleet_listen", "docker_listen")
@@ -124,8 +125,8 @@ class ActionModule(ActionBase):
             check_mode=check_mode,
             ordered=action._task.get_play().order in (None, "inventory"),
         )
-        # A play that is refused leaves no passwords behind.
-        disk = controller.Disk(variables.get("playbook_dir", "."), keep=False, compiled=_cache.templates())
+        vault = Vault(self._loader)
+        disk = controller.Disk(variables.get("playbook_dir", "."), not check_mode, _cache.templates(), vault)
         current = "" if asked["by_group"] else variables["inventory_hostname"]
         # ansible-core 2.18 makes "" of a template that gives none
         only = [name for name in asked["only"] or () if name] or None
@@ -142,7 +143,8 @@ class ActionModule(ActionBase):
                     mirrors[wanted.url] = not warnings
                 options = dataclasses.replace(options, obtainable=mirrors[wanted.url])
                 plan = cluster.plan(hosts, disk, asked["roles"], current, options)
-            if not check_mode and not (plan.problems and asked["refuse"]) and disk.commit():
+            # A play that only reports has not checked that no host has other secrets.
+            if asked["refuse"] and not plan.problems and disk.commit():
                 plan = cluster.plan(hosts, disk, asked["roles"], current, options)
             if asked["by_group"] and asked["refuse"] and not plan.problems:
                 self._write_way(hosts, disk, variables["hostvars"], variables["inventory_hostname"])

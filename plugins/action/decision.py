@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import collections
 import dataclasses
 import importlib
 import typing as t
@@ -16,12 +17,14 @@ from ..plugin_utils import _variables
 from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import controller, preflight
 from ..plugin_utils._plan.hosts import Cluster, Host
+from ..plugin_utils._vault import Vault
 
 #: Files in plugin_utils/_plan, whose function plan decides
 ABOUT = [
     *("build", "cloud_config", "compose", "demo", "discovery", "drain", "etcd_backup", "etcd_check", "etcd_recover"),
     *("etcd_replace", "etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages"),
-    *("python", "quadlets", "reboot", "reset", "rotation", "service", "service_packages", "status", "volume_restore"),
+    *("python", "quadlets", "reboot", "reset", "revocation", "rotation", "secret_recovery", "secret_rotation"),
+    *("service", "service_packages", "status", "volume_restore"),
 ]
 
 
@@ -34,8 +37,9 @@ class Hosts(dict[str, Host]):
 
     def __missing__(self, name: str) -> Host:
         looked = self._hostvars.raw_get(name).get("__flotilla_look") or {}
-        # works out a variable when it is asked for
-        self[name] = Host(name, self._hostvars[name], looked.get("host") or {})
+        # hostvars work out a variable when it is asked for, and lack the defaults that an inspection has added
+        values = collections.ChainMap(looked.get("settings") or {}, self._hostvars[name])
+        self[name] = Host(name, values, looked.get("host") or {})
         return self[name]
 
 
@@ -74,20 +78,24 @@ class ActionModule(ActionBase):
         check_mode = bool(self._task.check_mode)
         playing = variables["ansible_play_hosts"]
         hosts = Cluster(Hosts(host, variables["hostvars"]), variables["groups"], playing, check_mode=check_mode)
-        disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode)
+        disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode, vault=Vault(self._loader))
         if asked["gather"]:
             asked["given"] = {**asked["given"], "gathered": gathered(asked["gather"], variables)}
         try:
             # what only this decision needs is loaded by nobody else
             decide = importlib.import_module(f"{controller.__package__}.{about}").plan
             plan = decide(host, hosts, disk, **asked["given"])
+            # with a value that is none the others cannot be judged
+            problems = errors.get(about) or plan.problems
+            writes = getattr(plan, "writes", [])
+            if not problems:
+                disk.commit()
+                disk.apply(writes)
         except (OSError, ValueError) as error:
             return {"failed": True, "msg": controller.unreadable(error)}
-        # with a value that is none the others cannot be judged
-        problems = errors.get(about) or plan.problems
         if problems and asked["refuse"]:
             return {"failed": True, "msg": preflight.refusal(problems, begun="__flotilla_plan" in variables)}
-        result = {"changed": False, **dataclasses.asdict(plan), "problems": problems}
+        result = {"changed": bool(writes and not problems), **dataclasses.asdict(plan), "problems": problems}
         if about in _variables.BESIDE:
             result["warnings"] = [*result.get("warnings", ()), *_variables.misspelt(variables, [about])]
         # among the files of services are secrets

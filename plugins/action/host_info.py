@@ -6,6 +6,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
 import time
 import typing as t
 
@@ -13,8 +15,9 @@ from ansible.module_utils.parsing.convert_bool import boolean
 
 from ..plugin_utils._cache import CachedAction
 from ..plugin_utils._output import hidden
-from ..plugin_utils._plan import look
+from ..plugin_utils._plan import look, secrets
 from ..plugin_utils._variables import ROLES, defaults, misspelt, read
+from ..plugin_utils._vault import Vault
 
 # Ansible imports this before it forks a worker for each host, so the files are parsed once.
 for _role in ROLES:
@@ -26,6 +29,17 @@ class ActionModule(CachedAction):
 
     _supports_check_mode = True
     changes_hosts = False
+
+    def _credentials(self, values: t.Mapping[str, t.Any], variables: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
+        """The module's option C(credentials). A member of etcd tries the controller's password for root."""
+        option = {"directory": values["pki_host_directory"]}
+        if variables["inventory_hostname"] in variables["groups"].get(values["etcd_group"], ()):
+            option["etcd_port"] = values["etcd_client_port"]
+            path = os.path.join(variables.get("playbook_dir", "."), secrets.directory(values), secrets.ROOT)
+            # The preflight reads the file, too, and says what is wrong with it.
+            with contextlib.suppress(OSError, ValueError):
+                option["root_password"] = Vault(self._loader).read(path).decode().strip()
+        return option
 
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""
@@ -41,7 +55,12 @@ class ActionModule(CachedAction):
             task_vars or {}, lambda variables: templar.copy_with_new_env(available_variables=variables).template
         )
         if assumed is None:
-            arguments = {"packages": ["*"], "asked_at": time.time(), **look.places(values), **arguments}
+            asked = {
+                "packages": ["*"],
+                "credentials": self._credentials(values, task_vars or {}),
+                **look.places(values),
+            }
+            arguments = {**asked, "asked_at": time.time(), **arguments}
             result = {
                 **super().run(tmp, task_vars),
                 **action._execute_module(module_args=arguments, task_vars=task_vars),

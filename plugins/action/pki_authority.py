@@ -12,7 +12,6 @@ import json
 import os
 import time
 import typing as t
-from pathlib import Path
 
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
@@ -22,6 +21,8 @@ from ..module_utils._host import files
 from ..module_utils._pki import certificates as _pki
 from ..module_utils._pki import host as _pki_host
 from ..plugin_utils._plan.pki import OF_CLUSTER, is_ending
+from ..plugin_utils._plan.secrets import HOST_KEYS
+from ..plugin_utils._vault import Vault
 
 try:
     from cryptography import x509
@@ -51,8 +52,9 @@ LOCK_TIMEOUT = 60
 class Authorities:
     """The folder of authorities, and what is done with them."""
 
-    def __init__(self, params: t.Mapping[str, t.Any]) -> None:
+    def __init__(self, params: t.Mapping[str, t.Any], vault: Vault) -> None:
         self._params = params
+        self._vault = vault
         self._passphrase = params["passphrase"].encode() or None
         self._cluster = params["cluster"]
 
@@ -62,12 +64,18 @@ class Authorities:
     def _key(self, name: str) -> t.Any:
         """The key of an authority. Raises PkiError when the passphrase does not fit."""
         path = self._path(name, "key")
-        with open(path, "rb") as handle:
-            pem = handle.read()
+        pem = self._vault.read(path)
         try:
             return serialization.load_pem_private_key(pem, self._passphrase)
         except (ValueError, TypeError) as exc:
             raise _pki.PkiError(f"{path} cannot be read with this passphrase: {exc}") from exc
+
+    def _blocks(self, path: str) -> list[bytes]:
+        """The certificates in a file, each as text. Raises PkiError when there is none."""
+        blocks = _pki.blocks(self._vault.read(path))
+        if not blocks:
+            raise _pki.PkiError(f"{path} holds no certificate: restore it from a backup")
+        return blocks
 
     def missing(self) -> list[str]:
         """Return the names of authorities without a certificate, or with one that is to be renewed."""
@@ -77,8 +85,8 @@ class Authorities:
         path = self._path(name, "crt")
         if not os.path.exists(path):
             return True
-        # who keeps its key elsewhere renews it himself
-        return os.path.exists(self._path(name, "key")) and is_ending(Path(path).read_text("utf-8"), time.time())
+        # Without its key it cannot be renewed, only replaced.
+        return os.path.exists(self._path(name, "key")) and is_ending(self._vault.read(path).decode(), time.time())
 
     def make(self, name: str, common_name: str = "") -> None:
         """Make an authority, or renew it; a key that is there already is kept.
@@ -90,14 +98,14 @@ class Authorities:
         others: list[bytes] = []
         if os.path.exists(self._path(name, "crt")):
             authority, key = self._signer(name)
-            subject, others = authority.subject, _blocks(self._path(name, "crt"))[1:]
+            subject, others = authority.subject, self._blocks(self._path(name, "crt"))[1:]
         else:
             key = self._kept_key(name)
         # one authority below it is what members of etcd renew certificates with
         kind = [(x509.BasicConstraints(ca=True, path_length=1), True), (_pki.signing_usage(), True)]
         valid = _in_days(0), _in_days(self._params["authority_days"])
         signed = _pki.issue((None, key), subject, key.public_key(), kind, valid)
-        files.write(self._path(name, "crt"), b"".join([signed, *others]), 0o644)
+        self._vault.write(self._path(name, "crt"), b"".join([signed, *others]), 0o644)
 
     def _kept_key(self, name: str) -> t.Any:
         """The key of an authority, made when there is none."""
@@ -106,12 +114,12 @@ class Authorities:
             secret = self._passphrase
             encryption = serialization.BestAvailableEncryption(secret) if secret else serialization.NoEncryption()
             made = ec.generate_private_key(ec.SECP256R1())
-            files.write(path, made.private_bytes(PEM, serialization.PrivateFormat.PKCS8, encryption), 0o600)
+            self._vault.write(path, made.private_bytes(PEM, serialization.PrivateFormat.PKCS8, encryption), 0o600)
         return self._key(name)
 
     def _signer(self, name: str) -> tuple[x509.Certificate, t.Any]:
         """The certificate that signs for an authority, and its key. Raises PkiError when they do not fit."""
-        authority = _pki.load_bundle(_blocks(self._path(name, "crt"))[0], name)[0]
+        authority = _pki.load_bundle(self._blocks(self._path(name, "crt"))[0], name)[0]
         key = self._key(name)
         if _pki.public_bytes(key) != _pki.public_bytes(authority):
             raise _pki.PkiError(f"the key of {name} does not belong to its certificate: restore both from a backup")
@@ -125,16 +133,18 @@ class Authorities:
         one is still trusted.
         """
         paths = {suffix: self._path(name, suffix) for suffix in ("key", "crt", "next.key", "next.crt")}
-        present = _blocks(paths["crt"])
-        coming = _blocks(paths["next.crt"])[:1] if os.path.exists(paths["next.crt"]) else []
+        present = self._blocks(paths["crt"])
+        coming = self._blocks(paths["next.crt"])[:1] if os.path.exists(paths["next.crt"]) else []
         done, after = rotated(present, coming, step, _pki.parse_time(self._params["reissue_before"]))
+        # Without a key, as after a recovery, even a CA that is new or half replaced has to get a successor.
+        done = done and not (step == "trust" and not coming and not os.path.exists(paths["key"]))
         if done or dry:
             return not done
         if step == "trust" and not coming:
             stamp = f"{datetime.datetime.now(datetime.timezone.utc):%Y%m%dT%H%M%SZ}"
             self.make(f"{name}.next", f"{self._cluster} {name}"[:47] + f" {stamp}")
-            after = present + _blocks(paths["next.crt"])[:1]
-        files.write(paths["crt"], b"".join(after), 0o644)
+            after = present + self._blocks(paths["next.crt"])[:1]
+        self._vault.write(paths["crt"], b"".join(after), 0o644)
         if step == "switch":
             if os.path.exists(paths["next.key"]):
                 files.place([(paths["next.key"], paths["key"])])
@@ -158,17 +168,14 @@ class Authorities:
 
     def note(self, signed: t.Mapping[str, t.Mapping[str, str]]) -> None:
         """Keep whose key is whose, so that a host which has left gets nothing more from members of etcd."""
-        path = os.path.join(self._params["directory"], "keys.json")
-        known: dict[str, list[str]] = {}
-        if os.path.exists(path):
-            with open(path, encoding="utf-8") as handle:
-                known = json.load(handle)
+        path = os.path.join(self._params["directory"], HOST_KEYS)
+        known: dict[str, list[str]] = json.loads(self._vault.read(path)) if os.path.exists(path) else {}
         after = dict(known)
         for asker, certificates in signed.items():
             keys = (_pki.fingerprint_of_key(_pki.load_bundle(pem.encode(), asker)[0]) for pem in certificates.values())
             after[asker] = sorted({*known.get(asker, ()), *keys})
         if after != known:
-            files.write(path, (json.dumps(after, indent=1, sort_keys=True) + "\n").encode(), 0o600)
+            self._vault.write(path, (json.dumps(after, indent=1, sort_keys=True) + "\n").encode(), 0o600)
 
 
 def _in_days(days: int) -> datetime.datetime:
@@ -220,15 +227,6 @@ def registered(variable: str, task_vars: t.Mapping[str, t.Any]) -> dict[str, t.A
     return {name: result["requests"] for name, result in results.items() if result and "requests" in result}
 
 
-def _blocks(path: str) -> list[bytes]:
-    """The certificates in a file, each as text. Raises PkiError when there is none."""
-    with open(path, "rb") as handle:
-        blocks = _pki.blocks(handle.read())
-    if not blocks:
-        raise _pki.PkiError(f"{path} holds no certificate: restore it from a backup")
-    return blocks
-
-
 @contextlib.contextmanager
 def alone(directory: str) -> t.Iterator[None]:
     """Keep other plays of this controller away from the authorities: two would make two of each."""
@@ -263,7 +261,7 @@ class ActionModule(ActionBase):
             with contextlib.ExitStack() as held:
                 if not self._task.check_mode:
                     held.enter_context(alone(params["directory"]))
-                result.update(self._work(Authorities(params), params))
+                result.update(self._work(Authorities(params, Vault(self._loader)), params))
         except (OSError, ValueError, _pki.PkiError) as exc:
             raise AnsibleActionFail(f"cannot work with the authorities in {params['directory']}: {exc}") from exc
         return result

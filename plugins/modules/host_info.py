@@ -34,6 +34,28 @@ options:
     description: Notes of M(flotilla.cluster.pki_request) to compare with their files, by names of your choice.
     type: dict
     default: {}
+  credentials:
+    description: Returns what the host has of the cluster's secrets and certificates. O(settings) sets it.
+    type: dict
+    suboptions:
+      directory:
+        description: Folder of the host's certificates.
+        type: path
+        required: true
+      etcd_port:
+        description: Client port of the host's etcd member, at which root's password is tried. V(0) tries nothing.
+        type: int
+        default: 0
+      root_password:
+        description: The password of etcd's user root, as far as the controller knows it.
+        type: str
+        default: ''
+  reveal_secrets:
+    description:
+      - Whether RV(host.credentials) has the secrets themselves, in place of their SHA-256.
+      - The task must have C(no_log).
+    type: bool
+    default: false
   settings:
     description:
       - Whether to return, beside the host, what the variables of this collection's roles ask of it, for
@@ -99,6 +121,13 @@ host:
         pretty_name:
           description: Name for people.
           type: str
+    credentials:
+      description:
+        - What the host has of its cluster. C(secrets) maps names to lists of values, of which the first is in use;
+          C(certificates) maps names to PEM texts; C(host_keys) has the fingerprints that a member renews certificates
+          for (C(known)) or not (C(revoked)); C(root_login) is V(accepted), V(refused), V(disabled) or V(unknown).
+      returned: with O(credentials)
+      type: dict
     package_format:
       description: V(deb) on Debian and what derives from it, else V(rpm).
       type: str
@@ -271,19 +300,28 @@ answered_at:
   type: float
 """
 
-from ansible.module_utils.basic import AnsibleModule
-
 from ..module_utils._host.facts import read_host
+from ..module_utils._secret_module import MASK, SecretModule
 
 
 def main() -> None:
     """Run the module."""
-    module = AnsibleModule(
+    module = SecretModule(
         argument_spec={
             "packages": {"type": "list", "elements": "str", "default": []},
             "ports": {"type": "bool", "default": True},
             "look_at": {"type": "dict", "default": {}},
             "seals": {"type": "dict", "default": {}},
+            "credentials": {
+                "type": "dict",
+                "options": {
+                    "directory": {"type": "path", "required": True},
+                    "etcd_port": {"type": "int", "default": 0},
+                    # With no_log a truncated password of one letter would be masked in all facts.
+                    "root_password": {"type": "str", "default": "", "no_log": False},
+                },
+            },
+            "reveal_secrets": {"type": "bool", "default": False, "no_log": False},
             # the action's own
             "settings": {"type": "bool", "default": False},
             "assumed": {"type": "dict"},
@@ -293,7 +331,12 @@ def main() -> None:
         },
         supports_check_mode=True,
     )
-    asked_at = module.params.pop("asked_at")
+    credentials = module.params["credentials"]
+    module.hide(credentials=credentials and {**credentials, "root_password": MASK})
+    if module.params["reveal_secrets"] and not module.no_log:
+        module.fail_json(msg="reveal_secrets is true, and verbose output would show them: set no_log: true on the task")
+    asked_at, reveal = module.params.pop("asked_at"), module.params.pop("reveal_secrets")
+    module.params["credentials"] = credentials and {**credentials, "reveal": reveal}
     for name in ("settings", "assumed", "installed", "role"):
         module.params.pop(name)
     try:

@@ -11,7 +11,7 @@ import itertools
 import typing as t
 
 from .. import _variables
-from . import docker, etcd, firewall, fleet, member, packages, pki, preflight
+from . import docker, etcd, firewall, fleet, member, packages, pki, preflight, secrets
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host
@@ -235,6 +235,24 @@ def _services(host: Host, parts: _Parts, together: _Together | None) -> list[dic
     return services
 
 
+def _secret_problems(
+    parts: t.Mapping[str, _Parts], cluster: Cluster, controller: Controller, first_boot: bool
+) -> list[str]:
+    """Secrets that these decisions use, and of which the controller does not have what the cluster has."""
+    if not parts:
+        return []
+    first = cluster.hosts[next(iter(parts))]
+    found = pki.mismatches({name: part.pki for name, part in parts.items() if part.pki}, cluster, controller)
+    with_fleet = any(part.fleet or part.member for part in parts.values())
+    with_users = with_fleet and first.values["fleet_etcd_auth"] and not first_boot
+    if with_fleet:
+        found += secrets.of_fleet(first, cluster, controller, with_users)
+    as_root = first.values["etcd_username"] is None and any(part.etcd for part in parts.values())
+    if (with_fleet or as_root) and not first_boot:
+        found += secrets.of_root(first, cluster, controller)
+    return secrets.problems(found)
+
+
 def _due(host: Host, parts: _Parts, fetches: bool, forms: bool, base: bool, of_services: bool) -> Due:
     own, values = parts.etcd, host.values
     sign = bool(parts.pki and parts.pki.due)
@@ -334,6 +352,7 @@ def plan(
         problems = misspelt or preflight.problems(hosts, cluster, roles, wrong)
     else:
         problems = preflight.together((name, text) for name, texts in wrong.items() for text in texts)
+    of_secrets = _secret_problems(parts, cluster, controller, options.first_boot)
     at_rest = any(part.etcd is not None and part.etcd.at_rest for part in parts.values())
     together = _together(parts, cluster, users)
     warnings = [text for part in parts.values() if part.pki for text in part.pki.warnings]
@@ -348,10 +367,10 @@ def plan(
         first = plans[machines[0].name]
         plans[machines[0].name] = dataclasses.replace(first, due=dataclasses.replace(first.due, finish=True))
     return Plan(
-        problems,
+        problems + of_secrets,
         plans,
         users,
-        list(dict.fromkeys(warnings)),
+        list(dict.fromkeys(warnings + (of_secrets if options.report else []))),
         steps=sorted({step for one in plans.values() for step in one.due.steps}, key=STEPS.index),
         users_later=users_later,
     )

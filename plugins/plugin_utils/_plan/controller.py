@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import glob
 import json
 import os
@@ -24,6 +25,9 @@ from ansible.plugins.filter.core import comment
 from ...module_utils._digest import sha256_of
 from ...module_utils._host import files
 from .._variables import FOLDER
+from .._vault import Vault
+from .hosts import Write
+from .secrets import LENGTH
 
 #: Programs that run on hosts: folders with their files, which are all but compiled ones, by where these go.
 PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
@@ -46,35 +50,7 @@ PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
 LEVEL = 5
 
 # 40 of 62 characters are 238 bits, which nobody guesses, whatever the hash
-LENGTH = 40
 CHARACTERS = string.ascii_letters + string.digits
-
-
-def kept(path: Path, keep: bool) -> str:
-    """The password in the file, which is made when it is missing. Raises OSError, and ValueError for an empty one."""
-    try:
-        password = path.read_text(encoding="utf-8").strip()
-    except FileNotFoundError:
-        password = "".join(secrets.choice(CHARACTERS) for index in range(LENGTH))
-        return _made(path, password) if keep else password
-    if not password:
-        raise ValueError(f"{path} is empty: write the password that etcd knows into it, or remove it for a new one")
-    return password
-
-
-def _made(path: Path, password: str) -> str:
-    """Keeps the password, unless somebody else was faster, whose one counts then."""
-    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    # under a name of its own, and linked: a rename would replace the password of who was faster
-    draft = files.stage(f"{path}.{secrets.token_hex(8)}", f"{password}\n".encode(), 0o600)
-    try:
-        os.link(draft, path)
-    except FileExistsError:
-        return kept(path, True)
-    finally:
-        os.unlink(draft)
-    files.sync_folders([str(path.parent)])
-    return password
 
 
 def unreadable(error: OSError | ValueError) -> str:
@@ -87,16 +63,20 @@ class Disk:
     """The controller's disk as it was when a decision began.
 
     :arg folder: where relative paths of the user begin
-    :arg keep: whether new passwords are kept; check mode keeps none
+    :arg keep: whether files are written; check mode writes none
     :arg compiled: templates that earlier plays have compiled
+    :arg vault: decrypts and encrypts files with the play's vault passwords
     """
 
-    def __init__(self, folder: str, keep: bool, compiled: jinja2.BytecodeCache | None = None) -> None:
+    def __init__(
+        self, folder: str, keep: bool, compiled: jinja2.BytecodeCache | None = None, vault: Vault | None = None
+    ) -> None:
         self.now = time.time()
         self._folder = folder
         self._keep = keep
+        self._vault = vault or Vault()
         self._texts: dict[str, str] = {}
-        self._passwords: dict[Path, str] = {}
+        self._new_passwords: dict[str, str] = {}
         self._programs: dict[str, str] = {}
         # as Ansible renders files
         self._templates = jinja2.Environment(
@@ -114,14 +94,20 @@ class Disk:
         return os.path.exists(os.path.join(self._folder, path))
 
     def text(self, path: str) -> str:
-        """Text of a file, "" when it is not there. Raises OSError and UnicodeDecodeError when it cannot be read."""
+        """Text of a file, decrypted if ansible-vault has encrypted it; "" when it is not there.
+
+        Raises OSError, and ValueError for a file that cannot be decrypted or is no text.
+        """
         if not path:
             return ""
         if path not in self._texts:
+            whole = os.path.join(self._folder, path)
             try:
-                self._texts[path] = Path(self._folder, path).read_text(encoding="utf-8")
+                self._texts[path] = self._vault.read(whole).decode().replace("\r\n", "\n")
             except FileNotFoundError:
                 self._texts[path] = ""
+            except UnicodeDecodeError:
+                raise ValueError(f"{whole} is not text in UTF-8: restore the file, or remove it") from None
         return self._texts[path]
 
     def sha256(self, path: str) -> str:
@@ -134,21 +120,51 @@ class Disk:
             Path(self._folder, path).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             Path(self._folder, path).write_text(text, encoding="utf-8")
 
+    def new_secret(self) -> str:
+        """A random password or key that is kept nowhere yet."""
+        return "".join(secrets.choice(CHARACTERS) for index in range(LENGTH))
+
     def password(self, directory: str, name: str) -> str:
-        """A password that is kept there. Raises OSError, and ValueError for an empty one."""
-        path = Path(self._folder, directory, name)
-        if path not in self._passwords:
-            self._passwords[path] = kept(path, self._keep)
-        return self._passwords[path]
+        """The password in a file of that folder, else a new one that M(commit) stores. Raises as M(text) does."""
+        path = os.path.join(directory, name)
+        return self.text(path).strip() or self._new_passwords.setdefault(path, self.new_secret())
 
     def commit(self) -> bool:
-        """Keeps the passwords made so far, and all that is written from now on. Raises as M(password) does.
+        """Store the new passwords. Call it only when the preflight has passed: a refused play leaves none behind.
+
+        Raises OSError, and ValueError where the file of a password is empty.
 
         :returns: whether another play was faster with a password, so that decisions have to be made again
         """
-        self._keep, used = True, self._passwords
-        self._passwords = {path: kept(path, True) if path.exists() else _made(path, new) for path, new in used.items()}
-        return self._passwords != used
+        if not self._keep:
+            return False
+        new, self._new_passwords = self._new_passwords, {}
+        for path, password in new.items():
+            self._create(os.path.join(self._folder, path), f"{password}\n".encode())
+            del self._texts[path]
+            if not self.text(path).strip():
+                raise ValueError(f"{path} is empty: restore it from your backup, or remove it if nothing uses it yet")
+        return any(self.text(path).strip() != password for path, password in new.items())
+
+    def _create(self, path: str, content: bytes) -> None:
+        """Write a file unless it exists. It is linked into place, as a rename would replace that of a faster play."""
+        os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
+        draft = files.stage(f"{path}.{secrets.token_hex(8)}", self._vault.protect(path, content), 0o600)
+        try:
+            with contextlib.suppress(FileExistsError):
+                os.link(draft, path)
+        finally:
+            os.unlink(draft)
+        files.sync_folders([os.path.dirname(path)])
+
+    def apply(self, writes: t.Iterable[Write]) -> None:
+        """Change files in this order, each in one step; check mode leaves them. Raises as M(text) does."""
+        for write in writes if self._keep else ():
+            path = os.path.join(self._folder, write.path)
+            if write.text is None:
+                os.unlink(path)
+            else:
+                self._vault.write(path, write.text.encode())
 
     def host_keys(self, host: str, path: str) -> str:
         """The lines of a file of known hosts that are about a host. Raises OSError without ssh-keygen."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
+from . import secrets
 from .etcd_start import Member
 from .etcd_values import unconfirmed
 from .hosts import Cluster, Controller, Host, on_controller
@@ -20,12 +21,16 @@ class Plan:
 
     :ivar token: a name that no cluster had, so that no member of the old one can join
     :ivar snapshot: its file on the controller
+    :ivar root_password: of etcd's user root, which the snapshot may know by an earlier one; "" without users
+    :ivar users: fleet's users whose passwords a rotation replaces, as M(flotilla.cluster.etcd_auth) takes them
     """
 
     problems: list[str]
     initial_cluster: dict[str, str]
     token: str
     snapshot: str
+    root_password: str
+    users: list[dict[str, str]]
 
 
 def plan(
@@ -44,4 +49,9 @@ def plan(
         " there stop"
     )
     peers = {member["name"]: member["peer_url"] for member in members}
-    return Plan(problems or unconfirmed(host, loss), peers, f"{token}-{time}", snapshot)
+    root = secrets.stored(host, controller, secrets.ROOT).current if host.values["etcd_username"] is None else ""
+    passwords = {name: secrets.stored(host, controller, name).current for name in (secrets.API, secrets.ENGINE)}
+    users = [
+        {"name": name, "password": value, "update_password": "always"} for name, value in passwords.items() if value
+    ]
+    return Plan(problems or unconfirmed(host, loss), peers, f"{token}-{time}", snapshot, root, users)

@@ -14,13 +14,14 @@ import typing as t
 
 from ...module_utils._fleet import config
 from ...module_utils._fleet.users import machine_role
+from ...module_utils._host.credentials import ETCD_CREDENTIALS, FILES, FILES_KEY, OTHER_FILES_KEYS
 from .._variables import defaults
+from . import secrets
 from .hosts import Cluster, Controller, Host, address, in_url
 from .removal import removed
 from .settings import Fleet
 
 ROOT = "/usr/lib/flotilla/fleet"
-CREDENTIALS = "/etc/fleet/etcd-credentials"
 NOTIFY_COMMAND = "/etc/fleet/notify"
 LIBRARIES = ["python3-aiohttp", "python3-cryptography", "python3-dbus-fast"]
 
@@ -155,18 +156,17 @@ class Users:
         return self.wanted or self.known
 
 
-def _directory(host: Host) -> str:
-    return str(host.values["fleet_etcd_auth_directory"] or f"{host.values['pki_directory']}/etcd-users")
-
-
 def root_password(host: Host, controller: Controller) -> str:
     """The password of etcd's user root, "" as long as nobody has needed it."""
-    return controller.text(f"{_directory(host)}/root").strip()
+    return secrets.stored(host, controller, secrets.ROOT).current
 
 
 def api_login(host: Host, controller: Controller) -> dict[str, str]:
     """The API's user of etcd, as settings of fleetd."""
-    return {"etcd_username": "fleet-api", "etcd_password": controller.password(_directory(host), "fleet-api")}
+    return {
+        "etcd_username": "fleet-api",
+        "etcd_password": controller.password(secrets.directory(host.values), "fleet-api"),
+    }
 
 
 def servers_of(host: Host, cluster: Cluster) -> list[str]:
@@ -184,8 +184,8 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
     :arg make: whether the play makes users where there have been none; who only reports does not
     """
     one = next(cluster.hosts[name] for name in cluster.playing if cluster.hosts[name].facts)
-    settings, directory = Fleet.of(one.values), _directory(one)
-    known = controller.text(f"{directory}/root") != ""
+    settings, directory = Fleet.of(one.values), secrets.directory(one.values)
+    known = root_password(one, controller) != ""
     wanted = settings.etcd_auth and (make or known)
     playing = [name for name in cluster.group(one.values["etcd_group"]) if name in cluster.playing]
     group = cluster.group(one.values["fleet_group"])
@@ -207,10 +207,18 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
     if wanted:
         compat = any(cluster.hosts[name].values.get("fleet_coreos_compat") for name in cluster.playing)
         names = ["root", "fleet-engine", "fleet-api", *map(machine_role, machines)]
+        # Only when the preflight has compared the passwords with those of every machine may etcd's follow them.
+        verified = all(name in cluster.playing and cluster.hosts[name].credentials for name in group)
         option |= {
             "roles": roles(machines, settings.etcd_key_prefix, units=compat),
             "users": [
-                {"name": name, "password": controller.password(directory, name), "roles": [name]} for name in names
+                {
+                    "name": name,
+                    "password": controller.password(directory, name),
+                    "update_password": "always" if verified and name != secrets.ROOT else "on_create",
+                    "roles": [name],
+                }
+                for name in names
             ],
             "prefix": settings.etcd_key_prefix,
             # only who has seen every machine of the inventory knows which have left it
@@ -265,7 +273,7 @@ def _configuration(settings: Fleet, servers: t.Sequence[str], public_ip: str, wi
         "verbosity": int(settings.debug),
         # a file without it stays as it is, and fleetd is not restarted for it
         **({"reboot_window": settings.reboot_window} if settings.reboot_window else {}),
-        **({"etcd_credentials": CREDENTIALS} if with_users else {}),
+        **({"etcd_credentials": ETCD_CREDENTIALS} if with_users else {}),
         **({"notify_command": NOTIFY_COMMAND} if settings.notify_command else {}),
         **(listening if settings.listen else {}),
         **settings.extra_settings,
@@ -279,7 +287,7 @@ def _parts(settings: Fleet, machine_id: str) -> dict[str, str]:
 
 
 def _files(
-    render: t.Callable[[str], str], files_key: str, with_users: bool, notify_command: str
+    render: t.Callable[[str], str], files_key: str, other_keys: t.Sequence[str], with_users: bool, notify_command: str
 ) -> list[dict[str, t.Any]]:
     system = "/etc/systemd/system"
     # read anew for each use
@@ -293,7 +301,9 @@ def _files(
     }
     files: list[dict[str, t.Any]] = [
         {"path": "/etc/fleet/fleet.conf", "content": render("fleet.conf.j2")},
-        {"path": "/etc/fleet/files.key", "content": f"{files_key}\n", **secret},
+        # first, so that a killed play never leaves a machine without the key that it had
+        *([{"path": OTHER_FILES_KEYS, "content": "\n".join([*other_keys, ""]), **secret}] if other_keys else []),
+        {"path": FILES_KEY, "content": f"{files_key}\n", **secret},
         {"path": f"{system}/fleet.socket", "content": render("fleet.socket.j2")},
         {"path": f"{system}/fleet.service", "content": render("fleet.service.j2")},
         *({"path": path, "content": render(template), "restart": False} for path, template in beside.items()),
@@ -307,7 +317,12 @@ def _files(
         },
     ]
     if with_users:
-        credentials = {"path": CREDENTIALS, "content": render("etcd-credentials.j2"), "mode": "0600", "sensitive": True}
+        credentials = {
+            "path": ETCD_CREDENTIALS,
+            "content": render("etcd-credentials.j2"),
+            "mode": "0600",
+            "sensitive": True,
+        }
         files.append(credentials)
     if notify_command:
         # as secret as the address of a web hook
@@ -350,7 +365,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
     requirements = controller.render("fleet", "requirements.txt", {}) if settings.python == "venv" else ""
     venv = f"{ROOT}-venv/{hashlib.sha256(requirements.encode()).hexdigest()[:12]}" if requirements else ""
     parts = _parts(settings, machine_id)
-    directory = _directory(host)
+    directory = secrets.directory(host.values)
     configuration = _configuration(settings, servers, public_ip, with_users)
     values = {
         **host.values,
@@ -366,7 +381,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
     def render(template: str) -> str:
         return controller.render("fleet", template, values)
 
-    coreos = _coreos(render)
+    coreos, other_keys = _coreos(render), secrets.stored(host, controller, FILES).others
     libraries = [
         "python3-requests",
         *(["python3-venv"] if venv else LIBRARIES),
@@ -379,12 +394,12 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
         # Who becomes root without a password is as good as root; fleetctl over ssh then works for that user, too.
         "users": [{"name": login, "groups": ["fleet"]}] if login in host.facts.get("users", ()) else [],
         "directories": [{"path": "/etc/motd.d"}, {"path": "/usr/share/bash-completion/completions"}],
-        "files": _files(render, controller.password(directory, "files"), with_users, settings.notify_command),
+        "files": _files(render, controller.password(directory, FILES), other_keys, with_users, settings.notify_command),
         # a login shows what fleetd writes there
         "links": [{"path": "/etc/motd.d/fleet", "target": "/run/fleet/motd", "restart": False}],
         "trees": [{"root": ROOT, "packed": controller.program("fleet")}],
         "absent": [
-            *([] if with_users else [CREDENTIALS]),
+            *([] if with_users else [ETCD_CREDENTIALS]),
             *([] if settings.notify_command else [NOTIFY_COMMAND]),
         ],
         "ready": [

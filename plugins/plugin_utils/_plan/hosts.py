@@ -44,6 +44,11 @@ class Host:
         return t.cast("t.Mapping[str, str]", self.facts.get("packages", {}))
 
     @property
+    def credentials(self) -> Values:
+        """What the host has of its cluster's secrets and certificates; {} for a host that was not inspected."""
+        return t.cast("Values", self.facts.get("credentials", {}))
+
+    @property
     def has_apt(self) -> bool:
         return bool(self.facts.get("package_format", "deb") == "deb")
 
@@ -102,6 +107,14 @@ class Cluster:
         return frozenset(name for one in self.hosts.values() for name in one.path("service_packages")["text"].split())
 
 
+@dataclasses.dataclass(frozen=True)
+class Write:
+    """A change of a file on the controller that only its owner may read. Without a text the file is removed."""
+
+    path: str
+    text: str | None = dataclasses.field(repr=False)
+
+
 class Controller(t.Protocol):
     """What decisions need of the controller's disk; a test has one in memory."""
 
@@ -119,6 +132,9 @@ class Controller(t.Protocol):
 
     def password(self, directory: str, name: str) -> str:
         """A password that is kept there, and made when it is first asked for."""
+
+    def new_secret(self) -> str:
+        """A random password or key that is kept nowhere yet."""
 
     def host_keys(self, host: str, path: str) -> str:
         """The lines of a file of known hosts that are about a host."""

@@ -13,7 +13,7 @@ from .etcd import BOOTSTRAP_FILE, UNFINISHED
 from .etcd_programs import ROOT
 from .firewall import RULES
 from .member import UNIT
-from .pki import ISSUER, OF_ALL_HOSTS, TIMER
+from .pki import ISSUER, TIMER
 
 #: A machine that is not there yet: it has what is taken for granted, and no address of its own.
 NEW: dict[str, t.Any] = {
@@ -53,7 +53,6 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "etcd_bootstrap": BOOTSTRAP_FILE,
             "etcd_release": f"{ROOT}/current",
             "etcd_unit": "/etc/systemd/system/etcd.service",
-            "pki_authority": f"{values['pki_host_directory']}/{OF_ALL_HOSTS}.crt",
             "pki_renewal": f"/etc/systemd/system/{TIMER}",
             "pki_issuer": f"/etc/systemd/system/{ISSUER}",
             # what only these roles write, and nobody but reset.yml removes

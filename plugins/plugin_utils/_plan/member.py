@@ -14,6 +14,7 @@ import json
 import typing as t
 
 from ...module_utils._fleet.config import ETCD_WAITS
+from ...module_utils._host.credentials import MEMBER_SETTINGS
 from . import fleet
 from .hosts import Cluster, Controller, Host, address
 from .settings import Fleet
@@ -22,7 +23,6 @@ NAME = "flotilla-member.service"
 UNIT = f"/etc/systemd/system/{NAME}"
 ROOT = "/usr/lib/flotilla/member"
 PROGRAM = "/usr/lib/flotilla/member-fleetd"
-SETTINGS = "/etc/flotilla/member.conf"
 #: Templates of role fleet by their paths, with further options. The unit is the last to go: it tells what is left.
 FILES: dict[str, tuple[str, dict[str, t.Any]]] = {
     "/etc/systemd/system/apt-daily-upgrade.service.d/flotilla-member.conf": (
@@ -30,7 +30,7 @@ FILES: dict[str, tuple[str, dict[str, t.Any]]] = {
         {"restart": False},
     ),
     "/etc/needrestart/conf.d/flotilla-member.conf": ("needrestart.conf.j2", {"restart": False}),
-    SETTINGS: ("fleet.conf.j2", {"mode": "0600", "sensitive": True}),
+    MEMBER_SETTINGS: ("fleet.conf.j2", {"mode": "0600", "sensitive": True}),
     PROGRAM: ("fleetd.j2", {"mode": "0755"}),
     UNIT: (f"{NAME}.j2", {}),
 }
@@ -77,7 +77,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, with_users: bool)
         **host.values,
         "root": ROOT,
         "interpreter": "/usr/bin/python3",
-        "fleetd": f"{PROGRAM} -config {SETTINGS}",
+        "fleetd": f"{PROGRAM} -config {MEMBER_SETTINGS}",
         "configuration": {**configuration, **(fleet.api_login(host, controller) if with_users else {})},
     }
     return Plan(

@@ -6,7 +6,6 @@
 
 from __future__ import annotations
 
-import base64
 import dataclasses
 import datetime
 import hashlib
@@ -14,6 +13,9 @@ import json
 import re
 import typing as t
 
+from ...module_utils._host.credentials import RENEWAL_SETTINGS
+from . import authorities as stored_authorities
+from . import secrets
 from .hosts import Cluster, Controller, Host, address, in_url
 from .removal import removed
 from .settings import Pki
@@ -34,7 +36,6 @@ VALIDITY = re.compile(rb"(?:\x17\x0d|\x18\x0f(\d\d))(\d{12})Z" * 2)
 TIMER = "flotilla-certificates.timer"
 ISSUER = "flotilla-issuer.socket"
 AT_BOOT = "/etc/systemd/system/multi-user.target.wants/flotilla-certificates.service"
-SETTINGS = "/etc/flotilla/renewal.json"
 PROGRAM = "/usr/lib/flotilla/pki"
 BY_HAND = (
     "certificates expire if nobody runs site.yml for months, as older authorities ({}) do not let machines renew"
@@ -66,29 +67,6 @@ def authority_problems(
         if name not in authorities:
             known = ", ".join(authorities)
             yield f"a certificate names the authority {name}, which is not in pki_authorities ({known}): add it there"
-
-
-def key_problems(keys: t.Iterable[str], encrypted: bool, directory: str) -> t.Iterator[str]:
-    """Keys that a passphrase does not fit."""
-    locked = {"ENCRYPTED" in key for key in keys}
-    if True in locked and not encrypted:
-        yield f"keys in {directory} are encrypted: give their passphrase as pki_ca_passphrase"
-    if False in locked and encrypted:
-        yield (
-            f"pki_ca_passphrase is set, but keys in {directory} are not encrypted: encrypt each with"
-            ' "openssl pkey -in KEY -aes256 -out KEY.new" and rename it'
-        )
-
-
-def lost_problems(host: Host, settings: Pki, controller: Controller) -> t.Iterator[str]:
-    """A host of a cluster whose authorities the controller does not have, and would make anew."""
-    has_any = any(controller.text(f"{settings.directory}/{OF_ALL_HOSTS}.{suffix}") for suffix in ("crt", "key"))
-    if host.path("pki_authority")["kind"] == "file" and not has_any and not settings.replace_authorities:
-        yield (
-            f"already in a cluster, but pki_directory ({settings.directory}) does not have that cluster's CAs: restore"
-            " the folder from your backup, or set pki_directory to where it is. To start over and lose all data, run"
-            " reset.yml first"
-        )
 
 
 # --- what a host gets -------------------------------------------------------------------------------------------------
@@ -149,7 +127,7 @@ def _first(pem: str) -> bytes:
 
     The library that could read it takes longer to load than all decisions about a cluster.
     """
-    return base64.b64decode(pem.partition("-----BEGIN CERTIFICATE-----")[2].partition("-----END")[0])
+    return next(iter(stored_authorities.certificates(pem)), b"")
 
 
 def may_delegate(pem: str) -> bool:
@@ -190,12 +168,11 @@ def without_issuers(settings: Pki) -> dict[str, t.Any]:
     return {"name": ISSUER, "state": "stopped", "enabled": False, "absent": [*keys, *units]}
 
 
-def owned(keys: str, hosts: t.Collection[str]) -> dict[str, list[str]]:
+def owned(signed: t.Mapping[str, t.Sequence[str]], hosts: t.Collection[str]) -> dict[str, list[str]]:
     """Public keys of hosts of the inventory (C(known)), and of those that have left it (C(revoked)).
 
-    :arg keys: what M(flotilla.cluster.pki_authority) has noted of whom it signed for
+    :arg signed: what M(flotilla.cluster.pki_authority) has noted of whom it signed for
     """
-    signed: dict[str, list[str]] = json.loads(keys or "{}")
     present = {key for name, own in signed.items() if name in hosts for key in own}
     left = {key for own in signed.values() for key in own} - present
     return {"known": sorted(present), "revoked": sorted(left)}
@@ -217,7 +194,7 @@ class Renewal:
     ) -> dict[str, t.Any]:
         """The timer that renews a host's certificates, and on a member the socket at which it signs for others."""
         settings, own = Pki.of(host.values), host.name in self.members
-        keys = controller.text(f"{settings.directory}/keys.json") if own else ""
+        keys = (secrets.host_keys(settings.directory, controller) or {}) if own else {}
         content = {
             "directory": settings.host_directory,
             # of the first day nothing is left
@@ -231,7 +208,7 @@ class Renewal:
         }
         known = {
             **host.values,
-            "settings": SETTINGS,
+            "settings": RENEWAL_SETTINGS,
             "program": PROGRAM,
             "issuers": [issuer(name) for name in self.authorities],
             "listen": f"{in_url(self.members.get(host.name, ''))}:{settings.renewal_port}",
@@ -242,7 +219,11 @@ class Renewal:
             "sockets": [ISSUER] if own else [],
             "trees": [{"root": PROGRAM, "packed": controller.program("pki"), "restart": False}],
             "files": [
-                {"path": SETTINGS, "content": json.dumps(content, indent=1, sort_keys=True) + "\n", "restart": False},
+                {
+                    "path": RENEWAL_SETTINGS,
+                    "content": json.dumps(content, indent=1, sort_keys=True) + "\n",
+                    "restart": False,
+                },
                 *(
                     {"path": f"/etc/systemd/system/{name}", "content": controller.render("pki", f"{name}.j2", known)}
                     for name in units
@@ -346,8 +327,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
             *day_problems(settings.days, renew_days, settings.ca_days),
             *([] if own else [unknown]),
             *authority_problems(certificates, authorities),
-            *([] if beside else lost_problems(host, settings, controller)),
-            *key_problems(filter(None, keys.values()), settings.ca_passphrase != "", settings.directory),
+            *stored_authorities.passphrase_problems(settings, controller, authorities),
         ],
         packages=settings.packages,
         authorities=authorities,
@@ -358,3 +338,24 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
         services=[] if beside else services,
         warnings=[BY_HAND.format(", ".join(staying))] if staying else [],
     )
+
+
+def mismatches(
+    plans: t.Mapping[str, Plan], cluster: Cluster, controller: Controller, needs_keys: bool = True
+) -> list[secrets.Mismatch]:
+    """Return the files of CAs on the controller that do not hold what these hosts trust, or cannot sign for them.
+
+    :arg plans: decisions by the names of hosts
+    :arg needs_keys: whether the private keys of the CAs are needed; a play that replaces the CAs does without
+    """
+    folders: dict[str, list[Host]] = {}
+    for name in plans:
+        folders.setdefault(cluster.hosts[name].values["pki_directory"], []).append(cluster.hosts[name])
+    found = []
+    for hosts in folders.values():
+        own = [plans[host.name] for host in hosts]
+        names = dict.fromkeys(name for one in own for name in one.authorities)
+        signing = {certificate["authority"] for one in own for certificate in one.options["certificates"]}
+        found += stored_authorities.of_authorities(hosts, controller, names, signing if needs_keys else ())
+        found += stored_authorities.of_host_keys(hosts[0], cluster, controller) if OF_ALL_HOSTS in names else []
+    return found

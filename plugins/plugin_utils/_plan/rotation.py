@@ -7,11 +7,11 @@
 from __future__ import annotations
 
 import dataclasses
+import typing as t
 
 from .._variables import validated
+from . import authorities, pki, secrets
 from .hosts import Cluster, Controller, Host, Values
-from .pki import lost_problems
-from .preflight import together
 from .settings import Pki
 
 TYPES = {"rotate_certs_authorities": {"type": "bool"}, "rotate_certs_keep_old": {"type": "bool"}}
@@ -34,6 +34,17 @@ class Plan:
     ends: bool
 
 
+def partial_problems(host: Host, cluster: Cluster, why: str) -> t.Iterator[str]:
+    """Yield a problem if hosts of the cluster are not in the play. C(why) says what would go wrong."""
+    groups = [host.values["etcd_group"], host.values["fleet_group"]]
+    left_out = dict.fromkeys(name for group in groups for name in cluster.group(group) if name not in cluster.playing)
+    if left_out:
+        yield (
+            f"{', '.join(left_out)} of the groups {' and '.join(groups)} are not in this play: run it without --limit,"
+            f" as {why}"
+        )
+
+
 def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now: str, variables: Values) -> Plan:
     """Decide for all hosts.
 
@@ -41,21 +52,21 @@ def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now:
     :arg variables: those of M(TYPES)
     """
     asked, problems = validated(TYPES, variables)
-    groups = [host.values["etcd_group"], host.values["fleet_group"]]
-    left_out = dict.fromkeys(name for group in groups for name in cluster.group(group) if name not in cluster.playing)
-    partial = (
-        f"{', '.join(left_out)} of the groups {' and '.join(groups)} are not in this play: run it without --limit,"
-        " as all hosts must trust one another throughout"
-    )
-    note = f"{host.values['pki_directory']}/.rotation"
-    settings = Pki.of(host.values)
-    lost = (
-        (name, text) for name in cluster.playing for text in lost_problems(cluster.hosts[name], settings, controller)
-    )
+    note, replaces = f"{host.values['pki_directory']}/.rotation", bool(asked.get("rotate_certs_authorities"))
+    # read first, as what a host gets depends on the others
+    hosts = [cluster.hosts[name] for name in cluster.playing]
+    plans = {one.name: pki.plan(one, cluster, controller) for one in hosts}
+    mismatches = pki.mismatches(plans, cluster, controller, needs_keys=not replaces)
+    mismatches += secrets.of_root(host, cluster, controller) if host.values["etcd_username"] is None else []
     return Plan(
-        problems=[*problems, *([partial] if left_out else []), *together(lost)],
+        problems=[
+            *problems,
+            *partial_problems(host, cluster, "all hosts must trust one another throughout"),
+            *authorities.passphrase_problems(Pki.of(host.values), controller, plans[host.name].authorities),
+            *secrets.problems(mismatches),
+        ],
         since=before or controller.text(note).strip() or now,
         note=note,
-        authorities=bool(asked.get("rotate_certs_authorities")),
+        authorities=replaces,
         ends=not asked.get("rotate_certs_keep_old"),
     )

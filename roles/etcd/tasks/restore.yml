@@ -103,8 +103,19 @@
         path: "{{ __etcd_plan.unfinished_file }}"
         state: absent
 
-    - name: restore | Start all members
+    # A snapshot has the passwords of its time, and they may have been rotated since.
+    - name: restore | Start all members, and give root its present password
       ansible.builtin.include_tasks: start.yml
+      vars:
+        __etcd_root_password: "{{ __etcd_new.root_password }}"
+
+    - name: restore | Give fleet's users their present passwords
+      flotilla.cluster.etcd_auth:
+        users: "{{ __etcd_new.users }}"
+      module_defaults:
+        group/flotilla.cluster.etcd: "{{ __etcd_access.patient }}"
+      run_once: true
+      when: __etcd_new.users | length > 0
 
     - name: restore | Clean up
       ansible.builtin.file:

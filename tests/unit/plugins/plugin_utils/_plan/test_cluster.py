@@ -384,15 +384,6 @@ def test_no_member_waits_for_one_whose_turn_comes_after_its_own():
     assert not any(check["type"] == "tcp" for plan in shuffled for check in plan.services[0]["ready"])
 
 
-def test_hosts_of_a_cluster_whose_authorities_are_lost_are_refused():
-    seen = {"paths": {"pki_authority": {"kind": "file", "text": "-----BEGIN", "target": ""}}}
-    (problem,) = plans.plan(three(seen, pki_directory="/ca"), Memory(), ROLES).problems
-    assert problem.startswith("core-01, core-02, core-03: already in a cluster, but pki_directory (/ca) does not have")
-    with_key = Memory(**{"/ca/etcd-client-ca.key": "a key"})
-    assert plans.plan(three(seen, pki_directory="/ca"), with_key, ROLES).problems == []
-    assert plans.plan(three(seen, pki_replace_authorities=True), Memory(), ROLES).problems == []
-
-
 def test_a_python_of_the_user_has_to_have_the_libraries_of_the_roles_that_run():
     hosts = three({"python_lacks": ["cryptography", "requests"]})
     (problem,) = plans.plan(hosts, Memory(), ROLES).problems

@@ -21,6 +21,9 @@ def run(tmp_path):
 
     def run(*names, keep=True):
         disk = Disk(str(tmp_path), keep)
+        for name in names:
+            disk.password("users", name)
+        disk.commit()
         return {name: disk.password("users", name) for name in names}
 
     return run
@@ -57,7 +60,7 @@ def test_all_who_ask_at_the_same_time_get_the_same(run):
 def test_an_empty_password_is_no_password(run, tmp_path):
     run("root")
     (tmp_path / "users/root").write_text("")
-    with pytest.raises(ValueError, match="is empty: write the password that etcd knows into it"):
+    with pytest.raises(ValueError, match="is empty: restore it from your backup"):
         run("root")
 
 
@@ -89,7 +92,7 @@ def test_the_sum_of_a_file(tmp_path):
 
 
 def test_passwords_of_a_trial_are_kept_when_it_is_committed(tmp_path):
-    one, other = Disk(str(tmp_path), False), Disk(str(tmp_path), False)
+    one, other = Disk(str(tmp_path), True), Disk(str(tmp_path), True)
     first, second = one.password("users", "root"), other.password("users", "root")
     assert not (tmp_path / "users").exists()
     assert not one.commit()

@@ -34,9 +34,9 @@ def service(plan: plans.Plan, name: str = FIRST) -> dict[str, t.Any]:
 def test_it_takes_turns_as_the_user_of_the_api_and_in_no_path_of_a_machine():
     plan = planned([SECOND], fleet_reboot_window="Sun 02:00-04:00")
     files = {one["path"]: one for one in service(plan)["files"]}
-    lines = set(files[member.SETTINGS]["content"].splitlines())
+    lines = set(files[member.MEMBER_SETTINGS]["content"].splitlines())
     assert {"etcd_password=password of fleet-api", "public_ip=192.0.2.11", "reboot_window=Sun 02:00-04:00"} <= lines
-    assert (files[member.SETTINGS]["mode"], files[member.SETTINGS]["sensitive"]) == ("0600", True)
+    assert (files[member.MEMBER_SETTINGS]["mode"], files[member.MEMBER_SETTINGS]["sensitive"]) == ("0600", True)
     assert "python3-aiohttp" in plan.hosts[FIRST].packages
     assert not files.keys() & {one["path"] for other in plan.hosts[SECOND].services for one in other["files"]}
     assert not service(plan, SECOND)

@@ -13,7 +13,6 @@ import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import (
     demo,
     drain,
-    pki,
     reboot,
     rotation,
     volume_restore,
@@ -123,14 +122,6 @@ def test_a_rotation_needs_all_hosts():
     assert rotation.plan(FIRST, THREE, Memory(), "", "now", {}).problems == []
     (problem,) = rotation.plan(FIRST, dataclasses.replace(THREE, playing=["core-01"]), Memory(), "", "now", {}).problems
     assert problem.startswith("core-02, core-03 of the groups etcd and machines are not in this play")
-
-
-def test_a_rotation_needs_the_authorities_that_the_hosts_have():
-    hosts = three({"paths": {"pki_authority": {"kind": "file"}}})
-    (problem,) = rotation.plan(FIRST, hosts, Memory(), "", "now", {}).problems
-    assert problem.startswith("core-01, core-02, core-03: already in a cluster, but pki_directory (/srv/.pki/flotilla)")
-    kept = Memory(**{f"/srv/.pki/flotilla/{pki.OF_ALL_HOSTS}.crt": "a certificate"})
-    assert rotation.plan(FIRST, hosts, kept, "", "now", {}).problems == []
 
 
 def test_switches_of_a_rotation_are_words_on_the_command_line():

@@ -1,0 +1,149 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""A damaged, encrypted or lost .pki, and the rotation of secrets, on three hosts whose units must keep running.
+
+Part of make test-etcd, as root. Each test begins and ends with a controller that has the cluster's secrets.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from daytwo.lab import Lab, unchanged, words
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+
+PASSWORD = "a password of the shop"
+UNIT = (
+    "[Service]\nExecStart=/bin/sleep infinity\nLoadCredential=db:{{ stored.files[0].path }}\n[X-Fleet]\nGlobal=true\n"
+)
+SECRETS = "cat /etc/fleet/files.key /etc/fleet/etcd-credentials"
+INVOCATION = "systemctl show --property InvocationID --value shop.service"
+
+
+def deploy(lab: Lab, unit: str, *more: str) -> str:
+    """Start a unit that needs a stored file on all machines; return what the play said."""
+    tasks = [
+        {"flotilla.cluster.fleet_file": {"files": [{"name": "shop/db", "content": PASSWORD}]}, "register": "stored"},
+        {"flotilla.cluster.fleet_unit": {"name": unit, "content": UNIT}},
+    ]
+    play = lab.folder / "deploy.yml"
+    play.write_text(json.dumps([{"hosts": "machines[0]", "gather_facts": False, "tasks": tasks}]))
+    return lab.play(str(play), more=more)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    made = Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "secrets"), "ds-")
+    try:
+        made.up()
+        made.play("site.yml")
+        deploy(made, "shop.service")
+        yield made
+    finally:
+        made.down()
+
+
+@pytest.fixture
+def lab(cluster: Lab) -> Iterator[Lab]:
+    """The cluster. Afterwards its unit has not restarted, and a machine can still decrypt the stored file."""
+    before = on_all(cluster, INVOCATION)
+    yield cluster
+    assert on_all(cluster, INVOCATION) == before
+    cluster.on(cluster.hosts[1], "rm /run/fleet/files/shop/db@*")
+    deploy(cluster, "probe.service")
+    assert (
+        cluster.on(cluster.hosts[1], "cat /run/fleet/files/shop/db@*; fleetctl destroy probe.service >&2") == PASSWORD
+    )
+
+
+def on_all(lab: Lab, script: str) -> list[str]:
+    return [lab.on(host, script) for host in lab.hosts]
+
+
+def files_below(folder: Path) -> dict[Path, bytes]:
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def vault(lab: Lab, verb: str) -> None:
+    program = Path(sys.executable).with_name("ansible-vault")
+    command = [program, verb, "--vault-password-file", lab.folder / "vault-password", *files_below(lab.folder / "pki")]
+    subprocess.run(command, check=True, capture_output=True, input="")
+
+
+def test_lost_passwords_are_refused_and_recovered(lab: Lab) -> None:
+    on_hosts = on_all(lab, SECRETS)
+    shutil.rmtree(lab.folder / "pki/etcd-users")
+    lab.run("status.yml")
+    said = words(lab.play("site.yml", fails=True))
+    assert "etcd-users/files is missing" in said
+    assert "recover_secrets.yml" in said
+    assert not (lab.folder / "pki/etcd-users").exists()
+    said = lab.play("recover_secrets.yml", more=["-vvv"])
+    assert not [
+        secret for secret in files_below(lab.folder / "pki/etcd-users").values() if secret.decode().strip() in said
+    ]
+    assert unchanged(lab.play("site.yml"))
+    assert on_all(lab, SECRETS) == on_hosts
+
+
+def test_a_truncated_password_of_root_is_refused_and_replaced(lab: Lab) -> None:
+    (lab.folder / "pki/etcd-users/root").write_text(lab.root_password()[:1])
+    said = lab.play("site.yml", fails=True)
+    assert "etcd-users/root has a password that etcd refuses" in words(said)
+    assert unchanged(said)
+    lab.play("recover_secrets.yml")
+    assert "root" in lab.etcdctl("user list")
+
+
+def test_a_folder_that_is_lost_as_a_whole_is_rebuilt(lab: Lab) -> None:
+    shutil.rmtree(lab.folder / "pki")
+    assert "recover_secrets_new_authorities=true" in words(lab.play("recover_secrets.yml", fails=True))
+    assert not (lab.folder / "pki").exists()
+    lab.play("recover_secrets.yml", recover_secrets_new_authorities=True)
+    assert unchanged(lab.play("site.yml"))
+
+
+def test_an_encrypted_folder_is_read_and_stays_encrypted_through_a_rotation(lab: Lab) -> None:
+    (lab.folder / "vault-password").write_text("open sesame\n")
+    option = ["--vault-password-file", str(lab.folder / "vault-password")]
+    stolen = set(lab.on(lab.hosts[0], SECRETS).split())
+    vault(lab, "encrypt")
+    try:
+        assert "--ask-vault-pass" in lab.play("site.yml", fails=True)
+        assert unchanged(lab.play("site.yml", more=option))
+        said = words(lab.play("revoke.yml", more=option))
+    finally:
+        vault(lab, "decrypt")  # fails for a file that is plain
+    assert "the file shop/db" in said
+    assert PASSWORD not in said
+    kept = stolen & set(lab.on(lab.hosts[0], SECRETS).split())
+    assert [line.partition("=")[0] for line in kept] == ["machine"]
+    assert unchanged(deploy(lab, "shop.service"))
+
+
+def test_a_snapshot_from_before_a_killed_and_repeated_rotation_is_restored(lab: Lab) -> None:
+    lab.play("etcd_backup.yml", etcd_backup_fetch_to=str(lab.folder / "snapshots"))
+    lab.killed("Replace them on the controller", "rotate_secrets.yml")
+    lab.play("rotate_secrets.yml")
+    (snapshot,) = [path for path in (lab.folder / "snapshots").iterdir() if path.stat().st_size > 1000]
+    lab.play("etcd_restore.yml", etcd_restore_snapshot=str(snapshot), etcd_confirm="flotilla")
+    assert unchanged(lab.play("site.yml"))
+
+
+def test_root_gets_a_new_password_on_members_that_have_no_intermediate_ca(lab: Lab) -> None:
+    trusted = on_all(lab, "cat /etc/flotilla/pki/etcd-client-ca.crt; rm /etc/flotilla/pki/etcd-client-ca-issuer.key")
+    (lab.folder / "pki/etcd-users/root").unlink()
+    lab.play("recover_secrets.yml")
+    assert "root" in lab.etcdctl("user list")
+    assert on_all(lab, "cat /etc/flotilla/pki/etcd-client-ca.crt") == trusted
+    lab.play("site.yml")
