@@ -95,6 +95,13 @@ def test_a_copy_is_saved_in_place_of_what_changes() -> None:
     assert with_copies(volumes, {}) == (volumes, volumes)
 
 
+def test_errors_of_restic_are_one_readable_line() -> None:
+    retry = "Save(<data/1>) returned error, retrying after {} s: disk full\n"
+    said = retry.format(1) + retry.format(2) + "main.main\n\t/restic/main.go:98\n"
+    fatal = '{"message_type":"exit_error","code":1,"message":"Fatal: rest:http://me:secret@r/\\nis full"}'
+    assert restic.summary(said + fatal) == f"{retry.format(2).strip()} Fatal: rest:http://r/ is full"
+
+
 def test_ages() -> None:
     assert [age(seconds) for seconds in (-3, 90, 120, 7199, 7200, 172800)] == [
         *("0 s", "90 s", "2 min", "120 min", "2 h", "2 days")

@@ -66,9 +66,7 @@ class ProgramError(CtlError):
     """A program has failed. The text is the end of ``stderr``, in one line and without credentials."""
 
     def __init__(self, program: str, status: int, stderr: str) -> None:
-        lines = dict.fromkeys(line for line in stderr.splitlines() if not re.match(r"\t|\S+\.\S+$", line))  # Go's stack
-        text = without_credentials(" ".join(" ".join(lines).split()))
-        super().__init__(text[-600:] or f"{program} ended with {status}")
+        super().__init__(summary(stderr) or f"{program} ended with {status}")
         self.status, self.stderr = status, stderr
 
 
@@ -107,6 +105,18 @@ def read_backups(text: str) -> list[Backup]:
 
 def without_credentials(text: str) -> str:
     return re.sub(r"(?<=://)[^/\s]*@", "", text)
+
+
+def summary(stderr: str) -> str:
+    """The end of a program's errors in one line, without credentials, Go's stack and earlier retries."""
+    # with --json, restic 0.18 reports its fatal error as a line of JSON
+    lines = [
+        json.loads(line)["message"] if line.startswith('{"message_type":"exit_error"') else line
+        for line in stderr.splitlines()
+    ]
+    retries = [line for line in lines if "returned error, retrying after" in line][:-1]
+    told = dict.fromkeys(line for line in lines if line not in retries and not re.match(r"\t|\S+\.\S+$", line))
+    return without_credentials(" ".join(" ".join(told).split()))[-600:]
 
 
 def only_vanished(stderr: str) -> bool:
