@@ -309,7 +309,7 @@ def _tell_of_failed_part(session: Session, text: str) -> None:
     """Show the journal of the network, volume, image or build whose service a unit's failure names."""
     if match := re.search(rf"(\S+)-({'|'.join(PART_TYPES)})\.service, which it needs", text):
         part = f"{match[1]}.{match[2]}"
-        with contextlib.suppress(CtlError):
+        with contextlib.suppress(CtlError):  # the failure itself is reported, with or without the journal
             for machine in machines_with_part(session, part)[:1]:
                 answer = session.client.ask("journal", part, machine, session.client.timeout, lines="10", output="cat")
                 for line in answer.text.splitlines() if answer else ():

@@ -151,7 +151,7 @@ class Disk:
         os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
         draft = files.stage(f"{path}.{secrets.token_hex(8)}", self._vault.protect(path, content), 0o600)
         try:
-            with contextlib.suppress(FileExistsError):
+            with contextlib.suppress(FileExistsError):  # the file of the faster play counts
                 os.link(draft, path)
         finally:
             os.unlink(draft)
@@ -168,6 +168,7 @@ class Disk:
 
     def host_keys(self, host: str, path: str) -> str:
         """The lines of a file of known hosts that are about a host. Raises OSError without ssh-keygen."""
+        # it fails when the file has no such host
         done = subprocess.run(["ssh-keygen", "-F", host, "-f", path], capture_output=True, text=True, check=False)
         return "".join(f"{line}\n" for line in done.stdout.splitlines() if not line.startswith("#"))
 
