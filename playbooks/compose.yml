@@ -3,9 +3,16 @@
 #   ansible-playbook -i INVENTORY flotilla.cluster.compose -e compose=shop/compose.yaml     (several with commas, or a folder)
 #   ... -e service_group=staging          under another name than docker compose would give it
 #   ... -e service_state=absent           removes it; volumes stay on the machines
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Deploy compose files
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   roles:
     - role: flotilla.cluster.service
       vars:

@@ -3,9 +3,16 @@
 # Local hosts (make up) are switched off as by a power failure. Other machines are switched off only on request:
 #   ansible-playbook -i INVENTORY flotilla.cluster.demo -e demo_kill=true
 # and you have to switch them on again. -e demo_clean=true removes the units instead.
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Run the failover demo
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   vars:
     __demo_units: "{{ playbook_dir }}/../examples/units"

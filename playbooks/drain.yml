@@ -3,9 +3,16 @@
 #   ansible-playbook -i INVENTORY flotilla.cluster.drain -e drain_hosts=core-02      (several with commas)
 # It fails if a unit is down afterwards, such as one that sticks to the machine. Stop such a unit first if that is intended.
 # drain_timeout: seconds that one machine may take (300).
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Drain machines
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Select the machines

@@ -1,9 +1,16 @@
 ---
 # Saves a verified snapshot on the first host of the group that can be reached, in etcd_backup_directory, and keeps the newest
 # ones. That host may be the next one to be lost: keep a copy on the controller with etcd_backup_fetch_to.
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      etcd_group: "{{ etcd_group | default('etcd') }}"
+
 - name: Back up etcd
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Save a snapshot

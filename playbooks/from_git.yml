@@ -3,9 +3,16 @@
 #   ansible-playbook -i INVENTORY flotilla.cluster.from_git -e repository=https://git.example/shop.git -e compose=compose.yaml
 #   ... -e playbook=deploy.yml    a playbook of the repository in place of a compose file, or -e quadlets=FOLDER
 #   ... -e git_state=absent       stops deploying; what was deployed stays
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Deploy from git
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   tasks:
     - name: Inspect the machines
       flotilla.cluster.host_info:

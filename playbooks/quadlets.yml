@@ -3,9 +3,16 @@
 #   ansible-playbook -i INVENTORY flotilla.cluster.quadlets -e quadlets=shop
 #   ... -e service_group=shop             destroys units from an earlier run with this name that are no longer in the folder
 #   ... -e quadlets_state=absent          stops and removes them; volumes stay on the machines
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Deploy Quadlets
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   become: true
   tasks:
     - name: Validate and plan the Quadlets

@@ -7,9 +7,17 @@
 # Others: reboot_timeout (600 s for a machine to come back), drain_timeout (300 s), --limit for some of the machines.
 # The next run on the same controller finishes an interrupted one. Another controller waits until the lock expires, or continues
 # at once with reboot_owner: the name of the run that holds the lock, as shown in the error.
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      fleet_group: "{{ fleet_group | default('machines') }}"
+      etcd_group: "{{ etcd_group | default('etcd') }}"
+
 - name: Reboot machines
   hosts: "{{ fleet_group | default('machines') }}:{{ etcd_group | default('etcd') }}"
   gather_facts: false
+  strategy: linear
   serial: 1
   any_errors_fatal: true
   module_defaults:

@@ -6,11 +6,19 @@
 # containers. It picks up its old settings when it next restarts.
 #
 # What stays: packages (services that came with the cluster are stopped and disabled, except containerd), images and volumes of
-# docker, the user core, host names, snapshots in etcd_backup_directory, and on the controller the CAs and passwords beside the
-# inventory.
+# docker, the user core, host names, snapshots in etcd_backup_directory, netboot_directory, and on the controller the CAs and
+# passwords beside the inventory. Discovery and netboot are removed from hosts of the cluster; other hosts are not touched.
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      etcd_group: "{{ etcd_group | default('etcd') }}"
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Reset
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   vars:
     __reset: "{{ __flotilla_plan.hosts[inventory_hostname] }}"
     __reset_asked: "{{ __flotilla_look.settings }}"
@@ -35,6 +43,7 @@
         about: reset
         given:
           present: "{{ __reset }}"
+          discovery_data: "{{ discovery_data_dir | default('') }}"
       register: __reset_plan
 
     - name: Stop fleet

@@ -20,6 +20,7 @@
 - name: Wait for removed machines to leave
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   run_once: true
   tasks:
     - name: Wait until fleet has no more machines than the inventory

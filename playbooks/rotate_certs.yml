@@ -9,9 +9,17 @@
 #
 # Certificates older than the start of the rotation are replaced. The next run finishes an interrupted one: it reads that time
 # from a file next to the CAs. -e rotate_certs_before=2026-11-23T18:00:00Z overrides it.
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      etcd_group: "{{ etcd_group | default('etcd') }}"
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Start the rotation
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   vars: &roles
     __flotilla_roles: [pki, etcd]
@@ -68,6 +76,7 @@
 - name: Replace certificates
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   serial: 1
   vars: *roles
@@ -88,6 +97,7 @@
 - name: Finish the rotation
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   vars: *roles
   tasks:

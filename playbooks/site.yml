@@ -1,9 +1,17 @@
 ---
 # Turns the hosts of an inventory into one cluster: etcd on the hosts of the group "etcd", docker and fleet on those of
 # the group "machines". For groups of other names: -e etcd_group=... -e fleet_group=...
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      etcd_group: "{{ etcd_group | default('etcd') }}"
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Bring up the cluster
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   # A cluster is made of all its hosts: when one fails, none goes on.
   any_errors_fatal: true
   vars:

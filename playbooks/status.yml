@@ -1,9 +1,17 @@
 ---
 # One report of the cluster: members of etcd, machines, units, docker and certificates. Changes nothing on the hosts.
 #   ansible-playbook -i INVENTORY flotilla.cluster.status
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      etcd_group: "{{ etcd_group | default('etcd') }}"
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Report on the cluster
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   vars:
     __status_host: "{{ __flotilla_plan.hosts[inventory_hostname] }}"
     __status_fleet: "{{ groups[fleet_group | default('machines')] | default([]) }}"

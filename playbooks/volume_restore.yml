@@ -4,9 +4,16 @@
 # The time is the machine's local time, unless it has a zone, as in 2026-12-20T10:00+01:00. With --check it only reports what it
 # would replace. That is saved first, as one more backup: `fleetctl volumes list db@1.service` on its machine shows them all.
 # What was restored already is left alone, unless volume_again=true. A global service has volumes on each machine: use --limit.
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Restore volumes
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Query the replica's machine for its backup

@@ -116,6 +116,8 @@ class ActionModule(ActionBase):
                 "refuse": {"type": "bool", "default": True},
             }
         )
+        if refused := preflight.strategy_refusal(action._task.get_play().strategy):
+            return {"failed": True, "msg": refused}
         check_mode = bool(self._task.check_mode)
         hosts = Cluster(
             hosts=read_hosts(variables["ansible_play_hosts"], variables["groups"], variables["hostvars"]),

@@ -24,7 +24,7 @@ ABOUT = [
     *("build", "cloud_config", "compose", "demo", "discovery", "drain", "etcd_backup", "etcd_check", "etcd_recover"),
     *("etcd_replace", "etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages"),
     *("python", "quadlets", "reboot", "reset", "revocation", "rotation", "secret_recovery", "secret_rotation"),
-    *("service", "service_packages", "status", "volume_restore"),
+    *("groups", "service", "service_packages", "status", "volume_restore"),
 ]
 
 
@@ -67,6 +67,9 @@ class ActionModule(ActionBase):
                 "refuse": {"type": "bool", "default": True},
             }
         )
+        play = action._task.get_play()
+        if action._task.run_once and (refused := preflight.strategy_refusal(play.strategy)):
+            return {"failed": True, "msg": refused}
         about, templar = asked["about"], action._templar
         values, errors = _variables.read(
             variables,
@@ -77,7 +80,8 @@ class ActionModule(ActionBase):
         host = Host(name, values, looked.get("host") or {}, errors)
         check_mode = bool(self._task.check_mode)
         playing = variables["ansible_play_hosts"]
-        hosts = Cluster(Hosts(host, variables["hostvars"]), variables["groups"], playing, check_mode=check_mode)
+        others = Hosts(host, variables["hostvars"])
+        hosts = Cluster(others, variables["groups"], playing, check_mode=check_mode, pattern=play.hosts)
         disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode, vault=Vault(self._loader))
         if asked["gather"]:
             asked["given"] = {**asked["given"], "gathered": gathered(asked["gather"], variables)}

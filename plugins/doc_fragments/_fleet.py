@@ -40,3 +40,11 @@ options:
 requirements:
   - requests (C(python3-requests) of Debian and Ubuntu, which role P(flotilla.cluster.bootstrap#role) installs)
 """
+
+    # RETRY_ARGUMENTS in the same file.
+    RETRY = r"""
+options:
+  timeout:
+    description: Seconds for which a request is repeated while fleet answers that it cannot reach etcd; 10 if not given.
+    type: float
+"""

@@ -30,7 +30,7 @@ options:
     elements: str
     default: []
   keys_only:
-    description: Returns no values, only what there is.
+    description: Returns no values. The host still reads them, as etcd 3.7 reports no lease otherwise.
     type: bool
     default: false
   limit:

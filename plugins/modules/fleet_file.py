@@ -60,6 +60,7 @@ extends_documentation_fragment:
   - flotilla.cluster._attributes
   - flotilla.cluster._attributes.actiongroup_fleet
   - flotilla.cluster._fleet
+  - flotilla.cluster._fleet.retry
 attributes:
   diff_mode:
     support: none
@@ -117,7 +118,7 @@ import base64
 import typing as t
 from contextlib import closing
 
-from ..module_utils._fleet.client import FLEET_ARGUMENTS, FleetClient, fleet_client
+from ..module_utils._fleet.client import FLEET_ARGUMENTS, RETRY_ARGUMENTS, FleetClient, fleet_client
 from ..module_utils._http import answer
 from ..module_utils._secret_module import MASK, SecretModule
 from ..module_utils._unit.records import FILES
@@ -132,7 +133,7 @@ def store(client: FleetClient, file: t.Mapping[str, t.Any], dry_run: bool) -> tu
 
 def run(module: SecretModule) -> dict[str, t.Any]:
     """What the module does and returns."""
-    with closing(fleet_client(module.params)) as client:
+    with closing(fleet_client(module.params, module.params["timeout"])) as client:
         stored = [store(client, file, module.check_mode) for file in module.params["files"]]
         beginning = module.params["remove_unused"]
         removed = client.remove_unused_files(beginning, module.check_mode) if beginning else []
@@ -151,6 +152,7 @@ def main() -> None:
     module = SecretModule(
         argument_spec={
             **FLEET_ARGUMENTS,
+            **RETRY_ARGUMENTS,
             "files": {
                 "type": "list",
                 "elements": "dict",

@@ -16,6 +16,7 @@ extends_documentation_fragment:
   - flotilla.cluster._attributes
   - flotilla.cluster._attributes.actiongroup_fleet
   - flotilla.cluster._fleet
+  - flotilla.cluster._fleet.retry
 seealso:
   - module: flotilla.cluster.fleet_machine
   - module: flotilla.cluster.fleet_unit
@@ -72,19 +73,19 @@ from contextlib import closing
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils._fleet.client import FLEET_ARGUMENTS, describe_machine, fleet_client
+from ..module_utils._fleet.client import FLEET_ARGUMENTS, RETRY_ARGUMENTS, describe_machine, fleet_client
 from ..module_utils._http import answer
 
 
 def read_machines(params: dict[str, t.Any]) -> list[dict[str, t.Any]]:
     """Return the machines as RETURN describes them."""
-    with closing(fleet_client(params)) as client:
+    with closing(fleet_client(params, params["timeout"])) as client:
         machines = client.machines()
     return [describe_machine(machine) for machine in machines]
 
 
 def main() -> None:
-    module = AnsibleModule(argument_spec=FLEET_ARGUMENTS, supports_check_mode=True)
+    module = AnsibleModule(argument_spec={**FLEET_ARGUMENTS, **RETRY_ARGUMENTS}, supports_check_mode=True)
     answer(module, lambda: {"machines": read_machines(module.params)})
 
 

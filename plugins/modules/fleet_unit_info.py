@@ -16,6 +16,7 @@ extends_documentation_fragment:
   - flotilla.cluster._attributes
   - flotilla.cluster._attributes.actiongroup_fleet
   - flotilla.cluster._fleet
+  - flotilla.cluster._fleet.retry
 options:
   names:
     description:
@@ -131,7 +132,7 @@ units:
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils._fleet.client import FLEET_ARGUMENTS
+from ..module_utils._fleet.client import FLEET_ARGUMENTS, RETRY_ARGUMENTS
 from ..module_utils._fleet.units import FIELDS, read_units
 from ..module_utils._http import answer
 
@@ -140,6 +141,7 @@ def main() -> None:
     module = AnsibleModule(
         argument_spec={
             **FLEET_ARGUMENTS,
+            **RETRY_ARGUMENTS,
             "names": {"type": "list", "elements": "str"},
             "fields": {"type": "list", "elements": "str", "choices": list(FIELDS)},
         },

@@ -35,6 +35,8 @@ class Lab:
 
     # the roles are asked for etcd alone: no docker, no fleet
     packages = "cached"
+    #: a command that runs ansible-playbook as another user
+    as_user: Sequence[str] = ()
 
     def __init__(self, folder: Path, cluster: str, prefix: str, count: int = 3) -> None:
         self.folder = folder
@@ -104,7 +106,7 @@ class Lab:
         path = tree / "playbooks" / name if (tree / "playbooks" / name).exists() else Path(__file__).with_name(name)
         command = [str(Path(sys.executable).with_name("ansible-playbook")), "-i", str(inventory or self.inventory)]
         return subprocess.run(
-            [*command, *more, str(path), "-e", json.dumps({**self.release, **variables})],
+            [*self.as_user, *command, *more, str(path), "-e", json.dumps({**self.release, **variables})],
             cwd=tree,
             capture_output=True,
             text=True,

@@ -328,7 +328,8 @@ def test_hundreds_of_keys_are_synced_and_kept_alive(single: SecureCluster, run_m
     fewer = run_module("etcd_kv", keys=keys[::2], prune=["/many/"], **here)
     assert len(fewer["deleted"]) == 300
     kept = run_module("etcd_kv_info", prefixes=["/many/"], keys_only=True, **here)
-    assert len({item["lease"] for item in kept["kvs"]}) == 1
+    (lease,) = {item["lease"] for item in kept["kvs"]}
+    assert lease != 0
 
 
 def test_users_roles_and_passwords(single: SecureCluster, run_module: Run) -> None:

@@ -4,13 +4,16 @@
 """The collection, built and installed, on the oldest ansible-core that it supports, the pinned one, and the newest.
 
 Part of make test (without the newest) and all of make test-releases, as root: one local host for each release.
+Plays run as a user who cannot become root, with ansible_become in the inventory.
 """
 
 from __future__ import annotations
 
 import base64
 import os
+import pwd
 import re
+import stat
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -32,6 +35,13 @@ find /tmp /var/tmp /var/log /root/.ansible /run/systemd/system /run/flotilla/byt
     -type f ! -path '*/journal/*' -exec cat {} +
 cat /proc/[0-9]*/cmdline
 } 2>/dev/null | tr -cd '[:print:]\n'"""
+
+USER = pwd.getpwnam("nobody")
+# The user gets one capability, to read: Python and the checkout may be below /root. no-new-privs disables any sudo.
+AS_USER = (
+    *("setpriv", f"--reuid={USER.pw_uid}", f"--regid={USER.pw_gid}", "--clear-groups", "--no-new-privs"),
+    *("--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search", "--securebits=+no_setuid_fixup"),
+)
 
 
 def wanted(release: str) -> list[str]:
@@ -64,7 +74,14 @@ class Run(Lab):
             *("up", "--cluster", self.cluster, "--prefix", self.prefix, "--hosts", "1", "--packages", "installed"),
             *("--inventory", str(self.inventory), "--var", f"pki_directory={self.folder}/pki"),
             *("--var", f"pki_ca_passphrase={CANARY}-of-the-authorities"),
+            *("--var", "ansible_become=true", "--var", f"ansible_control_path_dir={self.folder}/cp"),
         )
+
+    def hand_over(self) -> None:
+        """Give the folder to the user, as its home. The home that the system has for it does not exist."""
+        subprocess.run(["chown", "-R", f"{USER.pw_uid}:{USER.pw_gid}", str(self.folder)], check=True, timeout=120)
+        home = (f"HOME={self.folder}", f"XDG_CACHE_HOME={self.folder}/.cache", "ANSIBLE_REMOTE_TMP=$HOME/.ansible/tmp")
+        self.as_user = (*AS_USER, "env", f"USER={USER.pw_name}", f"LOGNAME={USER.pw_name}", *home)
 
     def play(self, name: str, **options: object) -> str:
         said = super().play(name, more=["-vvv", "--diff"], **{"tree": self.installed, **options})
@@ -91,6 +108,7 @@ def run(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
         try:
             made.install()
             made.up()
+            made.hand_over()
             made.play("site.yml", docker_registries=[REGISTRY])
             yield made
         finally:
@@ -134,8 +152,15 @@ def test_a_backup_is_verified_on_a_controller_without_requests(run: Run, monkeyp
     (run.folder / "bare").mkdir()
     (run.folder / "bare/requests.py").write_text("raise ImportError('not installed')")
     monkeypatch.setenv("PYTHONPATH", str(run.folder / "bare"), prepend=os.pathsep)
-    run.play("etcd_backup.yml", etcd_backup_fetch_to=str(run.folder / "bare"))
-    assert len(list(run.folder.glob("bare/*.snapshot"))) == 1
+    run.play("etcd_backup.yml", etcd_backup_fetch_to=str(run.folder / "copies"))
+    (copy,) = run.folder.glob("copies/*")
+    assert (copy.suffix, copy.owner(), stat.S_IMODE(copy.stat().st_mode)) == (".snapshot", USER.pw_name, 0o600)
+
+
+def test_a_restore_ends_when_fleet_is_back(run: Run) -> None:
+    (copy,) = run.folder.glob("copies/*")
+    run.play("etcd_restore.yml", etcd_restore_snapshot=str(copy), etcd_confirm="flotilla")
+    assert len(run.on("rel-01", "fleetctl list-machines --no-legend").splitlines()) == 1
 
 
 def test_modules_are_packed_and_compiled_once_until_a_source_changes(run: Run) -> None:

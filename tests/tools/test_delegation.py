@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 import sys
@@ -46,7 +47,7 @@ def test_one_variable_delegates_to_the_controller_by_default() -> None:
     [({"ansible_become": True}, []), ({}, ["--become"]), ({}, ["-e", "ansible_become=true"])],
     ids=["inventory", "option", "extra-vars"],
 )
-def test_first_boot_documents_are_written_without_sudo(
+def test_documents_are_written_and_releases_fetched_without_sudo(
     tmp_path: Path, variables: dict[str, bool], options: list[str]
 ) -> None:
     programs = tmp_path / "bin"
@@ -63,7 +64,14 @@ def test_first_boot_documents_are_written_without_sudo(
     role = {"name": "flotilla.cluster.cloud_config"}
     member = {"cloud_config_member": True, "cloud_config_allow_secrets": True, "cloud_config_media": "iso"}
     many = {"cloud_config_machines": ["new"], "cloud_config_directory": str(tmp_path / "many")}
+    fetch = {"name": "flotilla.cluster.bootstrap", "tasks_from": "fetch_release", "rolespec_validate": False}
+    (tmp_path / "release").touch()
+    release = {"name": "etcd", "url": str(tmp_path / "release"), "archive": str(tmp_path / "cache/release")}
     tasks = [
+        {
+            "ansible.builtin.include_role": fetch,
+            "vars": {"bootstrap_release": {**release, "sha256": hashlib.sha256().hexdigest()}},
+        },
         {"ansible.builtin.include_role": role, "vars": {**member, "etcd_source": "distribution"}},
         {"ansible.builtin.include_role": {**role, "tasks_from": "many"}, "vars": many},
     ]
@@ -72,6 +80,7 @@ def test_first_boot_documents_are_written_without_sudo(
     program = str(Path(sys.executable).with_name("ansible-playbook"))
     done(program, "-i", str(tmp_path / "hosts.json"), *options, str(tmp_path / "play.yml"), timeout=300)
     assert (tmp_path / ".cloud-config/flotilla/new.iso").exists()
+    assert (tmp_path / "cache/release").exists()
     assert (tmp_path / "many/new/user-data").exists()
 
 

@@ -115,3 +115,12 @@ def test_role_is_shown(name: str) -> None:
     shown = documentation("role", tuple(ROLES))[f"flotilla.cluster.{name}"]
     for entry_point in shown["entry_points"].values():
         assert entry_point["short_description"]
+
+
+@pytest.mark.parametrize("group", ["etcd", "fleet"])
+def test_module_defaults_of_a_group_fit_all_its_modules(group: str) -> None:
+    """An option that one module of the group lacks fails that module."""
+    shared = {"ca_cert", "client_cert", "client_key", "request_timeout", "timeout"}
+    shown = documentation("module", tuple(MODULES))
+    for name in yaml.safe_load((ROOT / "meta/runtime.yml").read_text())["action_groups"][group]:
+        assert shared <= set(shown[f"flotilla.cluster.{name}"]["doc"]["options"]), name

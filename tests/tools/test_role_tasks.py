@@ -119,7 +119,7 @@ esac
 
 @pytest.mark.parametrize(("unit", "left"), [("running", False), ("unloaded", False), ("stuck", True)])
 def test_a_reset_fails_only_on_units_that_go_on_running(tmp_path: Path, unit: str, left: bool) -> None:
-    (reset,) = yaml.safe_load((ROOT / "playbooks/reset.yml").read_text())
+    _check, reset = yaml.safe_load((ROOT / "playbooks/reset.yml").read_text())
     (script,) = [task["ansible.builtin.shell"]["cmd"] for task in reset["tasks"] if "ansible.builtin.shell" in task]
     (tmp_path / "run/fleet/units").mkdir(parents=True)
     (tmp_path / f"run/fleet/units/{unit}.service").touch()

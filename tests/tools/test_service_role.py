@@ -51,7 +51,7 @@ class Fleet:
         """The exit status and the output of a play; ``members`` are of etcd alone."""
         groups = {"machines": {"hosts": hosts}, "etcd": {"hosts": members or {}}}
         (self.folder / "hosts.json").write_text(json.dumps({"all": {"children": groups}}))
-        endpoint = {"endpoint": f"unix://{self.server.path}"}
+        endpoint = {"endpoint": f"unix://{self.server.path}", "timeout": 60}
         defaults = {"group/flotilla.cluster.fleet": endpoint, "flotilla.cluster.fleet_machine": {"machine": "{{ id }}"}}
         (self.folder / "play.yml").write_text(json.dumps([{**play, "module_defaults": defaults}]))
         program = str(Path(sys.executable).with_name("ansible-playbook"))
@@ -77,7 +77,7 @@ class Fleet:
         for folder in ("tasks", "templates"):
             if not (self.folder / folder).exists():
                 (self.folder / folder).symlink_to(ROOT / "playbooks" / folder)
-        (play,) = yaml.safe_load((ROOT / "playbooks" / f"{name}.yml").read_text())
+        _check, play = yaml.safe_load((ROOT / "playbooks" / f"{name}.yml").read_text())
         return self.play(play, *hosts, **variables)
 
     def deploy(
@@ -180,6 +180,14 @@ def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(fl
     fleet.server.run(lambda: store.publish(replace(state, hash="0" * 40, error="it ended", given_up=True)))
     code, output = fleet.deploy({"name": "db"})
     assert code == 0, output
+
+
+def test_a_misspelt_variable_removes_nothing(fleet: Fleet) -> None:
+    assert fleet.deploy({"name": "web"})[0] == 0
+    before = fleet.units()
+    code, output = fleet.deploy(service_list=None, services_list=[{"name": "web", "image": "example/image:1"}])
+    assert "services_list is not a variable of flotilla.cluster" in " ".join(output.split())
+    assert (code, fleet.units()) == (2, before)
 
 
 def test_a_deployment_has_a_name_of_its_own(fleet: Fleet) -> None:

@@ -271,9 +271,7 @@ class EtcdClient:
                 return RangeResult(tuple(kvs), total, len(kvs) < total, revision)
             start = page.kvs[-1].key + b"\x00"
 
-    def read_keys(
-        self, keys: t.Sequence[bytes], *, keys_only: bool = False
-    ) -> tuple[dict[bytes, KeyValue | None], int]:
+    def read_keys(self, keys: t.Sequence[bytes]) -> tuple[dict[bytes, KeyValue | None], int]:
         """Reads many keys, 128 to a request; None stands for a key that does not exist.
 
         :returns: the keys, and the store's revision when the first of them were read
@@ -281,7 +279,7 @@ class EtcdClient:
         kvs: dict[bytes, KeyValue | None] = {}
         revision = 0
         for batch in cut(keys, operation_bytes):
-            result = self.txn([], [request_range(key, keys_only=keys_only) for key in batch])
+            result = self.txn([], [request_range(key) for key in batch])
             revision = revision or result.revision
             for key, answer in zip(batch, result.ranges):
                 kvs[key] = answer.kvs[0] if answer.kvs else None

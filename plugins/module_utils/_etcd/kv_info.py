@@ -28,13 +28,14 @@ def query(
             raise OptionError(f"{option} has an empty entry; give a non-empty string")
     by_key: dict[bytes, KeyValue] = {}
     named = [encoded("keys", "key", key) for key in dict.fromkeys(keys)]
-    single, revision = client.read_keys(named, keys_only=keys_only)
+    # Values are read in any case: asked for keys only, etcd 3.7 leaves out their leases, too.
+    single, revision = client.read_keys(named)
     for kv in single.values():
         if kv is not None:
             by_key[kv.key] = kv
     totals: dict[bytes, int] = {}
     for prefix in [encoded("prefixes", "prefix", prefix) for prefix in dict.fromkeys(prefixes)]:
-        result = client.read_prefix(prefix, keys_only=keys_only, limit=limit)
+        result = client.read_prefix(prefix, limit=limit)
         revision = revision or result.revision
         totals[prefix] = result.total
         by_key.update((kv.key, kv) for kv in result.kvs)

@@ -106,6 +106,10 @@ def _fix(code: int, message: str) -> str:
         ("bad certificate", _GATEWAY_FIX),
         ("connection closed", _GATEWAY_FIX),
         ("connection error", _GATEWAY_FIX),
+        # the member has refused the certificate and hung up, and the gateway was still writing
+        ("broken pipe", _GATEWAY_FIX),
+        ("connection reset", _GATEWAY_FIX),
+        ("remote error: tls", _GATEWAY_FIX),
         ("SubConns", _GATEWAY_FIX),
         ("request is too large", "one value is larger than the members' --max-request-bytes; store less in it"),
         ("too many operations", "the members' --max-txn-ops is below its default of 128; raise it"),

@@ -33,13 +33,22 @@ FLEET_ARGUMENTS: dict[str, dict[str, t.Any]] = {
 # fleetd says 503 while it cannot reach etcd, which an election or its own start makes last seconds
 UNAVAILABLE_SECONDS = 10.0
 _UNAVAILABLE_PAUSE = 0.5
+#: For modules that wait for nothing else, so that module_defaults can give the whole group a timeout.
+RETRY_ARGUMENTS = {"timeout": {"type": "float"}}
 
 
 class FleetClient(FleetApi):
     """Speaks to the fleetd behind one endpoint, which stands for the whole cluster."""
 
-    def __init__(self, endpoint: str, *, tls: Tls | None = None, request_timeout: float = 10.0) -> None:
-        """:raises OptionError: for an endpoint or a time that cannot be"""
+    def __init__(
+        self, endpoint: str, *, tls: Tls | None = None, request_timeout: float = 10.0, timeout: float | None = None
+    ) -> None:
+        """:param timeout: seconds for which a request is repeated while fleetd cannot reach etcd; None for the usual
+        :raises OptionError: for an endpoint or a time that cannot be
+        """
+        if timeout is not None:
+            check_seconds("timeout", timeout)
+        self._timeout = timeout or UNAVAILABLE_SECONDS
         check_seconds("request_timeout", request_timeout)
         # the way upstream's own client takes a path alone
         value = f"unix://{endpoint}" if endpoint.startswith("/") else endpoint
@@ -70,7 +79,7 @@ class FleetClient(FleetApi):
         self, method: str, path: str, body: object = None, missing: bool = False
     ) -> tuple[int, dict[str, t.Any]]:
         """Every request of the API can be sent twice with the same effect as once."""
-        end = time.monotonic() + UNAVAILABLE_SECONDS
+        end = time.monotonic() + self._timeout
         again = True
         while True:
             try:
@@ -126,12 +135,13 @@ def with_names(text: str, machines: t.Iterable[Machine]) -> str:
     return text
 
 
-def fleet_client(params: t.Mapping[str, t.Any]) -> FleetClient:
-    """The client for the parameters of C(FLEET_ARGUMENTS)."""
+def fleet_client(params: t.Mapping[str, t.Any], timeout: float | None = None) -> FleetClient:
+    """The client for the parameters of C(FLEET_ARGUMENTS), and the timeout of C(RETRY_ARGUMENTS)."""
     return FleetClient(
         params["endpoint"],
         tls=Tls.of(params),
         request_timeout=params["request_timeout"],
+        timeout=timeout,
     )
 
 

@@ -490,7 +490,7 @@ def run(module: AnsibleModule) -> dict[str, t.Any]:
 def read_units(params: t.Mapping[str, t.Any]) -> list[dict[str, t.Any]]:
     """What the info module returns: the units named, or all of them, by name, with all fields or those asked for."""
     fields = FIELDS if params["fields"] is None else tuple(params["fields"])
-    with closing(fleet_client(params)) as client:
+    with closing(fleet_client(params, params["timeout"])) as client:
         if params["names"] is None:
             units = {unit.name: unit for unit in client.units()}
             states = client.states() if "states" in fields else []

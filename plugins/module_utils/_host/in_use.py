@@ -23,7 +23,8 @@ def before_us(desired: Desired, observed: Observed) -> Before:
         return observed.before
     paths = [spec.path for spec in desired.files] + [spec.path for spec in desired.links]
     present = [path for path in paths if observed.at(path).kind != "absent"]
-    if any(path.startswith(OWN_FOLDERS) for path in present):
+    programs = [root for root, tree in observed.trees.items() if tree.versions]
+    if any(path.startswith(OWN_FOLDERS) for path in [*present, *programs]):
         # written at the first boot, or by a release that kept no record
         return Before(tuple(present))
     units = {name: observed.units.get(name, UnitState()) for name in (desired.name, *desired.sockets)}

@@ -83,6 +83,7 @@ class Cluster:
     :ivar playing: hosts that take part in the play
     :ivar forks: hosts that Ansible works for at the same time
     :ivar ordered: whether they take their turns in the order of M(playing), which a play's C(order) ends
+    :ivar pattern: the play's keyword C(hosts), after templating
     """
 
     hosts: t.Mapping[str, Host]
@@ -91,6 +92,7 @@ class Cluster:
     forks: int = 5
     check_mode: bool = False
     ordered: bool = True
+    pattern: t.Sequence[str] = ()
 
     def group(self, name: str) -> list[str]:
         return list(self.groups.get(name, ()))

@@ -312,6 +312,14 @@ def refusal(problems: t.Iterable[str], begun: bool) -> str:
     return f"{'' if begun else 'Nothing was changed. '}Preflight failed:\n{listed}"
 
 
+def strategy_refusal(strategy: str) -> str:
+    """The message for a play whose hosts do not wait for each other after each task; "" for any other play."""
+    if not strategy.endswith(("free", "host_pinned")):
+        return ""
+    problem = f"The play's strategy is {strategy}, but this role plans for all hosts at once: set strategy: linear."
+    return refusal([problem], begun=False)
+
+
 def _host_problems(
     host: Host,
     cluster: Cluster,

@@ -10,7 +10,9 @@ import dataclasses
 import typing as t
 
 from ...module_utils._fleet.config import ETCD_WAITS, normal_prefix
-from . import firewall
+from ...module_utils._host.before import replaced_path
+from .._variables import defaults
+from . import discovery, firewall, netboot
 from .hosts import Cluster, Controller, Host, Values
 from .removal import removed, stopped
 
@@ -53,13 +55,34 @@ def _keys(host: Host) -> list[dict[str, t.Any]]:
     return [{"key": f"{prefix}drain/{machine}"}, {"key": f"{prefix}metadata/{machine}/", "prefix": True}]
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, present: Values) -> Plan:
+def _beside(discovery_data: str) -> list[dict[str, t.Any]]:
+    """The services of roles discovery and netboot. On a host that has no record of them they change nothing."""
+    data = {discovery.STORE: [f"{discovery_data or defaults('discovery')['discovery_data_dir']}/member"]}
+    return [
+        removed({"name": name, "files": [{"path": f"/etc/systemd/system/{name}"}]}, data.get(name, ()))
+        for name in (discovery.FACE, discovery.STORE, netboot.DHCP, netboot.HTTP)
+    ]
+
+
+def _without_secrets(fleet: Values) -> dict[str, t.Any]:
+    """fleet's service, whose secret files are removed and never restored.
+
+    On a machine that got fleet at its first boot, earlier releases took them for somebody else's and kept a copy.
+    """
+    secrets = [file["path"] for file in fleet["files"] if file.get("sensitive")]
+    others = [file for file in fleet["files"] if file["path"] not in secrets]
+    gone = [*fleet["absent"], *secrets]
+    return {**fleet, "files": others, "absent": [*gone, *map(replaced_path, gone)]}
+
+
+def plan(host: Host, cluster: Cluster, controller: Controller, present: Values, discovery_data: str = "") -> Plan:
     """Decide about one host.
 
     :arg present: what M(flotilla.cluster.cluster_plan) says that the host has
+    :arg discovery_data: C(discovery_data_dir), "" for its default
     """
     fleet = [service for service in present["services"] if service["name"] == "fleet.service"]
-    services = [*(service for service in present["services"] if service not in fleet), *fleet]
+    services = [*(service for service in present["services"] if service not in fleet), *map(_without_secrets, fleet)]
     # It goes last, when nothing is left behind its ports, and also if it is switched off by now.
     services = [service for service in services if service["name"] != firewall.UNIT]
     paths = _paths(host.values, present)
@@ -77,6 +100,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, present: Values) 
         etcd_keys=_keys(host) if fleet and stays else [],
         services=[
             *(removed(service, paths if number == 0 else ()) for number, service in enumerate(services)),
+            *_beside(discovery_data),
             firewall.REMOVED,
         ],
     )

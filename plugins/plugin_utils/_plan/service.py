@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import dataclasses
+import difflib
 import typing as t
 
 from ...module_utils._unit.records import FILES
@@ -85,6 +86,20 @@ def _without_address(sites: t.Iterable[str], machines: Said) -> list[str]:
     ]
 
 
+def _removed_by_misspelling(values: Record, variables: t.Collection[str], changed: t.Iterable[Record]) -> list[str]:
+    """Sentences about variables that are named nearly as an empty list of the role, when units would be removed."""
+    removed = [unit["name"] for unit in changed if unit["state"] == "absent"]
+    if not removed or values["service_state"] != "present":
+        return []
+    return [
+        f"{name} is not a variable of flotilla.cluster, and {meant} is empty, so {', '.join(removed)} would be removed:"
+        f" correct it to {meant}, or rename it if it is a variable of your own"
+        for meant in ("service_list", "service_proxies", "service_compose")
+        if not values[meant]
+        for name in difflib.get_close_matches(meant, [name for name in variables if name not in values], 3, 0.85)
+    ]
+
+
 def _address(host: Host, present: t.Sequence[Record]) -> str:
     """Where users find a proxy: on this host, unless it is drained."""
     own = str(host.values["ansible_host"] or host.name)
@@ -103,6 +118,7 @@ def plan(
     files: t.Sequence[Record] = (),
     gathered: t.Mapping[str, Record] | None = None,
     asked: bool = False,
+    names: t.Collection[str] = (),
 ) -> Plan:
     """Decide with what is known so far.
 
@@ -112,6 +128,7 @@ def plan(
     :arg files: those that were stored for the units, with C(name) and C(path)
     :arg gathered: what hosts have registered of C(machine.sh), maybe for an earlier deployment of the play
     :arg asked: whether they were asked after an earlier decision about this one
+    :arg names: those of all variables of the host
     """
     values = host.values
     composed = composed if values["service_compose"] else {}
@@ -151,6 +168,7 @@ def plan(
         Plan(**vars(wanted)),
         problems=[
             *wanted.problems,
+            *_removed_by_misspelling(values, names, wanted.units),
             *_in_the_way(wanted.containers, machines),
             *_ports_in_use(needed, listeners, {*machines, *cluster.group(values["fleet_group"])}),
             *_without_address(wanted.sites, machines),

@@ -4,6 +4,7 @@
   ansible.builtin.command:
     argv: "{{ ['/usr/lib/flotilla/docker-images'] + __service_compose.builds | map(attribute='name') }}"
   changed_when: false
+  # an image without the mark only takes disk space
   failed_when: false
   ignore_unreachable: true
 

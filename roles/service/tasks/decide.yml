@@ -8,6 +8,7 @@
       present: "{{ __service_present.machines | default([]) }}"
       files: "{{ __service_files.files | default([]) }}"
       asked: "{{ __service_asked | default(false) }}"
+      names: "{{ query('ansible.builtin.varnames', '.') }}"
     gather: [__service_machine]
   register: __service_plan
   run_once: true

@@ -52,6 +52,7 @@
     - name: Remove the certificates of hosts that were rolled back
       flotilla.cluster.fleet_file:
         remove: "{{ __service_plan.certificates.new }}"
+      # the play fails in the next task
       failed_when: false
       when:
         - __service_returned.units is defined

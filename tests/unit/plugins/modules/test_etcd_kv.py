@@ -550,7 +550,7 @@ def test_info_stops_at_the_limit_and_counts_the_rest(run_module, serve):
         Exchange(
             "POST",
             RANGE,
-            {"key": b64("/"), "range_end": b64("0"), "limit": "2", "keys_only": True},
+            {"key": b64("/"), "range_end": b64("0"), "limit": "2"},
             answer={
                 "header": {"revision": "12"},
                 "kvs": [{"key": b64("/a")}, {"key": b64("/b")}],

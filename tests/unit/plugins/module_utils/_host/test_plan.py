@@ -11,7 +11,7 @@ import typing as t
 from pathlib import Path
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._host import before
+from ansible_collections.flotilla.cluster.plugins.module_utils._host import before, in_use
 from ansible_collections.flotilla.cluster.plugins.module_utils._host import plan as plans
 from ansible_collections.flotilla.cluster.plugins.module_utils._host.model import (
     VERSION_NAME,
@@ -365,6 +365,19 @@ def test_a_unit_without_install_section_is_not_enabled() -> None:
     spec = FileSpec(UNIT_PATH, b"[Service]\nExecStart=/usr/bin/web\n")
     desired = describe(files=(spec,))
     assert plans.make_plan(desired, Observed()).enable == ()
+
+
+@pytest.mark.parametrize(("versions", "ours"), [(("0123456789ab",), True), ((), False)])
+def test_a_service_that_runs_a_program_of_the_collection_is_not_somebody_elses(
+    versions: tuple[str, ...], ours: bool
+) -> None:
+    """A first boot leaves no record. A reset would restore the files and keep the unit running."""
+    desired = describe(files=(UNIT_FILE, CONF_FILE))
+    observed = as_described(desired)._replace(
+        before=None, trees={"/usr/lib/flotilla/web": TreeState(versions=versions)}
+    )
+    found = in_use.before_us(desired, observed)
+    assert (CONF in found.written, UNIT in found.ran) == (ours, not ours)
 
 
 def test_a_static_unit_that_gets_an_install_section_is_enabled() -> None:

@@ -52,6 +52,7 @@ def test_fleet_stops_first_and_all_goes_with_its_data():
     plan = planned({"etcd": ["core-01"], "machines": ["core-01"]}, pki_host_directory="/etc/ssl/private")
     assert [one["name"] for one in plan.first] == ["fleet.service"]
     names = ["etcd.service", "docker.service", "flotilla-certificates.timer", "fleet.service"]
+    names += [f"flotilla-{name}.service" for name in ("discovery", "discovery-store", "netboot-dhcp", "netboot-http")]
     names += ["flotilla-firewall.service"]
     assert [one["name"] for one in plan.services] == names
     absent = {path for one in plan.services for path in one["absent"]}
@@ -95,3 +96,11 @@ def test_a_host_loses_what_it_has_of_groups_that_it_has_left():
     plan = planned({"etcd": ["core-01"]}, "docker_role", "fleet_role")
     assert [one["name"] for one in plan.first] == ["fleet.service"]
     assert "docker.service" in [one["name"] for one in plan.services]
+
+
+def test_secrets_of_fleet_are_removed_with_their_copies_and_never_restored():
+    plan = planned({"etcd": ["core-01"], "machines": ["core-01"]})
+    (fleet,) = [one for one in plan.services if one["name"] == "fleet.service"]
+    for path in ("/etc/fleet/etcd-credentials", "/etc/fleet/files.key"):
+        assert path not in fleet["restore"]
+        assert {path, f"/var/lib/flotilla/replaced{path}"} <= set(fleet["absent"])

@@ -202,3 +202,13 @@ def test_machines_are_asked_for_a_new_port_and_not_for_one_that_the_deployment_h
     before = stored(planned([WEB], front(8000)))
     assert [planned([WEB], front(port), stored=before).look for port in (8000, 8001)] == [False, True]
     assert planned([WEB], front(8000), stored=before, machines={"core-01": [ID, "8000 haproxy"]}).problems == []
+
+
+def test_a_misspelt_list_is_refused_only_where_units_would_be_removed() -> None:
+    running = stored(planned([WEB], {"service_proxies": [FRONT]}))
+    for name in ("service_proxy", "service_proxys", "services_proxies", "serivce_proxies"):
+        (problem,) = planned([WEB], stored=running, names=[name]).problems
+        assert problem.startswith(f"{name} is not a variable of flotilla.cluster, and service_proxies is empty")
+    own = ["service_name", "service_port", "service_host", "service_status", "service_proxies", "proxies"]
+    assert planned([WEB], stored=running, names=own).problems == []
+    assert planned([WEB], stored=[], names=["service_proxy"]).problems == []
