@@ -4,9 +4,17 @@
 # The key of files, the passwords of fleet and the certificates of the CAs are fetched. A file that is replaced is kept as
 # NAME.replaced-TIME. What no host has is made anew: the password of etcd's user root, and with
 # -e recover_secrets_new_authorities=true the private keys of the CAs, as rotate_certs.yml does it.
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      etcd_group: "{{ etcd_group | default('etcd') }}"
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Fetch the secrets that hosts have
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Inspect the hosts
@@ -32,6 +40,7 @@
 - name: Replace a lost password of etcd's user root
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Replace it
@@ -50,6 +59,7 @@
 - name: Verify the recovery
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Run the preflight

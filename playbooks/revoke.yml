@@ -4,9 +4,17 @@
 #
 # etcd accepts anything its CAs have signed, and keeps open connections. So the CAs are replaced, with a rolling restart of the
 # members, and then the key and the passwords that the machine shared with the others. Units on the other machines keep running.
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      etcd_group: "{{ etcd_group | default('etcd') }}"
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Check the secrets before any is replaced
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Run the preflight
@@ -37,6 +45,7 @@
 - name: Report what the machines could read
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   run_once: true
   tasks:
     - name: List the secrets that only you can replace

@@ -4,9 +4,17 @@
 #
 # Machines learn the new key before any of them encrypts with it. They keep the old keys, for snapshots from before.
 # After an interrupted run, run it again.
+- name: Check the inventory
+  ansible.builtin.import_playbook: plays/require_hosts.yml
+  vars:
+    __required_groups:
+      etcd_group: "{{ etcd_group | default('etcd') }}"
+      fleet_group: "{{ fleet_group | default('machines') }}"
+
 - name: Create the next key for files
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Run the preflight
@@ -24,6 +32,7 @@
 - name: Replace the password of etcd's user root
   hosts: "{{ etcd_group | default('etcd') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Replace it, unless the user has given plays another login
@@ -35,6 +44,7 @@
 - name: Switch to the next key, and to new passwords
   hosts: "{{ etcd_group | default('etcd') }}:{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   tasks:
     - name: Replace them on the controller
@@ -49,6 +59,7 @@
 - name: Encrypt the stored files with the new key
   hosts: "{{ fleet_group | default('machines') }}"
   gather_facts: false
+  strategy: linear
   any_errors_fatal: true
   run_once: true
   tasks:
