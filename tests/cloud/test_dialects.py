@@ -53,6 +53,12 @@ def unpacked(package: str) -> Path:
     return root
 
 
+def cloud_init_path() -> str:
+    """Return a PYTHONPATH with Debian's cloud-init and the libraries that it imports."""
+    packages = ("cloud-init", "python3-configobj", "python3-jsonpatch", "python3-json-pointer", "python3-oauthlib")
+    return ":".join(str(unpacked(one) / "usr/lib/python3/dist-packages") for one in packages)
+
+
 @pytest.mark.parametrize(
     "config", [{}, CONFIG, IGNITABLE, OVERLAPPING], ids=["empty", "usual", "everything", "overlapping"]
 )
@@ -100,7 +106,6 @@ def test_a_file_system_is_made_once_and_never_over_another(tmp_path: Path) -> No
 
 def test_cloud_init_reads_the_network_of_a_config_drive(tmp_path: Path) -> None:
     """By its own program, which makes the same files of it as of the network-config of a seed."""
-    packages = ("cloud-init", "python3-configobj", "python3-jsonpatch", "python3-json-pointer", "python3-oauthlib")
     model = models.build({"networks": NETWORKS})
     documents = {
         "drive": json.dumps(renderers.network_data(model.networks)),
@@ -110,7 +115,7 @@ def test_cloud_init_reads_the_network_of_a_config_drive(tmp_path: Path) -> None:
         (tmp_path / name).write_text(text)
     done = subprocess.run(
         [sys.executable, "-c", READ_NETWORKS, tmp_path / "drive", tmp_path / "seed"],
-        env={"PYTHONPATH": ":".join(str(unpacked(one) / "usr/lib/python3/dist-packages") for one in packages)},
+        env={"PYTHONPATH": cloud_init_path()},
         capture_output=True,
         text=True,
         timeout=60,

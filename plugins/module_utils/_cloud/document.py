@@ -107,7 +107,7 @@ def network_problems(model: Model) -> list[Finding]:
     findings: list[Finding] = []
     seen: dict[str, str] = {}
     for number, one in enumerate(model.networks):
-        problems = [*_address_problems(one, seen), *_layer_problems(one, model.networks)]
+        problems = [*_address_problems(one, seen), *_route_problems(one), *_layer_problems(one, model.networks)]
         findings += [_error("network", f"networks[{number}].{key}", message) for key, message in problems]
     return findings
 
@@ -129,6 +129,25 @@ def _address_problems(one: models.Interface, seen: dict[str, str]) -> t.Iterator
             yield key, f"is {shown(value)}; give an IP address"
     if one.dhcp and one.addresses:
         yield "dhcp", "cannot be combined with addresses; keep one of them"
+
+
+def _route_problems(one: models.Interface) -> t.Iterator[tuple[str, str]]:
+    """Yield the key and the message for each route that no format could set up."""
+    versions = {4, 6} if one.dhcp else {6 if ":" in address else 4 for address in one.addresses}
+    used = [("gateway", models.ip_version(one.gateway))]
+    for number, route in enumerate(one.routes):
+        key = f"routes[{number}]"
+        try:
+            ipaddress.ip_network(route.to)
+        except ValueError:
+            yield f"{key}.to", f"is {shown(route.to)}; give a network such as 198.51.100.0/24, or default"
+            continue
+        if route.via and models.ip_version(route.via) != route.version:
+            yield f"{key}.via", f"is {shown(route.via)}; give an IPv{route.version} address, as the route is to {route.to}"
+        used.append((key, route.version))
+    for key, version in used:
+        if version and version not in versions:
+            yield key, f"is for IPv{version}, but {one.key} has no IPv{version} address; add one, or set dhcp"
 
 
 def _layer_problems(one: models.Interface, networks: t.Sequence[models.Interface]) -> t.Iterator[tuple[str, str]]:

@@ -10,6 +10,7 @@ start from here, so that a machine gets the same files whichever way it was told
 
 from __future__ import annotations
 
+import contextlib
 import ipaddress
 import re
 import typing as t
@@ -94,6 +95,22 @@ class User(t.NamedTuple):
     ssh_authorized_keys: tuple[str, ...] = ()
 
 
+class Route(t.NamedTuple):
+    """A route to the network C(to), in CIDR notation, by the gateway C(via); without one it is reached directly."""
+
+    to: str
+    via: str = ""
+
+    @property
+    def version(self) -> int:
+        """The IP version, 4 or 6."""
+        return 6 if ":" in self.to else 4
+
+    @property
+    def is_default(self) -> bool:
+        return self.to.endswith("/0")
+
+
 class Interface(t.NamedTuple):
     """A network interface. C(bond): the bond it is part of; C(bond_mode): it is one; C(vlan_id): it is a VLAN."""
 
@@ -108,12 +125,34 @@ class Interface(t.NamedTuple):
     bond_mode: str = ""
     vlan_id: int = 0
     vlan_link: str = ""
-    routes: tuple[tuple[str, str], ...] = ()
+    routes: tuple[Route, ...] = ()
 
     @property
     def key(self) -> str:
         """Its name. One that has none gets it from its MAC address: 15 letters, which is as long as names may be."""
         return self.name or "nic" + self.mac.lower().replace(":", "")
+
+    def is_in_subnet(self, gateway: str) -> bool:
+        """Whether a static address has the gateway in its prefix, so that the kernel finds it without further help."""
+        return any(ipaddress.ip_address(gateway) in ipaddress.ip_interface(one).network for one in self.addresses)
+
+    def needs_on_link(self, gateway: str) -> bool:
+        """Whether the kernel may refuse a route by this gateway until it is told that the gateway is a neighbor.
+
+        The prefix that DHCP will give is not known here, and some hosters give a /32.
+        """
+        address = ipaddress.ip_address(gateway) if gateway else None
+        return bool(address and not (address.version == 6 and address.is_link_local) and not self.is_in_subnet(gateway))
+
+    def all_routes(self) -> list[Route]:
+        """Return every route, the default one included, in an order in which the kernel accepts them.
+
+        Each gateway outside the interface's prefixes gets a direct route of its own. Unlike the on-link flag, every
+        format can express that.
+        """
+        routes = [*([_route("default", self.gateway)] if self.gateway else []), *self.routes]
+        direct = [_route(route.via, "") for route in routes if self.needs_on_link(route.via)]
+        return sorted(dict.fromkeys([*direct, *routes]), key=lambda route: bool(route.via))
 
 
 class Filesystem(t.NamedTuple):
@@ -208,11 +247,20 @@ def _user(entry: t.Mapping[str, t.Any]) -> User:
     return User(**fields)
 
 
+def _route(to: str, via: str) -> Route:
+    """Return the route in the one spelling that all formats read. An invalid destination is kept, to be reported."""
+    if to == "default":
+        to = "::/0" if ":" in via else "0.0.0.0/0"
+    with contextlib.suppress(ValueError):
+        to = str(ipaddress.ip_network(to, strict=False))
+    return Route(to, "" if via in ("0.0.0.0", "::") else via)
+
+
 def _interface(entry: t.Mapping[str, t.Any]) -> Interface:
     fields = {key: entry[key] for key in Interface._fields if key in entry}
     for key in ("addresses", "dns"):
         fields[key] = tuple(fields.get(key, ()))
-    fields["routes"] = tuple((route.get("to", ""), route.get("via", "")) for route in fields.get("routes", ()))
+    fields["routes"] = tuple(_route(route.get("to", ""), route.get("via", "")) for route in fields.get("routes", ()))
     return Interface(**fields)
 
 
@@ -415,11 +463,17 @@ def _network_file(one: Interface, networks: t.Sequence[Interface]) -> str:
         lines.append("DHCP=yes")
     else:
         # waiting for advertisements that do not come keeps network-online.target for 13 s
-        lines += ["DHCP=no", "IPv6AcceptRA=no", "LinkLocalAddressing=no"]
+        lines += ["DHCP=no", "IPv6AcceptRA=no"]
+        # neighbor discovery of IPv6 needs a link-local address
+        lines += [] if any(":" in address for address in one.addresses) else ["LinkLocalAddressing=no"]
     lines += [f"Address={address}" for address in one.addresses]
-    lines += [f"Gateway={one.gateway}"] if one.gateway else []
+    # the short form, where it works, so that the files of running hosts stay as they are and networkd is not restarted
+    short = one.gateway if one.gateway and not one.needs_on_link(one.gateway) else ""
+    lines += [f"Gateway={short}"] if short else []
     lines += [f"DNS={server}" for server in one.dns]
     lines += [f"VLAN={other.name}" for other in networks if other.vlan_id and other.vlan_link == one.name]
-    for to, via in one.routes:
-        lines += ["", "[Route]", f"Destination={to}", f"Gateway={via}"]
+    for route in one.all_routes():
+        if not (short and route == _route("default", short)):
+            lines += ["", "[Route]", f"Destination={route.to}", f"Gateway={route.via}" if route.via else "Scope=link"]
+            lines += ["GatewayOnLink=yes"] if one.needs_on_link(route.via) else []
     return "".join(f"{line}\n" for line in lines)

@@ -341,8 +341,7 @@ def network_steps(machine: Machine) -> list[str]:
         steps += [f"address,{device},{address}" for address in one.addresses]
         steps += [f"dhcp,{device}"] if one.dhcp and not one.bond else []
     for one in machine.networks:
-        steps += [f"route,default,{one.gateway}"] if one.gateway else []
-        steps += [f"route,{to},{via}" for to, via in one.routes]
+        steps += [f"route,{_device(one)},{route.to},{route.via}".rstrip(",") for route in one.all_routes()]
     return steps
 
 

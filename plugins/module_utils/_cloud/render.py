@@ -17,7 +17,7 @@ import typing as t
 
 from . import model as models
 from . import schema, tree
-from .model import File, Interface, Model, Unit
+from .model import File, Interface, Model, Route, Unit
 
 try:
     import yaml
@@ -368,7 +368,8 @@ def cloud_init(model: Model) -> dict[str, str]:
             for one in model.filesystems
         ]
     early, late = _directory_commands(model)
-    early = [*(command for one in model.filesystems for command in _filesystem_commands(one)), *early]
+    makers = [command for one in model.filesystems for command in _filesystem_commands(one)]
+    early = [*_network_commands(model.networks), *makers, *early]
     if early:
         document["bootcmd"] = early
     if files:
@@ -407,21 +408,42 @@ def network_config(networks: t.Sequence[Interface]) -> str:
     return to_yaml(document)
 
 
-def _default_route(one: Interface) -> list[tuple[str, str]]:
-    return [("::/0" if ":" in one.gateway else "0.0.0.0/0", one.gateway)] if one.gateway else []
+def _gateway(route: Route) -> str:
+    """The route's gateway for cloud-init, whose renderer for ifupdown fails on a route without one."""
+    return route.via or ("::" if route.version == 6 else "0.0.0.0")
+
+
+def _outside_gateways(one: Interface) -> dict[int, Route]:
+    """Return, by IP version, the default route of static addresses whose gateway is in none of their prefixes.
+
+    cloud-init must get it as a gateway, not as a route: for ifupdown it writes routes without their interface, and the
+    kernel refuses those.
+    """
+    defaults = [route for route in one.all_routes() if route.is_default and route.via and one.addresses]
+    return {route.version: route for route in defaults if not one.is_in_subnet(route.via)}
 
 
 def _interface_entry(one: Interface) -> dict[str, t.Any]:
     """What all kinds of interfaces have in common."""
-    entry: dict[str, t.Any] = {"dhcp4": one.dhcp}
-    routes = [{"to": to, "via": via} for to, via in (*_default_route(one), *one.routes)]
+    gateways = _outside_gateways(one)
+    routes = [
+        {
+            "to": route.to,
+            "via": _gateway(route),
+            **({} if route.via else {"scope": "link"}),
+            **({"on-link": True} if one.needs_on_link(route.via) else {}),
+        }
+        for route in one.all_routes()
+        if route not in gateways.values()
+    ]
     more: dict[str, t.Any] = {
         "addresses": list(one.addresses),
+        **{f"gateway{version}": route.via for version, route in gateways.items()},
         "routes": routes,
         "nameservers": {"addresses": list(one.dns)} if one.dns else None,
         "mtu": one.mtu,
     }
-    return {**entry, **{key: value for key, value in more.items() if value}}
+    return {"dhcp4": one.dhcp, **{key: value for key, value in more.items() if value}}
 
 
 def network_data(networks: t.Sequence[Interface]) -> dict[str, t.Any]:
@@ -436,25 +458,81 @@ def network_data(networks: t.Sequence[Interface]) -> dict[str, t.Any]:
         }
         for one in networks
     ]
-    entries: list[dict[str, t.Any]] = []
-    for one in networks:
-        if one.dhcp:
-            entries.append({"type": "ipv4_dhcp", "link": one.key})
-        routes = [*one.routes, *_default_route(one)]
-        for number, address in enumerate(map(ipaddress.ip_interface, one.addresses)):
-            entry: dict[str, t.Any] = {"type": f"ipv{address.version}", "link": one.key, "ip_address": str(address.ip)}
-            entry["netmask"] = str(address.netmask)
-            # the interface's, whichever address they stand with
-            entry["routes"] = [_network_data_route(*route) for route in routes] if not number else []
-            entry["dns_nameservers"] = list(one.dns) if not number else []
-            entries.append({key: value for key, value in entry.items() if value})
+    entries = [entry for one in networks for entry in _network_data_entries(one)]
     named = [{**one, "id": f"network{number}"} for number, one in enumerate(entries)]
     return {"links": links, "networks": named, "services": []}
 
 
-def _network_data_route(to: str, via: str) -> dict[str, str]:
-    network = ipaddress.ip_network(to, strict=False)
-    return {"network": str(network.network_address), "netmask": str(network.netmask), "gateway": via}
+def _network_data_entries(one: Interface) -> list[dict[str, t.Any]]:
+    """Return an entry of C(networks) for each address of the interface, or one for DHCP."""
+    gateways = _outside_gateways(one)
+    routes = [_network_data_route(route) for route in one.all_routes() if route not in gateways.values()]
+    entries: list[dict[str, t.Any]] = [{"type": "ipv4_dhcp"}] if one.dhcp else []
+    for address in map(ipaddress.ip_interface, one.addresses):
+        entries.append(
+            {"type": f"ipv{address.version}", "ip_address": str(address.ip), "netmask": str(address.netmask)}
+        )
+        if address.version in gateways:
+            entries[-1]["gateway"] = gateways.pop(address.version).via
+    # routes and name servers are the interface's, whichever address they stand with
+    for entry in entries[:1]:
+        entry.update(routes=routes, dns_nameservers=list(one.dns))
+    return [{"link": one.key, **{key: value for key, value in entry.items() if value}} for entry in entries]
+
+
+def _network_data_route(route: Route) -> dict[str, str]:
+    network = ipaddress.ip_network(route.to)
+    return {"network": str(network.network_address), "netmask": str(network.netmask), "gateway": _gateway(route)}
+
+
+#: Adds a route unless it is there. Arguments: -4 or -6, then the route in the words of ip-route(8).
+_ADD_ROUTE = 'test -n "$(ip "$0" route show exact "$@")" || ip "$0" route append "$@"'
+#: Adds the name servers in its arguments unless they are in use, by whatever looks after /etc/resolv.conf.
+_ADD_NAME_SERVERS = """\
+for server; do
+  grep -qsxF "nameserver $server" /etc/resolv.conf /run/systemd/resolve/resolv.conf || missing=yes
+done
+test -n "$missing" || exit 0
+if test -e /run/systemd/resolve/resolv.conf || readlink /etc/resolv.conf | grep -q systemd/resolve; then
+  mkdir -p /run/systemd/resolved.conf.d
+  printf '[Resolve]\\nDNS=%s\\n' "$*" >/run/systemd/resolved.conf.d/flotilla.conf
+  systemctl --no-block try-restart systemd-resolved.service
+elif command -v resolvconf >/dev/null; then
+  printf 'nameserver %s\\n' "$@" | resolvconf -a lo.flotilla
+else
+  # dhcpcd and dhclient rewrite resolv.conf for each lease, and read these two files then
+  printf 'nameserver %s\\n' "$@" >/etc/resolv.conf.head
+  mkdir -p /etc/dhcp/dhclient-enter-hooks.d
+  echo "new_domain_name_servers=\\"$* \\$new_domain_name_servers\\"" >/etc/dhcp/dhclient-enter-hooks.d/flotilla
+  text=$(cat /etc/resolv.conf.head /etc/resolv.conf 2>/dev/null | awk '!seen[$0]++')
+  echo "$text" >/etc/resolv.conf
+fi
+"""
+
+
+def _network_commands(networks: t.Sequence[Interface]) -> list[list[str]]:
+    """Return commands for each boot that add the routes and name servers which cloud-init's renderers may lose.
+
+    No network-config gets all of them through all renderers. For ifupdown, routes by a gateway outside the prefix are
+    lost, and name servers are lost with DHCP or without resolvconf. For netplan, a config drive loses both with DHCP.
+    """
+    commands = [
+        [
+            "sh",
+            "-c",
+            _ADD_ROUTE,
+            f"-{route.version}",
+            route.to,
+            *(["via", route.via] if route.via else []),
+            "dev",
+            one.key,
+        ]
+        for one in networks
+        for route in one.all_routes()
+        if not (route.via and one.is_in_subnet(route.via))
+    ]
+    servers = dict.fromkeys(str(ipaddress.ip_address(server)) for one in networks for server in one.dns)
+    return [*commands, *([["sh", "-c", _ADD_NAME_SERVERS, "sh", *servers]] if servers else [])]
 
 
 def boot_arguments(networks: t.Sequence[Interface], hostname: str = "") -> list[str]:
@@ -468,13 +546,25 @@ def boot_arguments(networks: t.Sequence[Interface], hostname: str = "") -> list[
             arguments.append(f"vlan={one.name}:{one.vlan_link}")
         if one.mac and not one.bond_mode and not one.vlan_id:
             arguments.append(f"ifname={one.key}:{one.mac.lower()}")
-        for address in one.addresses:
-            parsed = ipaddress.ip_interface(address)
-            client, mask, gateway = str(parsed.ip), str(parsed.netmask), one.gateway
-            if parsed.version == 6:
-                client, mask, gateway = f"[{client}]", str(parsed.network.prefixlen), gateway and f"[{gateway}]"
-            arguments.append(f"ip={client}::{gateway}:{mask}:{hostname}:{one.key}:none")
+        routes = one.all_routes()
+        gateways = {route.version: route for route in routes if route.is_default and route.via and one.addresses}
+        for address in map(ipaddress.ip_interface, one.addresses):
+            mask = address.network.prefixlen if address.version == 6 else address.netmask
+            gateway = gateways[address.version].via if address.version in gateways else ""
+            arguments.append(
+                f"ip={_bracketed(str(address.ip))}::{_bracketed(gateway)}:{mask}:{hostname}:{one.key}:none"
+            )
         if one.dhcp:
             arguments.append(f"ip={one.key}:dhcp")
+        arguments += [
+            f"rd.route={_bracketed(route.to)}:{_bracketed(route.via)}:{one.key}"
+            for route in routes
+            if route not in gateways.values()
+        ]
         arguments += [f"nameserver={server}" for server in one.dns]
     return arguments
+
+
+def _bracketed(address: str) -> str:
+    """An address or network as dracut reads it between colons."""
+    return f"[{address}]" if ":" in address else address

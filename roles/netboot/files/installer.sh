@@ -68,7 +68,7 @@ step() {
         mtu) ip link set dev "$(device "$2")" mtu "$3" ;;
         up) ip link set dev "$(device "$2")" up ;;
         address) ip address add "$3" dev "$(device "$2")" ;;
-        route) ip route add "$2" via "$3" ;;
+        route) ip route add "$3" ${4:+via "$4"} dev "$(device "$2")" ;;
         dhcp) ipconfig -t 60 -c dhcp -d "$(device "$2")" ;;
         *) say "does not know how to '$1'" ;;
     esac

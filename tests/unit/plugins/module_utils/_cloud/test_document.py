@@ -237,7 +237,7 @@ def test_what_goes_beyond_coreos_in_cloud_init():
     assert found["packages"] == ["etcd-server"]
     assert found["bootcmd"][-1] == ["install", "-d", "-m", "0755", "-o", "root", "-g", "root", "/srv/y"]
     assert "fs_setup" not in found
-    assert [command[3:] for command in found["bootcmd"] if command[0] == "sh"] == [
+    assert [command[3:] for command in found["bootcmd"] if command[0] == "sh" and "blkid" in command[2]] == [
         ["/dev/vdb", "mkfs.ext4", "-q", "-L", "docker", "/dev/vdb"],
         ["/dev/vdc", "mkswap", "/dev/vdc"],
     ]
@@ -412,6 +412,32 @@ def test_a_config_drive_cannot_name_bonds_and_vlans():
     assert "networks[3].vlan_id: is unsupported on a config drive" in said
 
 
+def test_a_gateway_outside_the_prefix_gets_a_direct_route_in_every_format():
+    """tests/cloud/test_networks.py has the real programs and the kernel judge these."""
+    interface = {"name": "lan0", "addresses": ["203.0.113.5/32", "2001:db8::5/64"], "gateway": "172.31.1.1"}
+    config = {"networks": [{**interface, "routes": [{"to": "default", "via": "fe80::1"}]}]}
+    networks = models.build(config).networks
+    text = models.network_units(networks)[0].content
+    assert "[Route]\nDestination=0.0.0.0/0\nGateway=172.31.1.1\nGatewayOnLink=yes\n" in text
+    assert "[Route]\nDestination=::/0\nGateway=fe80::1\n" in text
+    assert "LinkLocalAddressing=no" not in text
+    entry = yaml.safe_load(renderers.network_config(networks))["ethernets"]["lan0"]
+    assert (entry["gateway4"], entry["gateway6"]) == ("172.31.1.1", "fe80::1")
+    assert entry["routes"] == [{"to": "172.31.1.1/32", "via": "0.0.0.0", "scope": "link"}]
+    assert [one["gateway"] for one in renderers.network_data(networks)["networks"]] == ["172.31.1.1", "fe80::1"]
+    assert renderers.boot_arguments(networks) == [
+        "ip=203.0.113.5::172.31.1.1:255.255.255.255::lan0:none",
+        "ip=[2001:db8::5]::[fe80::1]:64::lan0:none",
+        "rd.route=172.31.1.1/32::lan0",
+    ]
+
+
+def test_name_servers_of_an_interface_with_dhcp_reach_cloud_init():
+    config = {"networks": [{"name": "lan0", "dhcp": True, "dns": ["192.0.2.53"]}]}
+    assert user_data(config)["bootcmd"][-1][-1] == "192.0.2.53"
+    assert renderers.network_data(models.build(config).networks)["networks"][0]["dns_nameservers"] == ["192.0.2.53"]
+
+
 def test_the_first_boot_has_the_same_addresses():
     model = models.build(EVERYTHING)
     assert renderers.boot_arguments(model.networks, "core-01") == [
@@ -419,6 +445,7 @@ def test_the_first_boot_has_the_same_addresses():
         "ifname=eth1:52:54:00:aa:bb:02",
         "bond=bond0:eth0,eth1:mode=active-backup",
         "ip=192.0.2.11::192.0.2.1:255.255.255.0:core-01:bond0:none",
+        "rd.route=198.51.100.0/24:192.0.2.3:bond0",
         "nameserver=192.0.2.2",
         "vlan=vlan7:bond0",
         "ip=[2001:db8::11]:::64:core-01:vlan7:none",
@@ -431,6 +458,9 @@ def test_the_first_boot_has_the_same_addresses():
         ({"name": "a", "addresses": ["192.0.2.1"]}, "without a prefix length"),
         ({"name": "a", "addresses": ["192.0.2.300/24"]}, "use the form 192.0.2.11/24"),
         ({"name": "a", "gateway": "here"}, "give an IP address"),
+        ({"name": "a", "addresses": ["192.0.2.2/24"], "gateway": "fe80::1"}, "a has no IPv6 address"),
+        ({"name": "a", "dhcp": True, "routes": [{"via": "192.0.2.1"}]}, "routes[0].to: is ''; give a network"),
+        ({"name": "a", "dhcp": True, "routes": [{"to": "::/0", "via": "192.0.2.1"}]}, "give an IPv6 address"),
         ({"name": "a", "dhcp": True, "addresses": ["192.0.2.1/24"]}, "cannot be combined with addresses"),
         ({"name": "a", "bond": "b"}, "no interface of that name has a bond_mode"),
         ({"name": "a", "bond_mode": "802.3ad"}, "a bond without members"),

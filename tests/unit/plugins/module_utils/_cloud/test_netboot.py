@@ -152,7 +152,7 @@ def test_the_network_is_the_same_while_installing_and_comes_from_one_place():
     found = planned({"core-01": described(STATIC)})
     script = contents(found)[f"keys/{key_of(found)}/boot.ipxe"]
     steps = [word[13:] for word in script.split() if word.startswith("flotilla.net=")]
-    assert steps == [f"name,{MAC},lan0", "up,lan0", "address,lan0,192.0.2.11/24", "route,default,192.0.2.1"]
+    assert steps == [f"name,{MAC},lan0", "up,lan0", "address,lan0,192.0.2.11/24", "route,lan0,0.0.0.0/0,192.0.2.1"]
     assert found["leases"] == [{"mac": MAC, "address": "192.0.2.11", "name": "core-01"}]
 
 
@@ -168,8 +168,8 @@ def test_bonds_and_vlans():
         "address,bond0,192.0.2.11/24",
         "up,storage",
         "address,storage,10.0.0.11/24",
-        "route,default,192.0.2.1",
-        "route,10.1.0.0/16,10.0.0.1",
+        "route,bond0,0.0.0.0/0,192.0.2.1",
+        "route,storage,10.1.0.0/16,10.0.0.1",
     ]
     assert found["leases"][0]["address"] == "192.0.2.11"
 
