@@ -57,16 +57,21 @@ class Documents:
             "fleet_etcd_auth_directory": str(folder / "users"),
         }
 
-    def render(self, count: int) -> str:
-        """Render documents of so many members; what ansible-playbook said."""
+    def seeds(self) -> dict[Path, str]:
+        """Return the user-data of all machines by their paths."""
+        return {path: path.read_text() for path in self.folder.glob("out/*/user-data")}
+
+    def render(self, count: int, *arguments: str, **first: str) -> str:
+        """Render documents of so many members, the first with these variables; what ansible-playbook said."""
         hosts = {f"core-{number}": {"ansible_host": f"192.0.2.{number}"} for number in range(1, count + 1)}
+        hosts["core-1"].update(first)
         inventory = {"all": {"vars": self.variables}, "etcd": {"hosts": hosts}, "machines": {"hosts": hosts}}
         (self.folder / "inventory.json").write_text(json.dumps(inventory))
         (self.folder / "play.json").write_text(json.dumps(PLAY))
         program = str(Path(sys.executable).with_name("ansible-playbook"))
         settings = {"ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"), "ANSIBLE_NOCOLOR": "1"}
         files = [str(self.folder / name) for name in ("inventory.json", "play.json")]
-        return words(run(program, "-i", *files, check=False, **settings))
+        return words(run(program, "-i", *files, *arguments, check=False, **settings))
 
 
 def test_a_token_is_judged_while_the_cluster_is_not_there(service: DiscoveryService, tmp_path: Path) -> None:
@@ -78,6 +83,21 @@ def test_a_token_is_judged_while_the_cluster_is_not_there(service: DiscoveryServ
     said = documents.render(1)
     assert "the token is unknown to the service" in said
     assert "set cloud_config_discovery_renew" in said
+
+
+def test_no_member_gets_documents_when_another_one_fails(service: DiscoveryService, tmp_path: Path) -> None:
+    documents = Documents(tmp_path, service.url)
+    nowhere = f"http://127.0.0.1:{free_port()}"
+    assert "No discovery token could be fetched" in documents.render(3, cloud_config_discovery_url=nowhere)
+    assert "No documents were written, because core-1 failed" in documents.render(3, cloud_config_media="live")
+    assert not documents.seeds()
+    documents.render(3)
+    seeds = documents.seeds()
+    assert [documents.token.read_text().strip() in text for text in seeds.values()] == [True] * 3
+    # nor do they get changed documents with the token that was to be replaced
+    renew = json.dumps({"cloud_config_discovery_renew": True, "cloud_config_packages": ["jq"]})
+    assert "No discovery token" in documents.render(3, "-e", renew, cloud_config_discovery_url=nowhere)
+    assert documents.seeds() == seeds
 
 
 def test_a_cluster_that_is_up_needs_no_token(backend: EtcdProcess, service: DiscoveryService, tmp_path: Path) -> None:

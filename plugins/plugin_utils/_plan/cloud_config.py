@@ -36,6 +36,7 @@ class Member:
     :ivar fetch_token: whether it fetches a discovery token; the first member does so for all
     :ivar judge_token: whether it judges the one that is kept
     :ivar users_later: whether etcd has users already, so that a play has to make the machine's
+    :ivar cluster_hosts: names of all members of etcd and all machines
     """
 
     pki_directory: str
@@ -44,6 +45,7 @@ class Member:
     fetch_token: bool
     judge_token: bool
     users_later: bool
+    cluster_hosts: list[str]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -91,6 +93,12 @@ def problems_of(settings: CloudConfig, host: Host, cluster: Cluster, reached: st
         if host.values[name] == value:
             yield f"{name} needs a play: keep its default for the first boot, and run site.yml with it afterwards"
     etcd, fleet = host.values["etcd_group"], host.values["fleet_group"]
+    absent = [name for name in cluster.group(etcd) if name not in cluster.playing]
+    if settings.discovery_url and settings.discovery_renew and absent:
+        yield (
+            f"cloud_config_discovery_renew would leave the old token in the documents of {', '.join(absent)}: run the"
+            " play for all members"
+        )
     if host.name not in [*cluster.group(etcd), *cluster.group(fleet)]:
         yield (
             f"{host.name} is neither in the group {etcd} nor in {fleet}: put it in one, name other groups in etcd_group"
@@ -204,7 +212,7 @@ def combined(needed: Values, description: Values) -> tuple[dict[str, t.Any], lis
 
 
 def secret_files(request: Values, folder: str, controller: Controller) -> list[dict[str, str]]:
-    """Keys and certificates that were made in a folder of the controller. What is not there yet is left out.
+    """Keys and certificates that were made in a folder of the controller. What is not there yet has no content.
 
     :arg request: options of M(flotilla.cluster.pki_request) for the machine
     """
@@ -217,7 +225,6 @@ def secret_files(request: Values, folder: str, controller: Controller) -> list[d
     return [
         {"path": f"{request['directory']}/{name}", "content": texts[name], "permissions": mode, "owner": owner}
         for name, (mode, owner) in sorted(wanted.items())
-        if texts[name]
     ]
 
 
@@ -242,14 +249,42 @@ def _member(host: Host, cluster: Cluster, controller: Controller, decided: Value
         fetch_token=asks and (settings.discovery_renew or not kept),
         judge_token=asks and kept,
         users_later=bool(decided["fleet"] and host.values["fleet_etcd_auth"] and "username" in login),
+        cluster_hosts=[*cluster.group(host.values["etcd_group"]), *cluster.group(host.values["fleet_group"])],
     )
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, member: Values | None = None, user: str = "") -> Plan:
+def _incomplete(host: Host, cluster: Cluster, controller: Controller, files: t.Iterable[Item]) -> t.Iterator[str]:
+    """Yield what a member's documents would lack, or have a placeholder for, if they were written now.
+
+    :arg files: from M(secret_files)
+    """
+    settings = CloudConfig.of(host.values)
+    needs_token = settings.discovery_url and host.name in cluster.group(host.values["etcd_group"])
+    if needs_token and not controller.text(_token_file(settings)).strip():
+        yield (
+            f"{_token_file(settings)} has no discovery token for {host.name}: run the play for all members at once,"
+            " with the same cloud_config_directory; if the file is damaged, set cloud_config_discovery_renew"
+        )
+    if empty := [file["path"] for file in files if not file["content"]]:
+        yield (
+            f"the keys of {host.name} are incomplete ({', '.join(empty)}): remove {settings.directory}/.pki/{host.name}"
+            " and run the play again"
+        )
+
+
+def plan(
+    host: Host,
+    cluster: Cluster,
+    controller: Controller,
+    member: Values | None = None,
+    user: str = "",
+    final: bool = False,
+) -> Plan:
     """Decide about one machine.
 
     :arg member: what M(flotilla.cluster.cluster_plan) has decided about it, None for a machine of its own
     :arg user: who runs the play
+    :arg final: whether documents are written from this plan, so that the token and the keys must exist by now
     """
     settings, reached = CloudConfig.of(host.values), address(host, "cloud_config_address")
     addresses = {"private_ipv4": reached, "public_ipv4": reached}
@@ -264,10 +299,11 @@ def plan(host: Host, cluster: Cluster, controller: Controller, member: Values | 
         config, wrong = combined(of_services(member["services"]), config)
         problems += wrong
         files = secret_files(member["pki"]["options"], joins.pki_directory, controller)
+        problems += _incomplete(host, cluster, controller, files) if final and not cluster.check_mode else []
     return Plan(
         problems=problems,
         config=config,
-        secret_files=files,
+        secret_files=[file for file in files if file["content"]],
         addresses=addresses if settings.addresses is None else settings.addresses,
         label="config-2" if settings.target == "config-drive" else "cidata",
         token_file=_token_file(settings),

@@ -27,4 +27,5 @@
     given:
       member: "{{ __flotilla_plan.hosts[inventory_hostname] }}"
       user: "{{ lookup('ansible.builtin.env', 'USER') }}"
+      final: "{{ __cloud_config_final | default(false) }}"
   register: __cloud_config_plan

@@ -28,10 +28,24 @@
 # The token and the keys are there by now.
 - name: member | Plan again
   ansible.builtin.include_tasks: decide.yml
+  vars:
+    __cloud_config_final: true
 
 - name: member | Validate the token
   ansible.builtin.include_tasks: token.yml
   when: __cloud_config_plan.member.judge_token
+
+# Documents depend on what other hosts of the play did: one fetches and validates the token, and each describes itself.
+- name: member | Write no documents if a host of the cluster has failed
+  ansible.builtin.fail:
+    msg: >-
+      No documents were written, because {{ __cloud_config_failed | join(', ') }} failed and the documents of a cluster depend on
+      each other. Correct the error above and run the play again.
+  vars:
+    __cloud_config_failed: >-
+      {{ ansible_play_hosts_all | reject('in', ansible_play_hosts) | select('in', __cloud_config_plan.member.cluster_hosts) }}
+  when: __cloud_config_failed | length > 0
+  run_once: true
 
 - name: member | Show what a play must do later
   ansible.builtin.debug:

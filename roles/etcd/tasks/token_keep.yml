@@ -1,4 +1,5 @@
 ---
+# run_once makes a failure end the play for all hosts, although only one includes these tasks.
 - name: token_keep | Create the folder
   ansible.builtin.file:
     path: "{{ etcd_discovery_token_file | dirname }}"
@@ -7,6 +8,7 @@
   delegate_to: localhost
   vars:
     ansible_connection: flotilla.cluster.controller
+  run_once: true
 
 - name: token_keep | Store the token
   ansible.builtin.copy:
@@ -17,3 +19,4 @@
   vars:
     ansible_connection: flotilla.cluster.controller
   no_log: true
+  run_once: true

@@ -151,14 +151,19 @@ def test_keys_come_with_their_certificates_and_authorities():
     assert planned(member).secret_files == []
 
 
-def joining(name="core-01", files=(), login=None, playing=None, **variables):
+def joining(**given):
     """What the controller does for one of three members."""
+    return member_plan(**given).member
+
+
+def member_plan(name="core-01", files=(), login=None, playing=None, check_mode=False, **variables):
+    """The plan from which the documents of one of three members are written."""
     hosts = three(beside="cloud_config", cloud_config_directory="/seeds", **variables)
-    hosts = dataclasses.replace(hosts, playing=playing or hosts.playing)
+    hosts = dataclasses.replace(hosts, playing=playing or hosts.playing, check_mode=check_mode)
     options = {"directory": "/pki", "certificates": [{"name": "a", "authority": "ca", "owner": "etcd"}]}
     member = {"services": SERVICES, "packages": [], "pki": {"options": options}, "fleet": {"venv": ""}}
     member["etcd_access"] = {"login": login or {}}
-    return cloud_config.plan(hosts.hosts[name], hosts, Memory(**dict.fromkeys(files, "x")), member, "me").member
+    return cloud_config.plan(hosts.hosts[name], hosts, Memory(**dict.fromkeys(files, "x")), member, "me", final=True)
 
 
 @pytest.mark.parametrize(
@@ -175,6 +180,22 @@ def joining(name="core-01", files=(), login=None, playing=None, **variables):
 def test_the_first_member_of_the_play_cares_for_the_token(given, fetch, judge):
     member = joining(**{"cloud_config_discovery_url": "https://d.example", **given})
     assert (member.fetch_token, member.judge_token) == (fetch, judge)
+
+
+def test_no_document_is_written_with_a_placeholder_for_the_token_or_without_keys():
+    given = {"name": "core-02", "cloud_config_discovery_url": "https://d.example"}
+    keys = [f"/seeds/.pki/core-02/{name}" for name in ("a.crt", "a.key", "ca.crt")]
+    token = "/seeds/.discovery-token"
+    assert member_plan(files=[*keys, token], **given).problems == []
+    assert member_plan(check_mode=True, **given).problems == []
+    assert "has no discovery token for core-02" in member_plan(files=keys, **given).problems[0]
+    assert "are incomplete (/pki/a.crt)" in member_plan(files=[*keys[1:], token], **given).problems[0]
+
+
+def test_a_token_is_not_renewed_for_some_members_only():
+    given = {"cloud_config_discovery_url": "https://d.example", "cloud_config_discovery_renew": True}
+    plan = member_plan(playing=["core-01"], cloud_config_member=True, cloud_config_allow_secrets=True, **given)
+    assert "would leave the old token in the documents of core-02, core-03" in plan.problems[0]
 
 
 def test_the_controller_has_the_keys_of_a_member_and_asks_etcd_with_them():
