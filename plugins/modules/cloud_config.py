@@ -93,6 +93,9 @@ options:
   migrate:
     description:
       - Whether to bring O(document) or O(src) to today's spelling.
+      - Repeated entries that do not contradict each other become one, a unit that includes the system's unit of the
+        same name (C(.include)) becomes a drop-in, and the reboot strategy C(best-effort) becomes C(etcd-lock) or,
+        without etcd, C(reboot).
       - Comments stay, also in what O(format=coreos) renders. Where a document has to be rewritten, the result names
         the lines whose comments are lost.
     type: bool

@@ -10,10 +10,11 @@ import hashlib
 import ipaddress
 import json
 import re
+import textwrap
 import typing as t
 from pathlib import PurePosixPath
 
-from . import lint, schema, targets
+from . import entries, lint, schema, targets
 from . import model as models
 from . import render as renderers
 from . import tree as trees
@@ -143,7 +144,10 @@ def _route_problems(one: models.Interface) -> t.Iterator[tuple[str, str]]:
             yield f"{key}.to", f"is {shown(route.to)}; give a network such as 198.51.100.0/24, or default"
             continue
         if route.via and models.ip_version(route.via) != route.version:
-            yield f"{key}.via", f"is {shown(route.via)}; give an IPv{route.version} address, as the route is to {route.to}"
+            yield (
+                f"{key}.via",
+                f"is {shown(route.via)}; give an IPv{route.version} address, as the route is to {route.to}",
+            )
         used.append((key, route.version))
     for key, version in used:
         if version and version not in versions:
@@ -360,6 +364,9 @@ class Migrated(t.NamedTuple):
 
 _FIXED = ("hyphenated-key", "unquoted-octal", "unquoted-boolean", "enable-race", "duplicate-ssh-key", "header",
           "bare-colon")  # fmt: skip
+#: Errors about keys that checked data lacks. Writing the data anew would drop these keys, and the errors with them.
+_UNREAD = ("unknown-key", "misplaced-key", "wrong-type", "empty-value")
+_STRATEGY = "coreos.update.reboot_strategy"
 
 
 def migrate(document: bytes) -> Migrated:
@@ -367,7 +374,7 @@ def migrate(document: bytes) -> Migrated:
 
     Comments and layout stay, as single places are mended. Where that does not do, the document is written anew.
 
-    :raises CloudConfigError: when it cannot be read
+    :raises CloudConfigError: when it cannot be read, or writing it anew would lose keys
     """
     checked = lint.check_text(document)
     fatal = [one for one in checked.errors if not one.key and one.rule != "header"]
@@ -377,20 +384,53 @@ def migrate(document: bytes) -> Migrated:
         )
     text = trees.unwrap(document).text
     data = _repaired(checked)
-    edited = _edited(text, checked)
-    changes = [
-        {"rule": one.rule, "line": one.line, "key": one.key, "message": one.message}
-        for one in checked.findings
-        if one.rule in _FIXED
-    ]
+    unread = [one for one in checked.errors if one.rule in _UNREAD]
+    found = [one for one in checked.findings if one.rule in _FIXED]
+    strategy = _replace_best_effort(data)
+    if strategy:
+        message = f"was best-effort, which no longer exists; it is now {strategy}, which it meant for this document"
+        found.append(Finding("invalid-value", INFO, checked.nodes[_STRATEGY].line, _STRATEGY, message))
+    migrations = entries.migrate(data, [one.key for one in unread])
+    found += [Finding(one.rule, INFO, checked.nodes[one.path].line, one.path, one.message) for one in migrations]
+    edits = _edits(text, checked)
+    if strategy:
+        edits[checked.nodes[_STRATEGY].span] = strategy
+    replaced = dict(_entry_edit(text, checked.nodes[one.path], one.entry) for one in migrations)
+    edited = _edited(text, edits, replaced)
+    if any(one.rule == "header" for one in checked.findings):
+        edited = f"{schema.HEADER}\n{edited}"
+    changes = [_change(one) for one in found]
     if checked.wrapping:
         changes.insert(
             0, {"rule": "wrapping", "line": 0, "key": "", "message": f"was unpacked: {', '.join(checked.wrapping)}"}
         )
     if not _same(lint.check_text(edited.encode("utf-8", "surrogatepass")), data):
+        _stop(unread)
         edited = renderers.coreos(data, models.build({}), resolved=False)
-        changes.append({key: value for key, value in _rewritten(text)._asdict().items() if key != "severity"})
+        changes.append(_change(_rewritten(text)))
+    elif lost := _comments_within(text, replaced):
+        message = f"had entries replaced; comments were lost on line {', '.join(map(str, lost))}"
+        changes.append(_change(Finding("rewritten", WARNING, 0, "", message)))
     return Migrated(edited, changes)
+
+
+def _change(finding: Finding) -> dict[str, t.Any]:
+    return {key: value for key, value in finding._asdict().items() if key != "severity"}
+
+
+def _replace_best_effort(data: dict[str, t.Any]) -> str:
+    """Replace the reboot strategy best-effort in the data, and return the new one; "" if there is nothing to replace.
+
+    It meant etcd-lock on a machine that runs etcd, and reboot on any other.
+    """
+    coreos = data.get("coreos", {})
+    if coreos.get("update", {}).get("reboot_strategy") != "best-effort":
+        return ""
+    units = [unit.get("name") for unit in coreos.get("units", ()) if not unit.get("mask")]
+    configured = "etcd" in coreos or "etcd2" in coreos or coreos.get("locksmith", {}).get("endpoint")
+    has_etcd = configured or {"etcd.service", "etcd2.service", "etcd-member.service"}.intersection(units)
+    strategy = coreos["update"]["reboot_strategy"] = "etcd-lock" if has_etcd else "reboot"
+    return strategy
 
 
 def _same(checked: Checked, data: t.Mapping[str, t.Any]) -> bool:
@@ -436,9 +476,38 @@ def _repaired(checked: Checked) -> dict[str, t.Any]:
     return data
 
 
-def _edited(text: str, checked: Checked) -> str:
-    """The text with single places mended; whether that was enough is seen by reading it again."""
-    edits: dict[tuple[int, int], str] = {}
+#: New texts, by the start and end of what they replace.
+_Edits = dict[tuple[int, int], str]
+
+
+def _edited(text: str, values: _Edits, whole_entries: _Edits) -> str:
+    """Return the text with the edits made; whether that was enough is seen by reading it again."""
+    outside = {
+        span: new for span, new in values.items() if not any(start <= span[0] < end for start, end in whole_entries)
+    }
+    for (start, end), new in sorted({**outside, **whole_entries}.items(), reverse=True):
+        text = text[:start] + new + text[end:]
+    return text
+
+
+def _entry_edit(text: str, node: trees.Node, entry: entries.Entry | None) -> tuple[tuple[int, int], str]:
+    """Return the edit that puts an entry in the place of a list's item, or removes the item if it is None."""
+    # up to the end of its last line; a block of text includes the newline already
+    start, end = node.span
+    first, last = text.rfind("\n", 0, start) + 1, text.find("\n", end - 1) + 1 or len(text)
+    indent = " " * (start - first - len(text[first:start].lstrip(" ")))
+    return (first, last), textwrap.indent(renderers.to_yaml([entry]), indent) if entry else ""
+
+
+def _comments_within(text: str, edits: _Edits) -> list[int]:
+    """Return the numbers of the lines whose comments these edits remove."""
+    lines = [range(text.count("\n", 0, start) + 1, text.count("\n", 0, end - 1) + 2) for start, end in edits]
+    return [line for line in trees.comments(text) if any(line in one for one in lines)]
+
+
+def _edits(text: str, checked: Checked) -> _Edits:
+    """Return the edits that mend single keys and values."""
+    edits: _Edits = {}
     for one in checked.findings:
         node = checked.nodes.get(one.key)
         if node is None:
@@ -456,10 +525,7 @@ def _edited(text: str, checked: Checked) -> str:
             edits[_item(text, *node.span)] = ""
         elif one.rule == "enable-race":
             edits.update([_without_enable(text, checked, one.key)])
-    for (start, end), new in sorted(edits.items(), reverse=True):
-        text = text[:start] + new + text[end:]
-    header = any(one.rule == "header" for one in checked.findings)
-    return f"{schema.HEADER}\n{text}" if header else text
+    return edits
 
 
 def _item(text: str, start: int, end: int) -> tuple[int, int]:

@@ -39,6 +39,8 @@ class Checked(t.NamedTuple):
 
 
 _VARIABLE = re.compile(r"(\\?)\$(\{?)(public|private)_ipv(4|6)(\}?)")
+#: A line of a unit file that systemd read until version 245, with the path of the included file.
+INCLUDE = re.compile(r"(?m)^[ \t]*\.include[ \t]+(\S+)[ \t]*$\n?")
 _URL = re.compile(r"https?://[^/\s?#]+(/\S*)?")
 _SECRET_NAME = "PASSWORD|PASSWD|SECRET(?:_?KEY)?|API_?KEY|ACCESS_?KEY|(?<!CLUSTER[-_])TOKEN"
 #: What stands where a secret will be, or names the file that holds it.
@@ -69,6 +71,7 @@ class _Rules:
         self.discovery()
         self.units()
         self.files()
+        self.links()
         self.users()
         self.host()
         self.secrets()
@@ -110,7 +113,16 @@ class _Rules:
             self._etcd(f"coreos.{name}", self.coreos.get(name) or {})
 
     def _etcd(self, path: str, etcd: dict[str, t.Any]) -> None:
-        ways = [key for key in ("discovery", "discovery_srv", "initial_cluster") if etcd.get(key)]
+        named = [
+            key for key in ("discovery", "discovery_srv", "initial_cluster") if f"{path}.{key}" in self.walker.nodes
+        ]
+        ways = [key for key in named if str(etcd.get(key, "")).strip()]
+        for key in [] if ways else named:
+            self.say(
+                "empty-value", ERROR, f"{path}.{key}",
+                "is empty, so each machine would start a cluster of its own; fill it in, or remove the key if there is"
+                " only one machine",
+            )  # fmt: skip
         if len(ways) > 1:
             self.say(
                 "exclusive-keys", ERROR, f"{path}.{ways[1]}",
@@ -204,7 +216,8 @@ class _Rules:
         self._unit_text(f"{path}.content", unit.get("content"), name)
 
     def _unit_text(self, path: str, content: str | None, name: str) -> None:
-        for line in (content or "").splitlines():
+        self._includes(path, content or "")
+        for line in INCLUDE.sub("", content or "").splitlines():
             if line.strip() and not line.lstrip().startswith(("#", ";")):
                 if not line.lstrip().startswith("["):
                     self.say(
@@ -215,6 +228,14 @@ class _Rules:
                     )
                 return
 
+    def _includes(self, path: str, content: str) -> None:
+        for included in INCLUDE.findall(content):
+            self.say(
+                "unit-include", ERROR, path,
+                f"includes {included}, but systemd ignores .include since version 246; use a drop-in to change a unit"
+                " of the system, or copy the included lines",
+            )  # fmt: skip
+
     def files(self) -> None:
         for path, entry in self.entries("write_files"):
             where = entry.get("path") or ""
@@ -224,12 +245,17 @@ class _Rules:
                 # a description may be for other systems; its renderer knows
                 self.say("path-under-usr", ERROR, f"{path}.path",
                          f"is {where}; /usr is read-only on CoreOS and Flatcar; use /etc or /opt")  # fmt: skip
+            if where.startswith(("/etc/systemd/system/", "/run/systemd/system/")):
+                self._includes(f"{path}.content", entry.get("content") or "")
             if "content" not in entry and not self.neutral:
                 self.say("missing-content", WARNING, path, "has no content, so an empty file is written")
             try:
                 tree.decode_content(entry.get("content") or "", entry.get("encoding") or "")
             except DocumentError as error:
                 self.say("undecodable-content", ERROR, f"{path}.content", error.message.removeprefix("content "))
+
+    def links(self) -> None:
+        """Paths of links and directories, and targets of links."""
         for listed in ("links", "directories"):
             for path, entry in self.entries(listed):
                 self._path(f"{path}.path", entry.get("path") or "/")

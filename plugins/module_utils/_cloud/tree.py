@@ -99,9 +99,11 @@ class _Reader:
         line = self._enter(seen, depth)
         if isinstance(seen, yaml.MappingNode):
             flow = bool(seen.flow_style)
-            return Node("map", [self._pair(key, value, depth, flow) for key, value in self._merged(seen, depth)], line)
+            pairs = [self._pair(key, value, depth, flow) for key, value in self._merged(seen, depth)]
+            return Node("map", pairs, line, span=_collection_span(seen, [pair[2] for pair in pairs]))
         if isinstance(seen, yaml.SequenceNode):
-            return Node("list", [self.node(item, depth + 1, bool(seen.flow_style)) for item in seen.value], line)
+            items = [self.node(item, depth + 1, bool(seen.flow_style)) for item in seen.value]
+            return Node("list", items, line, span=_collection_span(seen, items))
         scalar = self._scalar(seen, line)
         return scalar._replace(colon=flow and seen.style is None and ":" in seen.value)
 
@@ -146,6 +148,12 @@ class _Reader:
 
 def _span(seen: t.Any) -> tuple[int, int]:
     return seen.start_mark.index, seen.end_mark.index
+
+
+def _collection_span(seen: t.Any, children: t.Sequence[Node]) -> tuple[int, int]:
+    """Without brackets it ends with its last value; PyYAML's end includes the comments that follow."""
+    start, end = _span(seen)
+    return start, end if seen.flow_style else max([start, *(child.span[1] for child in children)])
 
 
 def comments(text: str) -> list[int]:

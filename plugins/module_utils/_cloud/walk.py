@@ -142,6 +142,7 @@ class Walker:
         for number, child in enumerate(node.value):
             inner = f"{path}[{number}]"
             self.lines[inner] = child.line or self.lines.get(path, 0)
+            self.nodes[inner] = child
             value = self.read(child, wanted, inner)
             if value is not None:
                 items.append(value)

@@ -717,6 +717,106 @@ def test_what_cannot_be_mended_in_place_is_written_anew_and_told():
     assert yaml.safe_load(found.document)["coreos"]["update"] == {"reboot_strategy": "reboot"}
 
 
+def migrated(text):
+    """Migrate a document that then has no errors and has kept its first comment; return its data and the changes."""
+    found = cloud.migrate(f"#cloud-config\n# why\n{text}".encode())
+    checked = cloud.lint.check_text(found.document.encode())
+    assert checked.errors == []
+    assert "# why" in found.document
+    assert cloud.migrate(found.document.encode()).changes == []
+    return checked.data, found.changes
+
+
+@pytest.mark.parametrize(
+    ("more", "strategy"),
+    [
+        ("", "reboot"),
+        ("  etcd2: {name: a}\n", "etcd-lock"),
+        ("  units: [{name: etcd-member.service, command: start}]\n", "etcd-lock"),
+    ],
+)
+def test_best_effort_becomes_what_it_meant(more, strategy):
+    data, _changes = migrated(f"coreos:\n  update:\n    reboot-strategy: best-effort\n{more}")
+    assert data["coreos"]["update"] == {"reboot_strategy": strategy}
+
+
+def test_a_unit_that_includes_the_systems_own_becomes_a_drop_in():
+    data, _changes = migrated("""\
+coreos:
+  units:
+  - name: docker.service
+    content: |
+      .include /usr/lib/systemd/system/docker.service
+      [Service]
+      Nice=1
+
+    drop-ins: [{name: 10-a.conf, content: "[Unit]"}]
+  # next
+  - name: b.service
+write_files:
+  - path: /etc/systemd/system/sshd.socket
+    permissions: 0644
+    content: |
+      .include /lib/systemd/system/sshd.socket
+      [Socket]
+""")
+    drop_ins = [
+        {"name": "00-migrated.conf", "content": "[Service]\nNice=1\n"},
+        {"name": "10-a.conf", "content": "[Unit]"},
+    ]
+    assert data["coreos"]["units"] == [{"name": "docker.service", "drop_ins": drop_ins}, {"name": "b.service"}]
+    assert data["write_files"] == [
+        {"path": "/etc/systemd/system/sshd.socket.d/00-migrated.conf", "permissions": "0644", "content": "[Socket]\n"}
+    ]
+
+
+def test_repeated_entries_become_one_and_commands_keep_their_order():
+    data, changes = migrated("""\
+users:
+  - name: elroy
+  - name: elroy
+coreos:
+  units:
+    - name: a.service
+      command: start
+    - name: b.service
+      enable: true
+    - name: c.service
+      command: restart
+    - name: a.service # again
+      command: start
+    - name: b.service
+      command: start
+    - name: c.service
+      command: restart
+""")
+    assert data["users"] == [{"name": "elroy"}]
+    assert data["coreos"]["units"] == [
+        {"name": "a.service", "command": "start"},
+        {"name": "b.service", "enable": True, "command": "start"},
+        {"name": "c.service", "command": "restart"},
+    ]
+    assert changes[-1]["message"].endswith("comments were lost on line 14")
+
+
+@pytest.mark.parametrize(
+    ("units", "rule"),
+    [
+        ("[{name: a.service, command: stop}, {name: a.service, command: start}]", "duplicate-unit"),
+        ("[{name: a.service}, {name: a.service, comand: start}]", "unknown-key"),
+        ("[{name: a.service, content: .include /usr/lib/systemd/system/b.service}]", "unit-include"),
+    ],
+)
+def test_what_a_migration_cannot_know_stays_an_error(units, rule):
+    found = cloud.migrate(f"#cloud-config\ncoreos:\n  units: {units}\n".encode())
+    assert rule in {one.rule for one in cloud.lint.check_text(found.document.encode()).errors}
+
+
+def test_writing_a_document_anew_does_not_hide_an_empty_discovery():
+    with pytest.raises(cloud.CloudConfigError, match="discovery: is empty"):
+        cloud.migrate(b"#cloud-config\nusers: [{name: a}, {name: a}]\ncoreos:\n  etcd2:\n    discovery:\n")
+
+
 def test_a_document_that_is_rendered_for_coreos_keeps_its_comments():
     def again(text, addresses=None):
         document = f"#cloud-config\n# why\n{text}".encode()

@@ -134,6 +134,13 @@ RULES = [
         ("invalid-value", "error", 2, "coreos.update.reboot_strategy"),
     ),
     # what it lacked
+    ("coreos: {etcd2: {discovery: }}\n", ("empty-value", "error", 2, "coreos.etcd2.discovery")),
+    ("coreos: {etcd: {discovery: ''}}\n", ("empty-value", "error", 2, "coreos.etcd.discovery")),
+    ("coreos: {etcd2: {initial_cluster: }}\n", ("empty-value", "error", 2, "coreos.etcd2.initial_cluster")),
+    (
+        'coreos: {units: [{name: a.service, content: "[Unit]\\n.include /etc/b.service"}]}\n',
+        ("unit-include", "error", 2, "coreos.units[0].content"),
+    ),
     ("coreos: {etcd2: {discovery: 'not a url'}}\n", ("discovery-url", "error", 2, "coreos.etcd2.discovery")),
     (
         "coreos: {etcd2: {discovery: 'https://d.example.org/<token>'}}\n",
