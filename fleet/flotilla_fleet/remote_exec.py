@@ -52,7 +52,8 @@ it is full nothing in the cluster can change any more."""
 class Request:
     """``what`` is status, journal, restart, or usage or volumes, which are of all units and name none.
 
-    ``lines`` and ``output`` are journalctl's; ``follow`` never ends.
+    ``lines`` and ``output`` are journalctl's; ``follow`` never ends. ``since`` and ``until`` limit a journal,
+    in seconds since the epoch; 0: no limit.
     """
 
     what: str
@@ -60,6 +61,8 @@ class Request:
     lines: int = 10
     output: str = "short"
     follow: bool = False
+    since: int = 0
+    until: int = 0
 
 
 @dataclass(frozen=True)
@@ -100,6 +103,7 @@ def command(request: Request, service: str = "") -> list[str]:
     if not 0 <= request.lines <= 100_000:
         raise RequestError(f"the number of journal lines is {request.lines}; allowed are 0 to 100000")
     words = ["journalctl", "--no-pager", f"--output={request.output}", f"--lines={request.lines}"]
+    words += [f"--{flag}=@{at}" for flag, at in (("since", request.since), ("until", request.until)) if at]
     # Without --merge it follows this boot alone, and fleetd's sandbox in a container sees the id of another one.
     return [*words, *(["--follow", "--merge"] if request.follow else []), f"--unit={service or request.unit}"]
 
@@ -113,6 +117,8 @@ def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:
             lines=int(record.get("lines", 10)),
             output=str(record.get("output", "short")),
             follow=record.get("follow") is True,
+            since=int(record.get("since", 0)),
+            until=int(record.get("until", 0)),
         )
         return request, int(record["lease"])
     except (KeyError, TypeError, ValueError) as exc:

@@ -90,9 +90,15 @@ options:
       - Timeout per unit, in seconds. Restarts whenever another unit is where it should be, and with each
         machine on which a global unit is.
       - A unit that no machine can take ends the wait after ten seconds, with fleet's reason. One that had no machine
-        before either is left out with a warning, so that a machine that is away does not hold up the others.
+        before either does not hold up the others; the module fails when they are done, unless O(allow_downtime=true).
     type: float
     default: 60
+  allow_downtime:
+    description:
+      - Whether to succeed with a warning if a unit that had no machine before still has none, as when it sticks to a
+        machine that is away.
+    type: bool
+    default: false
 seealso:
   - module: flotilla.cluster.fleet_unit_info
   - module: flotilla.cluster.fleet_machine_info
@@ -185,6 +191,7 @@ def main() -> None:
                 },
             },
             "wait": {"type": "bool", "default": True},
+            "allow_downtime": {"type": "bool", "default": False},
             "timeout": {"type": "float", "default": 60.0},
         },
         mutually_exclusive=[("name", "units"), ("content", "units")],

@@ -165,6 +165,7 @@ def _expected_discovery(answer: Answer, recorded: dict[str, Any]) -> None:
     fields["Unit"].remove("reason")
     fields["UnitState"].remove("digest")
     fields["UnitState"].remove("error")
+    fields["UnitState"].remove("unstarted")
     assert fields == recorded["schemas"]
     methods = {
         method["id"]: [

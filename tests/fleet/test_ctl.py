@@ -313,9 +313,7 @@ def test_session_with_instances_and_globals(ctl: Ctl) -> None:
     assert ctl.ok("cat", "hello.service") == HELLO.replace("infinity", "9999")
     Path("hello.service").write_text(HELLO)
     assert ctl("submit", "--replace", "./hello.service") == Result(
-        0,
-        "",
-        "Warning: can not replace Unit(hello.service) in state 'launched', use the appropriate command\n",
+        1, "", "Unit hello.service is launched and was not replaced: use fleetctl start --replace\n"
     )
     assert ctl("restart", "hello.service") == Result(
         0, "Unit hello.service launched on f1000000.../10.78.0.11\n", "Unit hello.service was restarted.\n"
@@ -592,8 +590,7 @@ def test_block_attempts_bounds_the_wait_for_a_place(ctl: Ctl, monkeypatch: pytes
     assert result == Result(1, "", "Unit hello.service cannot be scheduled: none of 3 machines fits: all are full\n")
 
 
-def test_a_global_unit_that_fits_nowhere_ends_with_the_reason(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(wait, "SOMEWHERE_GRACE", 0.3)
+def test_a_global_unit_that_fits_nowhere_ends_with_the_reason(ctl: Ctl) -> None:
     reason = "none of 3 machines fits: 3 lacks metadata role=lab"
     ctl.cluster.behave["glob.service"] = Behaviour(reason=reason)
     triggered = "Triggered global unit glob.service start\n"
@@ -602,10 +599,12 @@ def test_a_global_unit_that_fits_nowhere_ends_with_the_reason(ctl: Ctl, monkeypa
     assert ctl("start", "--no-block", "glob.service") == Result(0, triggered, "")
 
 
-def test_a_global_unit_of_which_nobody_decides_is_not_waited_for(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(wait, "SOMEWHERE_GRACE", 0.3)
-    ctl.store.watchers = lambda event: None
-    assert ctl("start", "glob.service") == Result(0, "Triggered global unit glob.service start\n", "")
+def test_a_machine_that_a_global_unit_does_not_come_to_is_named(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
+    """As for a conflict, which only the engine knows of."""
+    monkeypatch.setattr(wait, "UNTOLD_GRACE", 0.1)
+    monkeypatch.setattr(ctl.cluster, "_machines_for", lambda _unit: [F1, F2])
+    result = ctl("start", "glob.service")
+    assert (result.status, result.err) == (0, f"Unit glob.service is not on machine {F3}\n")
 
 
 def test_block_attempts_bounds_the_wait_for_an_engine(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -712,7 +711,7 @@ def test_stop_of_a_unit_that_has_no_machine(ctl: Ctl) -> None:
     assert ctl.store.units["hello.service"].desired == "loaded"
 
 
-def test_stop_and_unload_of_globals_do_not_wait(ctl: Ctl) -> None:
+def test_stop_and_unload_of_globals(ctl: Ctl) -> None:
     ctl.ok("start", "glob.service")
     assert ctl("stop", "glob").out == "Triggered global unit glob.service stop\n"
     assert ctl("unload", "glob").out == "Triggered global unit glob.service unload\n"
@@ -723,11 +722,14 @@ def test_stop_and_unload_of_globals_do_not_wait(ctl: Ctl) -> None:
 def test_what_is_not_there_has_stopped_already(ctl: Ctl, command: str) -> None:
     """As upstream: scripts stop what they are about to start for the first time."""
     ctl.ok("start", "hello.service")
-    result = ctl(command, "hello", "nope")
+    assert ctl(command, "hello", "helo") == Result(1, "", "Unit helo.service does not exist\n")
+    assert ctl.store.units["hello.service"].desired == "launched"
+    result = ctl(command, "hello", "side")
     assert result.status == 0
-    assert result.err.startswith("Unit nope.service not found in registry\nSuccessfully ")
+    assert result.err.startswith("Unit side.service not found in registry\nSuccessfully ")
     assert ctl.store.units["hello.service"].desired != "launched"
-    assert ctl(command, "nope") == Result(0, "", "Units not found in registry\n")
+    for name in ("side", "web@1"):
+        assert ctl(command, name) == Result(0, "", "Units not found in registry\n")
 
 
 def test_restart_of_what_is_not_started(ctl: Ctl) -> None:
@@ -753,13 +755,6 @@ def test_destroy_of_some(ctl: Ctl) -> None:
     assert ctl("destroy", "hello", "nope") == Result(
         0, "Destroyed hello.service\n", "Unit nope.service not found in registry\n"
     )
-
-
-def test_destroy_waits_when_asked(ctl: Ctl) -> None:
-    ctl.ok("start", "hello.service")
-    ctl.cluster.behave["hello.service"] = Behaviour(delay=0.5)
-    ctl.ok("destroy", "--block-attempts=3", "hello.service")
-    assert ctl.store.published == {}
 
 
 # -- tables --------------------------------------------------------------------

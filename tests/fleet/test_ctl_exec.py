@@ -57,6 +57,19 @@ def test_a_command_in_the_container_of_a_unit(ctl: Ctl, machine: Path, engine: s
     assert ctl("exec", "web@2")[1].endswith(f"{engine} -i 4f1c sh\n")
 
 
+@pytest.mark.parametrize(
+    ("words", "flags"),
+    [
+        ("-it web@2 ls -l", "-i"),
+        ("web -it -- ls -l", "-i"),
+        ("-T -u root -w /srv -e A=1 -e B=$HOME;x web ls -l", "-i --user=root --workdir=/srv --env=A=1 --env=B=$HOME;x"),
+    ],
+)
+def test_the_flags_of_docker_exec(ctl: Ctl, machine: Path, words: str, flags: str) -> None:
+    program(machine, "docker", ENGINE.format(name="docker", filter="label=flotilla.unit=web@2.service"))
+    assert ctl.ok("exec", *words.split()).splitlines()[-1] == f"docker {flags} 4f1c ls -l"
+
+
 def test_a_unit_without_a_container(ctl: Ctl, machine: Path) -> None:
     for name in ("docker", "podman"):
         program(machine, name, ENGINE.format(name=name, filter="none"))

@@ -10,14 +10,16 @@ import subprocess
 import threading
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from datetime import datetime
 
 import pytest
 from ctl_runner import F1, F2, F3, PLAIN, Ctl, running
 
 from flotilla_fleet.ctl import watch
 from flotilla_fleet.ctl.journal import Merger, Source
+from flotilla_fleet.ctl.times import parse_time
 from flotilla_fleet.model import Target, Unit
-from flotilla_fleet.remote_exec import Answer, Request, RequestError
+from flotilla_fleet.remote_exec import Answer, Request, RequestError, command
 
 ONE, TWO = Source("web@1.service", F1), Source("web@2.service", F2)
 
@@ -76,6 +78,30 @@ MERGED = [
 def test_all_replicas_in_order_of_time(ctl: Ctl, replicas: object) -> None:
     for name in ("web", "web@", "web.service", "web@.service"):
         assert ctl.ok("journal", name).splitlines() == MERGED
+
+
+def test_a_period_reaches_journalctl(ctl: Ctl, replicas: object) -> None:
+    for name in ("web", "web@1"):
+        ctl.store.asked.clear()
+        ctl.ok("journal", "--since=1970-01-02T00:00:00Z", "-U", "@90000", name)
+        for _machine, request in ctl.store.asked:
+            assert {"--since=@86400", "--until=@90000", "--lines=100000"} <= set(command(request))
+        assert ctl.store.asked
+    ctl.ok("journal", "--tail=3", "--since=1h", "-o", "cat", "--no-pager", "web@1")
+    assert ctl.store.asked[-1][1].lines == 3
+    for words in (["--since=soon"], ["--since=1h", "--until=2h"], ["--until=1h", "-f"]):
+        assert ctl("journal", *words, "web")[0] == 2
+
+
+@pytest.mark.parametrize(
+    ("text", "meant"),
+    [
+        *(("10m", "03-02 11:50"), ("-1h30m", "03-02 10:30"), ("2 hours ago", "03-02 10:00"), ("now", "03-02 12:00")),
+        *(("yesterday", "03-01 00:00"), ("9:05", "03-02 09:05"), ("2026-02-01 14:30", "02-01 14:30")),
+    ],
+)
+def test_times_as_journalctl_and_docker_take_them(text: str, meant: str) -> None:
+    assert parse_time("--since", text, datetime(2026, 3, 2, 12)) == datetime.fromisoformat(f"2026-{meant}").timestamp()
 
 
 def test_following_replicas_where_they_go(ctl: Ctl, replicas: dict[tuple[str, str], list[str]]) -> None:

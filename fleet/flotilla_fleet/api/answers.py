@@ -15,7 +15,7 @@ from typing import Any
 
 from aiohttp import web
 
-from ..model import INACTIVE, Machine, UnitState
+from ..model import INACTIVE, LOADED, Machine, UnitState
 from .registry import UnitView
 
 Json = dict[str, Any]
@@ -76,6 +76,7 @@ def state_json(state: UnitState) -> Json:
             "systemdActiveState": state.active,
             "systemdLoadState": state.load,
             "systemdSubState": state.sub,
+            "unstarted": state.job == LOADED,
         }
     )
 

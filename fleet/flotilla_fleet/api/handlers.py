@@ -39,6 +39,15 @@ def _backup_name(request: web.Request) -> str:
     return name
 
 
+def _period(request: web.Request) -> tuple[int, int]:
+    """``since`` and ``until`` of a request for a journal, in seconds since the epoch; 0: no limit."""
+    texts = {key: request.query.get(key, "0") for key in ("since", "until")}
+    for key, text in texts.items():
+        if not text.isascii() or not text.isdigit() or len(text) > 10:
+            raise ApiError(400, f"{key} is {quote(text)}, allowed are seconds since 1970")
+    return int(texts["since"]), int(texts["until"])
+
+
 async def read_body(request: web.Request) -> bytes:
     try:
         async with asyncio.timeout(BODY_TIMEOUT):
@@ -172,7 +181,8 @@ class Handlers:
         if not lines.isascii() or not lines.isdigit() or len(lines) > 6:
             raise ApiError(400, f"lines is {quote(lines)}, allowed are 0 to 100000")
         follow = query.get("follow", "") in ("1", "true")
-        return await self._execute(request, Request("journal", name, int(lines), query.get("output", "short"), follow))
+        wanted = Request("journal", name, int(lines), query.get("output", "short"), follow, *_period(request))
+        return await self._execute(request, wanted)
 
     async def post_restart(self, request: web.Request) -> web.StreamResponse:
         name = request.match_info["name"]

@@ -66,7 +66,11 @@ def _schemas() -> Json:
             options=_list_of("UnitOption"),
         ),
         _page("UnitPage", "units", "Unit"),
-        _schema("UnitState", **dict.fromkeys(("name", "hash", "machineID", *texts, "error", "digest"), _TEXT)),
+        _schema(
+            "UnitState",
+            **dict.fromkeys(("name", "hash", "machineID", *texts, "error", "digest"), _TEXT),
+            unstarted={"type": "boolean"},
+        ),
         _page("UnitStatePage", "states", "UnitState"),
     ]
     return {schema["id"]: schema for schema in schemas}

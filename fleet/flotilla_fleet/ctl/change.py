@@ -47,10 +47,11 @@ from ..unit.quadlet import (
 from ..unit.records import Unit
 from ..unit.resources import bundle, collision, providers_of, quadlet_warnings, usage_of
 from .errors import CtlError, UsageError
+from .names import can_be_created, listed, resolve, similar
 from .quadlet_files import upload
 from .remote import machines_with_part
 from .session import Session, err, mangle, out
-from .wait import SOMEWHERE, Outcome, Waiter, judge, read
+from .wait import Outcome, Waiter, judge, read
 
 LEVELS = ("inactive", "loaded", "launched")
 _FILE_MAX = 1024 * 1024  # bytes; the server takes no more
@@ -216,8 +217,8 @@ def _plan_existing(session: Session, files: _Files, argument: str, unit: Unit, l
         err(f"WARNING: Unit {name} in registry differs from local unit file {shown}. Add --replace to override.")
         return Plan(name, None, stored, unit)
     if LEVELS.index(unit.desired_state) > LEVELS.index(level):
-        err(f"Warning: can not replace Unit({name}) in state '{unit.desired_state}', use the appropriate command")
-        return Plan(name, None, stored, unit)
+        command = "start" if unit.desired_state == "launched" else "load"
+        raise CtlError(f"Unit {name} is {unit.desired_state} and was not replaced: use fleetctl {command} --replace")
     return Plan(name, local, local, unit)
 
 
@@ -278,9 +279,11 @@ def _plans(session: Session, arguments: list[str], level: str) -> list[Plan]:
     return plans
 
 
-def _need_units(arguments: list[str]) -> None:
+def _units_given(session: Session, arguments: list[str], creates: bool = False) -> list[str]:
+    """The arguments with whole unit names, see :func:`.names.resolve`; none is an error."""
     if not arguments:
         raise UsageError("No units given")
+    return resolve(session, arguments, creates)
 
 
 # -- waiting -------------------------------------------------------------------
@@ -299,7 +302,7 @@ def _wait(session: Session, goals: list[Goal]) -> list[Outcome]:
         if outcome.text:
             err(session.with_names(outcome.text))
         if not outcome.ok and outcome.ran:
-            _tell_last_words(session, outcome.name)
+            _tell_last_words(session, outcome.name, outcome.machine)
         if not outcome.ok:
             _tell_of_failed_part(session, outcome.text)
     return outcomes
@@ -316,11 +319,11 @@ def _tell_of_failed_part(session: Session, text: str) -> None:
                     err(f"  {line}")
 
 
-def _tell_last_words(session: Session, name: str) -> None:
+def _tell_last_words(session: Session, name: str, machine: str) -> None:
     """Show why a unit has failed, if its machine can be asked."""
     # the failure itself has been reported, with or without the journal
     with contextlib.suppress(CtlError):
-        answer = session.client.ask("journal", name, "", session.client.timeout, lines="10", output="cat")
+        answer = session.client.ask("journal", name, machine, session.client.timeout, lines="10", output="cat")
         for line in answer.text.splitlines() if answer else ():
             err(f"  {line}")
 
@@ -348,7 +351,7 @@ def _store(session: Session, plan: Plan) -> None:
 
 
 def submit(session: Session, arguments: list[str]) -> int:
-    _need_units(arguments)
+    arguments = _units_given(session, arguments, creates=True)
     for plan in _plans(session, arguments, "inactive"):
         _store(session, plan)
     return _prune(session, arguments)
@@ -378,8 +381,8 @@ def _digests(session: Session, plans: Sequence[Plan]) -> dict[str, str]:
 
 
 def _raise_to(session: Session, arguments: list[str], level: str, verb: str) -> int:
-    _need_units(arguments)
-    goals, spread = [], []
+    arguments = _units_given(session, arguments, creates=True)
+    goals, spread = [], set()
     plans = _plans(session, arguments, level)
     _make_way(session, arguments, plans)
     waiting, digests = _started_by_others(plans, arguments), _digests(session, plans)
@@ -392,17 +395,16 @@ def _raise_to(session: Session, arguments: list[str], level: str, verb: str) -> 
         changes = plan.write is not None or before != state
         if changes:
             session.client.put_unit(plan.name, state, plan.write)
-        if requirements(plan.name, plan.options).is_global:
-            if changes:
-                out(f"Triggered global unit {plan.name} {verb}")
-                spread.append(Goal(plan.name, SOMEWHERE))
-        else:
-            goal = Goal(plan.name, state, unit_hash(plan.options), before == "launched", digests.get(plan.name, ""))
-            goals.append((goal, changes))
+        if changes and requirements(plan.name, plan.options).is_global:
+            out(f"Triggered global unit {plan.name} {verb}")
+            spread.add(plan.name)
+        goal = Goal(plan.name, state, unit_hash(plan.options), before == "launched", digests.get(plan.name, ""))
+        goals.append((goal, changes))
     if session.options.on("no-block"):
-        return finish(session, [goal for goal, changes in goals if changes], verb)
-    # A global unit is not waited for until it is up, only until it is clear that there is a machine for it.
-    return finish(session, [*_unless_there(session, goals), *spread], verb)
+        status = finish(session, [goal for goal, changes in goals if changes and goal.name not in spread], verb)
+    else:
+        status = finish(session, _unless_there(session, goals), verb)
+    return status or _prune(session, arguments)
 
 
 def _unless_there(session: Session, goals: list[tuple[Goal, bool]]) -> list[Goal]:
@@ -411,23 +413,24 @@ def _unless_there(session: Session, goals: list[tuple[Goal, bool]]) -> list[Goal
     What has failed is tried again, as the reason may lie elsewhere and be mended.
     """
     same = {goal.name for goal, changes in goals if not changes}
-    units, states = read(session.client, same) if same else ({}, {})
+    seen = read(session.client, same)
     left = []
     for goal, _changes in goals:
-        kind = judge(goal, units.get(goal.name), states[goal.name]).kind if goal.name in same else ""
-        if kind == FAILED:
-            session.client.ask("restart", goal.name, "", None)
+        kind = judge(goal, seen).kind if goal.name in same else ""
+        for state in seen.states[goal.name] if kind == FAILED else ():
+            if state.active == "failed":
+                session.client.ask("restart", goal.name, state.machine_id, None)
         if kind not in (DONE, ENDED):
             left.append(goal)
     return left
 
 
 def load(session: Session, arguments: list[str]) -> int:
-    return _raise_to(session, arguments, "loaded", "load") or _prune(session, arguments)
+    return _raise_to(session, arguments, "loaded", "load")
 
 
 def start(session: Session, arguments: list[str]) -> int:
-    return _raise_to(session, arguments, "launched", "start") or _prune(session, arguments)
+    return _raise_to(session, arguments, "launched", "start")
 
 
 def _gone(session: Session, arguments: list[str]) -> list[Unit]:
@@ -447,9 +450,8 @@ def _make_way(session: Session, arguments: list[str], plans: Sequence[Plan]) -> 
     claims = tuple(claim for usage in new for claim in usage.claims)
     data = {one for plan in plans if plan.stored is None for one in usage_of(plan.name, tuple(plan.options)).data}
     names = [name for name, usage in gone.items() if collision(claims, usage.claims) or data & usage.data]
-    if names:
-        destroy(session, names)
-        Waiter(session.client, 0, lambda _name, _unit: None, err).wait([Goal(name, "inactive") for name in names])
+    if names and (destroy(session, names) or _until_gone(session, names)):  # which waits also with --no-block
+        raise CtlError(f"Nothing was started, as the new units need what {listed(names)} still has")
 
 
 def _prune(session: Session, arguments: list[str]) -> int:
@@ -462,16 +464,25 @@ def verify(_session: Session, _arguments: list[str]) -> int:
     raise UsageError("verify is gone, as units are not signed any more; compare hashes: list-unit-files --full")
 
 
-def existing(session: Session, arguments: list[str], all_must: bool = True) -> list[Unit]:
-    """The units named. One that does not exist is an error, or is only told of when not ``all_must``."""
-    _need_units(arguments)
-    names = list(dict.fromkeys(mangle(argument) for argument in arguments))
-    units = session.client.units_named(names)
-    missing = [name for name in names if name not in units]
-    if missing and all_must:
-        raise CtlError(f"Unit {missing[0]} does not exist")
-    _tell_missing(names, list(units))
-    return [units[name] for name in names if name in units]
+def _to_lower(session: Session, arguments: list[str]) -> list[Unit]:
+    """The stored units to stop or unload.
+
+    Scripts stop what they are about to start for the first time. So a unit that is not stored is only told of if
+    ``start`` could create it; any other name is a mistake, and raises :class:`CtlError`.
+    """
+    paths = {mangle(path): path for path in _to_stop(_units_given(session, arguments))}
+    units = session.client.units_named(paths)
+    for name, path in paths.items():
+        if name not in units and not can_be_created(session, path):
+            raise CtlError(no_such_unit(session, name))
+    _tell_missing(list(paths), list(units))
+    return [units[name] for name in paths if name in units]
+
+
+def no_such_unit(session: Session, name: str) -> str:
+    """The message for a unit that is not stored, with the names that may have been meant."""
+    others = similar(session, name)
+    return f"Unit {name} does not exist" + f": did you mean {listed(others)}?" * bool(others)
 
 
 def _tell_missing(names: list[str], existing: list[str]) -> None:
@@ -484,39 +495,43 @@ def _tell_missing(names: list[str], existing: list[str]) -> None:
 
 
 def stop(session: Session, arguments: list[str]) -> int:
-    units = existing(session, _to_stop(arguments), all_must=False)
+    units = _to_lower(session, arguments)
     for unit in units:
         wanted = unit.desired_state == "launched" or unit.needs.is_global
         if unit.current_state in ("", "inactive") and not wanted:
             raise CtlError(f"Unable to stop unit {unit.name} in state inactive")
-    goals, done = [], []
+    goals, spread, done = [], [], []
     for unit in units:
         if unit.needs.is_global:
             session.client.put_unit(unit.name, "loaded")
             out(f"Triggered global unit {unit.name} stop")
+            spread.append(Goal(unit.name, "loaded", stops=True))
         elif "launched" in (unit.desired_state, unit.current_state):
             session.client.put_unit(unit.name, "loaded")
             done.append(unit.name)
-            if unit.machine_id:  # one that was never placed has nothing to stop
+            # One that was never placed has nothing to stop; one between two machines has.
+            if unit.machine_id or session.client.states(unit.name):
                 goals.append(Goal(unit.name, "loaded", stops=True))
-    return _lowered(session, goals, done, "stop", "stopped")
+    return _lowered(session, goals, spread, done, "stop", "stopped")
 
 
 def unload(session: Session, arguments: list[str]) -> int:
-    goals = []
-    for unit in existing(session, _to_stop(arguments), all_must=False):
-        if unit.desired_state == "inactive" and unit.current_state in ("", "inactive"):
+    goals: list[Goal] = []
+    spread: list[Goal] = []
+    for unit in _to_lower(session, arguments):
+        is_stored_only = unit.desired_state == "inactive" and unit.current_state in ("", "inactive")
+        if is_stored_only and not session.client.states(unit.name):
             continue
         session.client.put_unit(unit.name, "inactive")
         if unit.needs.is_global:
             out(f"Triggered global unit {unit.name} unload")
-        else:
-            goals.append(Goal(unit.name, "inactive"))
-    return _lowered(session, goals, [goal.name for goal in goals], "unload", "unloaded")
+        (spread if unit.needs.is_global else goals).append(Goal(unit.name, "inactive"))
+    return _lowered(session, goals, spread, [goal.name for goal in goals], "unload", "unloaded")
 
 
-def _lowered(session: Session, goals: list[Goal], names: list[str], verb: str, done: str) -> int:
-    status = finish(session, goals, verb)
+def _lowered(session: Session, goals: list[Goal], spread: list[Goal], names: list[str], verb: str, done: str) -> int:
+    """Wait for the goals; ``spread`` are those of global units, which have been told as triggered already."""
+    status = finish(session, goals if session.options.on("no-block") else [*goals, *spread], verb)
     if status == 0 and names:
         err(f"Successfully {done} units [{' '.join(names)}].")
     return status
@@ -543,7 +558,7 @@ def _without_needed(session: Session, names: list[str], arguments: list[str]) ->
 
 
 def destroy(session: Session, arguments: list[str]) -> int:
-    _need_units(arguments)
+    arguments = _units_given(session, arguments)
     names = list(dict.fromkeys(mangle(argument) for argument in files_of(arguments)))
     names = sorted(_without_needed(session, names, arguments), key=is_part)  # not before those that name them
     removed = []
@@ -552,10 +567,18 @@ def destroy(session: Session, arguments: list[str]) -> int:
             out(f"Destroyed {name}")
             removed.append(name)
     _tell_missing(names, removed)
-    if session.options.number("block-attempts") > 0 and not session.options.on("no-block"):
-        waiter = Waiter(session.client, session.options.number("block-attempts"), lambda _name, _unit: None, err)
-        failed = [outcome for outcome in waiter.wait([Goal(name, "inactive") for name in removed]) if not outcome.ok]
-        for outcome in failed:
-            err(outcome.text)
-        return 1 if failed else 0
-    return 0
+    # What is not there counts as destroyed, as with upstream, unless it is there with another type.
+    missing = [path for path in arguments if mangle(path) in names and mangle(path) not in removed]
+    mistaken = [mangle(path) for path in missing if not os.path.isfile(path) and similar(session, path)]
+    for name in mistaken:
+        err(no_such_unit(session, name))
+    return (0 if session.options.on("no-block") else _until_gone(session, names)) or int(bool(mistaken))
+
+
+def _until_gone(session: Session, names: list[str]) -> int:
+    """Wait until no machine has these units any more; 1 if --block-attempts are over before that."""
+    waiter = Waiter(session.client, session.options.number("block-attempts"), lambda _name, _unit: None, err)
+    failed = [outcome for outcome in waiter.wait([Goal(name, "inactive") for name in names]) if not outcome.ok]
+    for outcome in failed:
+        err(outcome.text)
+    return 1 if failed else 0

@@ -175,7 +175,16 @@ COMMANDS = {
         "remote:execute",
         "open a shell in the container of a unit, or run a command there, over ssh",
         "UNIT[@MACHINE] [COMMAND...]",
-        (Flag("sudo", False, "call docker or podman with sudo"), _SSH_PORT),
+        (
+            Flag("interactive", False, "pass on standard input, which is always done; without -t, no terminal", "i"),
+            Flag("tty", False, "give the command a terminal if there is one here (the default)", short="t"),
+            Flag("no-tty", False, "give the command no terminal", short="T"),
+            Flag("user", "", "run the command as this user of the container", short="u"),
+            Flag("workdir", "", "run the command in this folder of the container", short="w"),
+            Flag("env", "", "set a variable, as NAME=VALUE; may be repeated", short="e"),
+            Flag("sudo", False, "call docker or podman with sudo"),
+            _SSH_PORT,
+        ),
         interspersed=False,
         example="fleetctl exec web@2 -- sh",
         completes="placed",
@@ -223,9 +232,13 @@ COMMANDS = {
         "print the journal of a unit, or of all replicas in order of time, from the machines that have them",
         "UNIT[@MACHINE]",
         (
-            Flag("lines", 10, "number of lines", short="n"),
+            Flag("lines", 10, "number of lines (default: 10, or all with --since or --until)", short="n"),
+            Flag("tail", 10, "the same as --lines"),
+            Flag("since", "", "only lines from this time on: 10m, '2 hours ago', today, 14:30, 2026-03-01 14:30", "S"),
+            Flag("until", "", "only lines up to this time", short="U"),
             Flag("follow", False, "go on printing what is added", short="f"),
-            Flag("output", "short", "format, as journalctl knows them", completes=_OUTPUTS),
+            Flag("output", "short", "format, as journalctl knows them", short="o", completes=_OUTPUTS),
+            Flag("no-pager", False),
             Flag("sudo", False, "over ssh: call journalctl with sudo"),
             *_SSH,
         ),
@@ -337,7 +350,7 @@ COMMANDS = {
         "remote:status",
         "print what systemctl status says, on the machines that have the units",
         "UNIT[@MACHINE]...",
-        (_FORMAT, *_SSH),
+        (_FORMAT, *_SSH, Flag("no-pager", False), Flag("full", False, short="l")),
         example="fleetctl status web@1 node-exporter.service@f2d1",
         completes="placed",
     ),
@@ -402,7 +415,7 @@ COMMANDS = {
 }
 
 # Flags that a command may look at although it does not take them.
-NEUTRAL = (*_SSH, Flag("forward-agent", False), Flag("no-block", False))
+NEUTRAL = (*_SSH, *_BLOCK, Flag("forward-agent", False))
 
 
 def find_command(word: str) -> str:

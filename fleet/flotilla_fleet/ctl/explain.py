@@ -16,7 +16,7 @@ from ..unit.name import is_part, is_quadlet
 from ..unit.progress import DONE, WAITING, Goal, progress
 from ..unit.records import Machine, Unit, UnitState
 from .errors import CtlError, UsageError
-from .remote import find, replicas
+from .remote import find
 from .session import Session, out
 
 Figures = Mapping[str, Any]
@@ -120,7 +120,7 @@ def explain(
 def command(session: Session, arguments: list[str]) -> int:
     if len(arguments) != 1:
         raise UsageError("give one UNIT")
-    for unit in replicas(session, arguments[0]) or [find(session, arguments[0])]:
+    for unit in find(session, arguments[0]):
         _tell(session, unit)
     return 0
 

@@ -66,6 +66,7 @@ class Options:
     def __init__(self, flags: Iterable[Flag]) -> None:
         self._values: dict[str, str | int | float | bool] = {f.name: f.default for f in flags}
         self.given: set[str] = set()
+        self._all: dict[str, list[str]] = {}
 
     def default(self, flag: Flag) -> None:
         """Make one flag more known."""
@@ -74,6 +75,11 @@ class Options:
     def put(self, name: str, value: str | int | float | bool) -> None:
         self._values[name] = value
         self.given.add(name)
+        self._all.setdefault(name, []).append(str(value))
+
+    def all(self, name: str) -> list[str]:
+        """Each value that was given, for a flag that may be repeated."""
+        return self._all.get(name, [])
 
     def text(self, name: str) -> str:
         return str(self._values[name])

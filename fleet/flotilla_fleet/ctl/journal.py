@@ -16,31 +16,36 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from datetime import datetime
 from typing import NamedTuple, TypeVar
 
 from ..unit.events import SETTLE, taken
-from ..unit.name import is_part, is_template, prefix_of
+from ..unit.name import is_instance, is_part, is_template, prefix_of, template_of
 from ..unit.quadlet import service_of
 from ..unit.records import Unit
 from .client import ASK_TIMEOUT, Answer, Stream
-from .errors import CtlError
+from .errors import CtlError, UsageError
+from .flags import Options
 from .remote import (
     RemoteCommand,
     each_machine,
+    find,
     machines_of,
     machines_with_part,
     only_one,
-    replicas,
+    places,
     run_on,
     split_place,
 )
-from .session import Session, err
+from .session import Session, err, mangle
+from .times import parse_time
 from .wait import Events
 from .watch import LOOK, RETRY, still_gone
 
 HOLD = 0.4  # seconds for which a line waits for older ones of other machines
 LINGER = 2.0  # seconds in which a machine tells the last words of a unit that has left it
 AFTER_MOVE = 200  # lines to ask for where a unit has come to: those that are older than its move are left out
+ALL_LINES = 100_000  # the most that fleetd gives
 QUICK = 1.0  # seconds in which a journal that ends has not been followed
 MOST_ENDS = 5  # such ends in a row before it is given up
 _STAMPED = re.compile(r"(\d+\.\d+) (.*)", re.DOTALL)
@@ -55,25 +60,27 @@ class Source(NamedTuple):
 
 
 class Choice(NamedTuple):
-    """Whose journals are wanted: ``name`` is a unit, or ``web@`` for all replicas; ``machine`` the only one, or ""."""
+    """Whose journals are wanted: ``name`` is a unit, or a template for all replicas; ``machine`` one, or ""."""
 
     name: str
     machine: str = ""
 
     @property
     def replicas(self) -> bool:
-        return self.name.endswith("@")
+        return is_template(self.name)
 
     def has(self, unit: str) -> bool:
-        return unit.startswith(self.name) and not is_template(unit) if self.replicas else unit == self.name
+        return is_instance(unit) and template_of(unit) == self.name if self.replicas else unit == self.name
 
 
 def choose(session: Session, argument: str) -> Choice:
-    """``web`` is the unit web.service, or without one all instances of web@.service."""
-    if units := replicas(session, argument):
-        return Choice(f"{prefix_of(units[0].name)}@")
-    placed = machines_of(session, argument)
-    return Choice(placed.name, placed.machines[0].id if split_place(argument)[1] else "")
+    """An argument that names no instance stands for all of them, also for those that come later."""
+    first, *others = find(session, argument)
+    name, place = split_place(argument)
+    if is_instance(first.name) and (others or not is_instance(mangle(name))):
+        return Choice(template_of(first.name))
+    machines = places(session, first, place).machines
+    return Choice(first.name, machines[0].id if place else "")
 
 
 def sources(session: Session, choice: Choice) -> set[Source]:
@@ -82,10 +89,12 @@ def sources(session: Session, choice: Choice) -> set[Source]:
         return {
             Source(choice.name, one) for one in machines_with_part(session, choice.name) if choice.machine in ("", one)
         }
-    units = {unit.name: unit for unit in session.client.units(namePrefix=choice.name) if choice.has(unit.name)}
-    places = {Source(state.name, state.machine_id) for state in session.client.states_named(units.keys())}
-    places |= {Source(unit.name, unit.machine_id) for unit in units.values() if unit.machine_id}
-    return {source for source in places if choice.machine in ("", source.machine)}
+    units = {
+        unit.name: unit for unit in session.client.units(namePrefix=prefix_of(choice.name)) if choice.has(unit.name)
+    }
+    found = {Source(state.name, state.machine_id) for state in session.client.states_named(units.keys())}
+    found |= {Source(unit.name, unit.machine_id) for unit in units.values() if unit.machine_id}
+    return {source for source in found if choice.machine in ("", source.machine)}
 
 
 # -- lines in order ------------------------------------------------------------
@@ -144,6 +153,7 @@ class Merger:
 def journal(session: Session, arguments: list[str]) -> int:
     if len(arguments) != 1:
         raise CtlError("One unit file must be provided.")
+    _complete_options(session.options)
     choice = choose(session, arguments[0])
     follow = session.options.on("follow")
     if follow and not session.options.on("ssh"):
@@ -156,19 +166,30 @@ def journal(session: Session, arguments: list[str]) -> int:
     return each_machine(session, placed, _command(session, placed.unit))
 
 
+def _complete_options(options: Options) -> None:
+    """Give --lines its value, and --since and --until theirs in seconds since the epoch: machines have other zones."""
+    if "tail" in options.given:
+        options.put("lines", options.number("tail"))
+    for flag in filter(options.text, ("since", "until")):
+        options.put(flag, parse_time(f"--{flag}", options.text(flag), datetime.now()))
+        if "lines" not in options.given:
+            options.put("lines", ALL_LINES)
+    if options.on("until") and options.on("follow"):
+        raise UsageError("--until and --follow cannot be used together")
+    if options.on("since") and options.on("until") and options.number("since") > options.number("until"):
+        raise UsageError("--since is later than --until")
+
+
+def _period(session: Session) -> dict[str, str]:
+    """``since`` and ``until`` in seconds since the epoch, as far as they are given."""
+    return {flag: session.options.text(flag) for flag in ("since", "until") if session.options.on(flag)}
+
+
 def _command(session: Session, unit: Unit) -> RemoteCommand:
-    options = session.options
-    query = {"lines": str(options.number("lines")), "output": options.text("output")}
-    words = [
-        "journalctl",
-        "--unit",
-        service_of(unit.name, unit.options),
-        "--no-pager",
-        "-n",
-        query["lines"],
-        "-o",
-        query["output"],
-    ]
+    options, period = session.options, _period(session)
+    query = {"lines": str(options.number("lines")), "output": options.text("output"), **period}
+    words = ["journalctl", "--unit", service_of(unit.name, unit.options), "--no-pager"]
+    words += ["-n", query["lines"], "-o", query["output"], *(f"--{flag}=@{period[flag]}" for flag in period)]
     words += ["-f"] if options.on("follow") else []
     words = ["sudo", *words] if options.on("sudo") else words
     return RemoteCommand("journal", words, max(session.client.timeout, ASK_TIMEOUT), query)
@@ -194,8 +215,9 @@ def _label(session: Session, choice: Choice, source: Source) -> str:
 
 def _said(session: Session, source: Source) -> Answer | None:
     """What its machine says; None when this fleetd cannot ask machines."""
-    ask, seconds, lines = session.client.ask, max(session.client.timeout, ASK_TIMEOUT), session.options.number("lines")
-    return _with_times(session, lambda output: ask("journal", *source, seconds, lines=str(lines), output=output))
+    ask, seconds = session.client.ask, max(session.client.timeout, ASK_TIMEOUT)
+    query = {"lines": session.options.text("lines"), **_period(session)}
+    return _with_times(session, lambda output: ask("journal", *source, seconds, output=output, **query))
 
 
 def _all_at_once(session: Session, choice: Choice) -> int:
@@ -337,9 +359,8 @@ class _Follower:
 
     def _read(self, source: Source, lines: int) -> None:
         try:
-            stream = _with_times(
-                self._session, lambda output: self._client.follow(*source, lines=str(lines), output=output)
-            )
+            query = {"lines": str(lines), **_period(self._session)}
+            stream = _with_times(self._session, lambda output: self._client.follow(*source, output=output, **query))
         except CtlError as exc:
             self._events.put(_Event("end", source, str(exc)))
             return

@@ -13,7 +13,7 @@ from contextlib import ExitStack, closing
 from typing import Any
 
 from ..unit.name import is_machine_id
-from ..unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Progress, progress
+from ..unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Patience, Progress, progress
 from ..unit.records import Machine, Unit, UnitState
 from ..unit.relocation import POSSIBLE, Outcome, Relocation
 from . import wait
@@ -195,25 +195,38 @@ def rebalance(session: Session, arguments: list[str]) -> int:
     return 0
 
 
+def _with_followers(moves: list[Json], units: list[Unit]) -> dict[str, Json]:
+    """Moves by the name of their unit, with those of the units that have to be beside one that moves."""
+    found = {move["name"]: move for move in moves}
+    names = list(found)
+    for name in names:
+        for unit in units:
+            if name in unit.needs.peers and unit.desired_state != "inactive" and unit.name not in found:
+                found[unit.name] = {**found[name], "name": unit.name}
+                names.append(unit.name)
+    return found
+
+
 class _Moves:
     """Waits until units are what they shall be on the machines they were moved to."""
 
     def __init__(self, session: Session, moves: list[Json]) -> None:
         self._session = session
-        self._pending = {move["name"]: move for move in moves}
+        self._pending = _with_followers(moves, session.client.units())
         self._begun = time.monotonic()
         self._end = self._begun + (session.options.number("block-attempts") * wait.ROUND or math.inf)
         self._failed = False
+        self._patience = Patience({UNPLACED: _STAYS})
 
     def run(self) -> int:
         with closing(wait.Events(self._session.client)) as events:
             while self._look():
-                events.pause(set(self._pending), max(min(self._end, self._begun + _STAYS) - time.monotonic(), 0.1))
+                events.pause(set(self._pending), min(max(self._end - time.monotonic(), 0.1), _TELL))
         return int(self._failed)
 
     def _look(self) -> bool:
         """Whether something is left to wait for."""
-        units, states = wait.read(self._session.client, set(self._pending))
+        units, states, _machines = wait.read(self._session.client, set(self._pending))
         out_of_time = time.monotonic() >= self._end
         for name, move in list(self._pending.items()):
             step = self._step(move, units.get(name), states[name])
@@ -239,6 +252,7 @@ class _Moves:
                 why = f"its final backup failed: {error}"
             return Progress(FAILED, f"Unit {name} stayed on {legend}: {why}")
         step = progress(Goal(name, "launched" if unit is None else unit.desired_state), unit, states)
-        # A unit that is between two machines has no place for a moment, and one that has run to its end has arrived.
-        kinds = {UNPLACED: WAITING, ENDED: DONE}
-        return step._replace(kind=kinds.get(step.kind, step.kind))
+        if step.kind == ENDED:  # it has arrived
+            return step._replace(kind=DONE)
+        # A unit that is between two machines has no place for a moment, and what it needs may be moving as well.
+        return step._replace(kind=WAITING) if self._patience.left(name, step, time.monotonic()) else step

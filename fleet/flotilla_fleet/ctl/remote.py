@@ -18,12 +18,15 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from ..unit.name import ALL_TYPES, REMOVED_TYPES, expand, is_part, is_quadlet, is_template
+from ..unit.name import ALL_TYPES, REMOVED_TYPES, expand, is_part, is_quadlet
 from ..unit.quadlet import contents_of, podman_name, service_of
 from ..unit.records import Machine, Unit
 from ..unit.resources import bundle, providers_of
 from .client import ASK_TIMEOUT, Answer
+from .commands import COMMANDS
 from .errors import CtlError, UsageError
+from .flags import Parser
+from .names import find_units, instances, listed, resolve
 from .session import Session, err, local_machine_id, mangle
 from .ssh import Ssh, call, no_program
 
@@ -61,9 +64,9 @@ def _address(machine: Machine) -> str:
 
 
 def split_place(argument: str) -> tuple[str, str]:
-    """(unit name, machine) of ``unit`` or ``unit@machine``."""
+    """(unit, machine) of ``unit@machine``; the machine is "" for any other argument."""
     match = _AT_MACHINE.fullmatch(os.path.basename(argument))
-    return (match[1], match[2]) if match else (mangle(argument), "")
+    return (match[1], match[2]) if match else (argument, "")
 
 
 def machines_with_part(session: Session, part: str) -> list[str]:
@@ -94,29 +97,29 @@ class PlacedUnit(NamedTuple):
         return self.unit.name
 
 
-def find(session: Session, argument: str) -> Unit:
-    """The unit of ``unit`` or ``unit@machine``, by its name or the beginning of it."""
-    name, place = split_place(argument)
-    unit = session.find_unit(name if place else argument)
-    if unit is None:
-        raise CtlError(f"Unit {name} does not exist.")
-    return unit
+def find(session: Session, argument: str) -> list[Unit]:
+    """The units of ``unit`` or ``unit@machine``: one, or the instances of one template."""
+    name = split_place(argument)[0]
+    units = instances(session, find_units(session, name))
+    if not units:
+        raise CtlError(f"Unit {mangle(name)} does not exist.")
+    return units
 
 
-def replicas(session: Session, argument: str) -> list[Unit]:
-    """All instances of web@.service for ``web``, unless there is a web.service; none for any other argument."""
-    name, place = split_place(argument)
-    start = os.path.basename(argument).removesuffix(".service").removesuffix("@")
-    if place or "@" in start or not (is_template(name) or session.client.unit(name) is None):
-        return []
-    return [unit for unit in session.client.units(namePrefix=f"{start}@") if not is_template(unit.name)]
+def each_unit(session: Session, arguments: list[str]) -> list[tuple[Unit, str]]:
+    """All units that the arguments mean, each with the machine that is named, or ""."""
+    return [(unit, split_place(argument)[1]) for argument in arguments for unit in find(session, argument)]
 
 
 def machines_of(session: Session, argument: str) -> PlacedUnit:
-    return _places(session, find(session, argument), split_place(argument)[1])
+    """The one unit that an argument means, with its machines; several replicas are an error."""
+    units = find(session, argument)
+    if len(units) > 1:
+        raise CtlError(f"{argument} has {len(units)} replicas, name one: {listed(unit.name for unit in units)}")
+    return places(session, units[0], split_place(argument)[1])
 
 
-def _places(session: Session, unit: Unit, place: str) -> PlacedUnit:
+def places(session: Session, unit: Unit, place: str) -> PlacedUnit:
     name = unit.name
     because = f": {unit.reason}" if unit.reason else ""
     ids = _machine_ids(session, unit)
@@ -167,15 +170,13 @@ def _do(session: Session, command: RemoteCommand, unit: str, machine: Machine) -
     return answer.code
 
 
-def each_machine(session: Session, placed: PlacedUnit, command: RemoteCommand, until_failure: bool = False) -> int:
+def each_machine(session: Session, placed: PlacedUnit, command: RemoteCommand) -> int:
     """Do it on every machine in turn; the last status that is not 0 is returned."""
     result = 0
     for machine in placed.machines:
         if len(placed.machines) > 1:
             err(f"==> {placed.name} on {session.machine_legend(machine.id)}")
         result = _do(session, command, placed.name, machine) or result
-        if result and until_failure:
-            break
     return result
 
 
@@ -193,10 +194,15 @@ def status(session: Session, arguments: list[str]) -> int:
     if session.options.text("format") == "json":
         return _status_json(session, arguments)
     result = 0
-    for index, argument in enumerate(arguments):
+    for index, (unit, place) in enumerate(each_unit(session, arguments)):
         if index:
             print(flush=True)
-        placed = machines_of(session, argument)
+        try:
+            placed = places(session, unit, place)
+        except CtlError as exc:  # one replica without a machine must not hide the others
+            err(str(exc))
+            result = 1
+            continue
         errors = [state.error for state in session.client.states(placed.name)]
         for reason in dict.fromkeys([placed.unit.reason, *errors]):
             if reason:
@@ -211,8 +217,7 @@ def _status_json(session: Session, arguments: list[str]) -> int:
 
     records: list[Json] = []
     result = 0
-    for argument in arguments:
-        unit, place = find(session, argument), split_place(argument)[1]
+    for unit, place in each_unit(session, arguments):
         states = {state.machine_id: state for state in session.client.states(unit.name)}
         base = {"unit": unit.name, "dstate": unit.desired_state, "reason": unit.reason or None}
         if not place and not _machine_ids(session, unit):
@@ -220,7 +225,7 @@ def _status_json(session: Session, arguments: list[str]) -> int:
             records.append({**base, **nothing})
             result = result or 1
             continue
-        for machine in _places(session, unit, place).machines:
+        for machine in places(session, unit, place).machines:
             command = _status_command(session, unit)
             answer = send(session, command, unit.name, machine) or _captured(session, machine, command.words)
             state = states.get(machine.id)
@@ -251,12 +256,10 @@ def _ssh_machine(session: Session, arguments: list[str]) -> tuple[Machine, list[
         raise CtlError("Unable to proceed: one machine or unit must be provided")
     place, rest = arguments[0], arguments[1:]
     machine = session.find_machine(place)
-    unit = session.client.unit(split_place(place)[0])
-    if machine is None and unit is None:
-        unit = session.find_unit(split_place(place)[0] if split_place(place)[1] else place)
-    if machine is not None and unit is not None:
+    name = split_place(place)[0]
+    if machine is not None and session.client.unit(mangle(resolve(session, [name])[0])) is not None:
         raise CtlError(f"{place} is a machine and a unit, say which with --machine or --unit")
-    if machine is None and unit is None:
+    if machine is None and not find_units(session, name):
         raise CtlError("Unable to proceed: could not find matching unit or machine")
     return machine if machine is not None else _only(session, place), rest
 
@@ -280,13 +283,13 @@ def ssh(session: Session, arguments: list[str]) -> int:
 _NAME = re.compile(r"\s--name[= ]\s*([\w.%@-]+)")
 # Units of role service and podman's own have a label; those that are written by hand call their container something.
 _IN_CONTAINER = """\
-unit=$1 name=$2 how=$3; shift 3
+unit=$1 name=$2 flags=$3; shift 3
 for engine in docker podman; do
   command -v $engine >/dev/null || continue
   for filter in "label=flotilla.unit=$unit" "label=PODMAN_SYSTEMD_UNIT=$unit" ${name:+"name=^/?$name\\$"}; do
     all=$($engine ps --format='{{.ID}} {{.Names}}' --filter "$filter")
     id=$(echo "$all" | grep -Ev ' [0-9a-f]{12}-(infra|service)$' | sed 's/ .*//; q')  # a pod's own have no programs
-    [ -z "$id" ] || exec $engine exec $how "$id" "$@"
+    [ -z "$id" ] || eval "exec $engine exec $flags"' "$id" "$@"'
   done
 done
 echo "Unit $unit has no container that runs here, or you may not see it (--sudo)" >&2
@@ -307,13 +310,16 @@ def execute(session: Session, arguments: list[str]) -> int:
     """exec: where ssh goes, as an interactive program needs a terminal of its own there."""
     if not arguments:
         raise UsageError("No unit given")
+    # Flags may follow the unit, too, as with kubectl.
+    words = Parser(COMMANDS["exec"].flags).parse(arguments[1:], session.options, interspersed=False)
     placed = machines_of(session, arguments[0])
     only_one(session, placed, "name")
-    machine, words = placed.machines[0], arguments[1:]
-    words = words[1:] if words[:1] == ["--"] else words
-    terminal = os.isatty(0) and os.isatty(1)
+    machine, on = placed.machines[0], session.options.on
+    terminal = os.isatty(0) and os.isatty(1) and not on("no-tty") and (on("tty") or not on("interactive"))
+    flags = [f"--{name}={value}" for name in ("user", "workdir", "env") for value in session.options.all(name)]
     service = service_of(placed.name, placed.unit.options)
-    script = ["sh", "-c", _IN_CONTAINER, "sh", service, container_name(placed.unit), "-it" if terminal else "-i"]
+    quoted = shlex.join(["-it" if terminal else "-i", *flags])
+    script = ["sh", "-c", _IN_CONTAINER, "sh", service, container_name(placed.unit), quoted]
     script = [*(["sudo"] if session.options.on("sudo") else []), *script, *(words or ["sh"])]
     if machine.id == local_machine_id():
         return call(script, keep_input=True)

@@ -9,11 +9,11 @@ from ..unit.progress import Goal
 from ..unit.quadlet import restart_command, service_of
 from ..unit.records import Unit
 from . import wait
-from .change import existing, finish
-from .errors import CtlError
-from .remote import RemoteCommand, each_machine, machines_of, send, split_place
-from .session import Session, err
-from .wait import SOMEWHERE
+from .change import finish, no_such_unit
+from .errors import CtlError, UsageError
+from .names import instances, resolve
+from .remote import PlacedUnit, RemoteCommand, each_machine, places, send, split_place
+from .session import Session, err, mangle
 
 
 def _restart_command(session: Session, unit: Unit) -> RemoteCommand:
@@ -22,34 +22,57 @@ def _restart_command(session: Session, unit: Unit) -> RemoteCommand:
     return RemoteCommand("restart", restart_command(unit.name, service_of(unit.name, unit.options)), timeout)
 
 
-def restart(session: Session, arguments: list[str]) -> int:
-    """One after the other, so that instances of one service are never all down. What is stopped is started."""
-    places = list(dict.fromkeys(split_place(argument) for argument in arguments))
-    units = {unit.name: unit for unit in existing(session, [name for name, _place in places])}
-    for unit in units.values():
+def _chosen(session: Session, arguments: list[str]) -> list[tuple[Unit, str]]:
+    """The units to restart, each with the machine that is named, or ""; raises for one that cannot be."""
+    if not arguments:
+        raise UsageError("No units given")
+    chosen = []
+    for word, place in map(split_place, arguments):
+        for name in map(mangle, resolve(session, [word])):
+            stored = session.client.unit(name)
+            if stored is None:
+                raise CtlError(no_such_unit(session, name))
+            chosen += [(unit, place) for unit in instances(session, [stored])]
+    for unit, _place in chosen:
         if unit.desired_state == "inactive":
             raise CtlError(
                 f"Unable to restart unit {unit.name} in state inactive: "
                 f"it is not started, use fleetctl start {unit.name}"
             )
-    for name, place in places:
-        status = _restart(session, units[name], f"{name}@{place}" if place else name)
+    return list(dict.fromkeys(chosen))
+
+
+def restart(session: Session, arguments: list[str]) -> int:
+    """One after the other, so that instances of one service are never all down. What is stopped is started."""
+    for unit, place in _chosen(session, arguments):
+        status = _restart(session, unit, place)
         if status:
             return status
-        err(f"Unit {name} was restarted.")
+        err(f"Unit {unit.name} was restarted.")
     return 0
 
 
-def _restart(session: Session, unit: Unit, argument: str) -> int:
+def _restart_on_each(session: Session, placed: PlacedUnit, command: RemoteCommand) -> int:
+    """Machine after machine, each when the unit is up on the one before."""
+    for machine in placed.machines:
+        if len(placed.machines) > 1:
+            err(f"==> {placed.name} on {session.machine_legend(machine.id)}")
+        status = each_machine(session, placed._replace(machines=[machine]), command)
+        if status := status or finish(session, [Goal(placed.name, "launched", machine=machine.id)], "start"):
+            return status
+    return 0
+
+
+def _restart(session: Session, unit: Unit, place: str) -> int:
     """By systemctl where the unit is; with upstream's fleetd, which cannot ask for that, by stop and start."""
     name = unit.name
     if unit.desired_state == "loaded":
         session.client.put_unit(name, "launched")
-        return finish(session, [Goal(name, SOMEWHERE if unit.needs.is_global else "launched")], "start")
-    placed = machines_of(session, argument)
+        return finish(session, [Goal(name, "launched")], "start")
+    placed = places(session, session.client.unit(name) or unit, place)  # it may have moved while others restarted
     command = _restart_command(session, unit)
     if unit.needs.is_global or session.options.on("ssh"):
-        return each_machine(session, placed, command, until_failure=True)
+        return _restart_on_each(session, placed, command)
     answer = send(session, command, name, placed.machines[0])
     if answer is None:
         session.client.put_unit(name, "loaded")

@@ -6,13 +6,12 @@
 from __future__ import annotations
 
 import os
-import re
 import sys
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from ..unit.name import append_suffix
-from ..unit.records import Machine, Unit
+from ..unit.records import Machine
 from .client import Client, Endpoint
 from .errors import CtlError
 from .flags import Options
@@ -20,7 +19,6 @@ from .flags import Options
 if TYPE_CHECKING:
     from .ssh import Tunnel
 
-CANDIDATES = 20  # names in the error about a name that is not the beginning of one only
 MACHINE_ID_FILE = "/etc/machine-id"
 
 
@@ -150,24 +148,6 @@ class Session:
         if machine is None:
             raise CtlError(f"There is no machine {text}: see fleetctl list-machines")
         return machine
-
-    # units
-
-    def find_unit(self, argument: str) -> Unit | None:
-        """The unit that an argument names, or the only one whose name begins so; more than one is an error."""
-        unit = self.client.unit(mangle(argument))
-        start = os.path.basename(argument)
-        if unit is not None or not start:
-            return unit
-        if re.fullmatch(r".*@\d+", start):
-            start += "."  # web@2 is not short for web@20
-        # Servers that do not know the query give all units.
-        matches = [unit for unit in self.client.units(namePrefix=start) if unit.name.startswith(start)]
-        if len(matches) > 1:
-            names = [unit.name for unit in matches]
-            shown = ", ".join(names[:CANDIDATES]) + (f" and {len(names) - CANDIDATES} more" * (len(names) > CANDIDATES))
-            raise CtlError(f"More than one unit has a name that begins with {start}: {shown}")
-        return matches[0] if matches else None
 
 
 def names_of(machines: Iterable[Machine]) -> dict[str, str]:

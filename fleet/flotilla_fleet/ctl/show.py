@@ -18,6 +18,7 @@ from typing import NamedTuple
 from ..unit.records import Machine, Unit, UnitState
 from .client import place_of
 from .errors import CtlError
+from .names import find_units, listed
 from .session import Session, err, mangle, short_id
 from .table import Column, Columns, fields_of, plain, to_text
 
@@ -249,9 +250,12 @@ def cat(session: Session, arguments: list[str]) -> int:
 
     if len(arguments) != 1:
         raise CtlError("One unit file must be provided")
-    unit = session.find_unit(arguments[0])
-    if unit is None:
+    units = find_units(session, arguments[0])
+    if not units:
         raise CtlError(f"Unit {mangle(arguments[0])} not found")
+    unit = units[0]
+    if any(other.options != unit.options for other in units):
+        raise CtlError(f"The replicas of {arguments[0]} differ, name one: {listed(one.name for one in units)}")
     # The file's own bytes, whatever the terminal's character set is.
     sys.stdout.flush()
     sys.stdout.buffer.write(serialize(unit.options).encode("utf-8", "surrogateescape"))

@@ -25,10 +25,11 @@ from ..unit.progress import (
     Goal,
     Patience,
     Progress,
+    everywhere,
+    fits,
     progress,
-    standing,
 )
-from ..unit.records import Unit, UnitState
+from ..unit.records import Machine, Unit, UnitState
 from .client import Client
 
 ROUND = 2.0  # seconds of one of --block-attempts, as upstream
@@ -36,26 +37,38 @@ NOTICE = 10.0  # seconds of silence after which the user is told what is waited 
 
 MANY = 8  # units from which on events that come together are taken in one look
 
-SOMEWHERE = "somewhere"
-"""The state of a goal for a global unit: any machine tells of it, or nothing speaks against it."""
 UNTOLD = "untold"
-SOMEWHERE_GRACE = 1.0  # seconds in which a global unit comes to a machine, or is told why it does not
+"""A global unit is as it shall be on all machines that report it, but another one that fits does not report it."""
+UNTOLD_GRACE = 10.0  # seconds after which the engine is taken to have left that machine out, as for a conflict
 
 
-def judge(goal: Goal, unit: Unit | None, states: list[UnitState]) -> Progress:
+class Seen(NamedTuple):
+    """Units and their states by name, and the machines if a global unit is among them."""
+
+    units: dict[str, Unit]
+    states: dict[str, list[UnitState]]
+    machines: list[Machine]
+
+    def is_global(self, name: str) -> bool:
+        return name in self.units and self.units[name].needs.is_global
+
+
+def judge(goal: Goal, seen: Seen) -> Progress:
     """As :func:`progress`, for global units, too."""
-    return _somewhere(goal.name, unit, states) if goal.state == SOMEWHERE else progress(goal, unit, states)
-
-
-def _somewhere(name: str, unit: Unit | None, states: list[UnitState]) -> Progress:
-    for state in states:
-        if standing(state.active, state.sub, state.error) == REFUSED:
-            return Progress(REFUSED, f"Unit {name} was not started: {state.error}")
-    if any(state.active not in ("", "inactive", "failed") for state in states):
-        return Progress(DONE)
-    if unit is not None and unit.reason and not states:
-        return Progress(UNPLACED, f"Unit {name} cannot be scheduled: {unit.reason}")
-    return Progress(UNTOLD)
+    unit, states = seen.units.get(goal.name), seen.states[goal.name]
+    if unit is None or not unit.needs.is_global:
+        return progress(goal, unit, states)
+    told = {state.machine_id for state in states}
+    if goal.state == "inactive" or (goal.state == "loaded" and goal.stops):
+        return everywhere(goal, unit, states, told)
+    fitting = {one.id for one in seen.machines if not one.draining and fits(unit.needs, one)}
+    fitting = {goal.machine} if goal.machine else fitting
+    if not fitting:
+        return Progress(UNPLACED, f"Unit {goal.name} cannot be scheduled: {unit.reason or 'no machine fits'}")
+    step = everywhere(goal, unit, states, told & fitting or fitting)
+    if step.kind in (DONE, ENDED) and (silent := sorted(fitting - told)):
+        return Progress(UNTOLD, f"Unit {goal.name} is not on machine {', '.join(silent)}")
+    return step
 
 
 # -- when to look --------------------------------------------------------------
@@ -78,22 +91,26 @@ class Events(events.Events):
 # -- waiting -------------------------------------------------------------------
 
 
-def read(client: Client, names: set[str]) -> tuple[dict[str, Unit], dict[str, list[UnitState]]]:
-    """Units and states by name, for these units."""
+def read(client: Client, names: set[str]) -> Seen:
+    """What :func:`judge` needs for these units."""
     states: dict[str, list[UnitState]] = {name: [] for name in names}
     units = client.units_named(names)
     for state in client.states_named(names):
         states[state.name].append(state)
-    return units, states
+    return Seen(units, states, client.machines() if any(unit.needs.is_global for unit in units.values()) else [])
 
 
 class Outcome(NamedTuple):
-    """How waiting for one unit ended: ``text`` is an error, or a remark when ``ok``; ``ran``: its journal says more."""
+    """How waiting for one unit ended: ``text`` is an error, or a remark when ``ok``.
+
+    ``ran``: its journal on ``machine`` says more.
+    """
 
     name: str
     ok: bool
     text: str = ""
     ran: bool = False
+    machine: str = ""
 
 
 class Waiter:
@@ -101,7 +118,7 @@ class Waiter:
 
     ``attempts`` is the number of rounds of two seconds, 0 for as long as it takes; with a number, a
     unit that cannot be placed is waited for until the rounds are over. ``reached`` is called with
-    the unit once, when the API shows the state asked for; ``notice`` with a text now and then.
+    a unit that is not global once, when the API shows the state asked for; ``notice`` with a text now and then.
     """
 
     def __init__(
@@ -128,22 +145,23 @@ class Waiter:
 
     def _loop(self, pending: dict[str, Goal], events: Events) -> list[Outcome]:
         outcomes: list[Outcome] = []
-        grace = {UNTOLD: SOMEWHERE_GRACE, **(IN_ORDER if events.open else {})}
+        grace = {UNTOLD: UNTOLD_GRACE}
         if self._attempts:
             grace[UNPLACED] = math.inf  # the user said how long
-        patience = Patience(grace)
+        # An older fleetd does not say whether it has started a global unit, so the state may be that of before.
+        of_single, of_global = Patience({**grace, **(IN_ORDER if events.open else {})}), Patience(grace)
         started = self._noticed = time.monotonic()
         while True:
-            units, states = read(self._client, set(pending))
+            seen = read(self._client, set(pending))
             now = time.monotonic()
             out_of_time = now - started >= self._seconds
             pause, last = LOOK, ""
             for name, goal in sorted(pending.items()):
-                step = judge(goal, units.get(name), states[name])
-                if step.reached and name not in self._told:
+                step = judge(goal, seen)
+                if step.reached and name not in self._told and not seen.is_global(name):
                     self._told.add(name)
-                    self._reached(name, units.get(name))
-                left = patience.left(name, step, now)
+                    self._reached(name, seen.units.get(name))
+                left = (of_global if seen.is_global(name) else of_single).left(name, step, now)
                 if step.kind == DONE or out_of_time or left == 0:
                     outcomes.append(self._outcome(goal, step))
                     del pending[name]
@@ -170,4 +188,4 @@ class Waiter:
             # systemd names the line in the journal only
             which = f"see fleetctl journal {name}; " if "bad unit file setting" in text else ""
             text += f" ({which}fleet tries again; at once: fleetctl restart {name})"
-        return Outcome(name, False, text, step.reached)
+        return Outcome(name, False, text, step.reached, step.machine)

@@ -283,7 +283,9 @@ def judge(action: Action, seen: Observation) -> Progress:
     if unit is None or not unit.needs.is_global:
         step = progress(goal, unit, states)
     else:
-        step = everywhere(goal, unit, states, _matching(unit.needs, seen.machines))
+        machines = _matching(unit.needs, seen.machines)
+        # To be up on all of no machines is not to be launched.
+        step = everywhere(goal, unit, states, None if machines == [] and action.state == "launched" else machines)
     if step.kind == ENDED and unit is not None and unit.needs.rolling and not runs_once(unit.options):
         # what is updated copy by copy has to be up, or the next one would go for nothing
         return step._replace(kind=WAITING)
@@ -475,9 +477,16 @@ def run(module: AnsibleModule) -> dict[str, t.Any]:
         actions = plan(wanted, client.units_named(names_to_fetch(wanted)))
         if not module.check_mode:
             seen = _carry_out(client, actions, seconds if params["wait"] else None)
-        for unit in seen.units.values() if seen else ():
-            if unit.has_no_place:
-                module.warn(f"unit {unit.name} has no machine to run on: {_with_names(client, unit.reason, 1000)}")
+        unplaced = [unit for unit in seen.units.values() if unit.has_no_place] if seen else []
+        texts = {
+            unit: f"unit {unit.name} has no machine to run on: {_with_names(client, unit.reason, 1000)}"
+            for unit in unplaced
+        }
+        down = [text for unit, text in texts.items() if unit.desired_state == "launched"]
+        if down and params["wait"] and not params["allow_downtime"]:
+            raise ClusterError(f"{'; '.join(down[:_MOST_TOLD])}; all other units are as wanted")
+        for text in texts.values():
+            module.warn(text)
     result: dict[str, t.Any] = {
         "changed": any(action.kind != "none" for action in actions),
         "units": results(actions, seen),

@@ -215,6 +215,7 @@ def _state(data: Json) -> UnitState:
         sub=_text(data, "systemdSubState"),
         error=_text(data, "error"),
         digest=_text(data, "digest"),
+        unstarted=data.get("unstarted") is True,
     )
 
 

@@ -47,7 +47,7 @@ class Goal(NamedTuple):
     """What one unit shall become: ``state`` inactive, loaded or launched, with the content ``hash`` ("": any).
 
     ``stops``: it was launched, so that loaded means to stop it, whatever its file is like. ``digest``: that of a
-    Quadlet with its parts ("": any).
+    Quadlet with its parts ("": any). ``machine``: the only one that counts of a global unit's ("": all).
     """
 
     name: str
@@ -55,6 +55,7 @@ class Goal(NamedTuple):
     hash: str = ""
     stops: bool = False
     digest: str = ""
+    machine: str = ""
 
 
 class Progress(NamedTuple):
@@ -82,6 +83,9 @@ def progress(goal: Goal, unit: Unit | None, states: Sequence[UnitState]) -> Prog
     if unit is None:
         return Progress(DESTROYED, f"Unit {name} was destroyed by somebody else")
     if unit.has_no_place:
+        # One that waits for a drained machine has stopped; of one on a lost machine nobody knows that.
+        if goal.state == "loaded" and goal.stops and not unit.reason.endswith("is not present"):
+            return _gone(name, None, [state for state in states if state.active not in _STOPPED])
         return Progress(UNPLACED, f"Unit {name} cannot be scheduled: {unit.reason}")
     if not unit.machine_id:
         if unit.reason == HAS_RUN:
@@ -120,7 +124,7 @@ def everywhere(goal: Goal, unit: Unit, states: Iterable[UnitState], machines: It
     """
     if goal.state == "inactive":
         return _gone(goal.name, unit, states)
-    if unit.has_no_place and not goal.stops:
+    if unit.has_no_place and not (goal.state == "loaded" and goal.stops):
         return Progress(UNPLACED, f"Unit {goal.name} cannot be scheduled: {unit.reason}")
     told = {state.machine_id: state for state in states}
     unit = unit._replace(current_state=goal.state)  # fleet tells none, or one of all machines
@@ -161,6 +165,8 @@ def _on_machine(goal: Goal, unit: Unit, state: UnitState | None) -> Progress:
         return Progress(WAITING, f"unit {name} has its old content on its machine")
     if current != goal.state:
         return Progress(WAITING, f"unit {name} is {current} on its machine")
+    if goal.state == "launched" and state.unstarted and state.active in _STOPPED:  # a global unit has no current state
+        return Progress(WAITING, f"unit {name} is loaded on its machine")
     return _loaded(goal, state) if goal.state == "loaded" else _launched(unit, state)
 
 

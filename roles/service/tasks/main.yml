@@ -32,12 +32,15 @@
     - name: Submit the units and wait until they are up
       flotilla.cluster.fleet_unit:
         units: "{{ __service_plan.units }}"
+        # a machine that is away is no reason to roll the other replicas back
+        allow_downtime: true
         timeout: "{{ __service_plan.timeout }}"
   rescue:
     # Without a failed task the deploying host was lost. fleet goes on with what it was told.
     - name: Roll back
       flotilla.cluster.fleet_unit:
         units: "{{ __service_plan.back }}"
+        allow_downtime: true
         timeout: "{{ __service_plan.timeout }}"
       register: __service_returned
       # the reason for all of this is told below

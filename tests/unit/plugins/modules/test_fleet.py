@@ -324,8 +324,10 @@ def test_a_unit_that_had_no_machine_before_either_does_not_hold_up_the_others(ru
     monkeypatch.setattr(_fleet_unit, "_UNPLACED_SECONDS", 0.005)
     reason = "none of 1 machines fits: 1 runs web-1.service, which conflicts"
     there = get("web-2.service", unit("web-2.service", currentState="inactive", reason=reason))
-    server = api(there, *(there, states("web-2.service"), no_events(), there, states("web-2.service")))
-    result = run_module("fleet_unit", endpoint=server.url, name="web-2.service", content=TEXT, timeout=300)
+    server = api(*[there, there, states("web-2.service"), no_events(), there, states("web-2.service")] * 2)
+    given = {"endpoint": server.url, "name": "web-2.service", "content": TEXT, "timeout": 300}
+    assert run_module("fleet_unit", **given)["msg"].endswith(f"{reason}; all other units are as wanted")
+    result = run_module("fleet_unit", **given, allow_downtime=True)
     assert result["units"][0]["reason"] == reason
     assert f"unit web-2.service has no machine to run on: {reason}" in str(result["warnings"])
 

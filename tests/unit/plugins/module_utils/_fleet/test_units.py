@@ -165,8 +165,8 @@ def everywhere(extra: str, *states: UnitState, ids: str = "12") -> Observation:
         (everywhere("", says("active"), says("active", machine="m2")), DONE),
         (everywhere("", says("active")), WAITING),
         (everywhere("MachineMetadata=zone=1\n", says("active")), DONE),
-        # no machine fits, so there is nothing to wait for
-        (everywhere("MachineMetadata=zone=9\n"), DONE),
+        # no machine fits, and the engine has yet to say so
+        (everywhere("MachineMetadata=zone=9\n"), WAITING),
         # with conflicts only the machines know which of them run it
         (everywhere("Conflicts=b.service\n", says("active")), DONE),
         (everywhere("Conflicts=b.service\n"), WAITING),
