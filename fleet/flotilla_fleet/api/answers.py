@@ -10,7 +10,7 @@ import binascii
 import json
 import re
 import struct
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
 from aiohttp import web
@@ -65,7 +65,8 @@ def has_reason(view: UnitView) -> bool:
     return bool(view.target.reason) or not (view.target.machine or view.unit.is_global)
 
 
-def state_json(state: UnitState) -> Json:
+def state_json(state: UnitState, launched: Collection[str] = ()) -> Json:
+    """A state as the API shows it; ``launched`` are names of units that are wanted so."""
     return filled(
         {
             "digest": state.digest,
@@ -76,7 +77,7 @@ def state_json(state: UnitState) -> Json:
             "systemdActiveState": state.active,
             "systemdLoadState": state.load,
             "systemdSubState": state.sub,
-            "unstarted": state.job == LOADED,
+            "unstarted": state.job == LOADED and state.name in launched,
         }
     )
 

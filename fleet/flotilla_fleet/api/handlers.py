@@ -12,7 +12,7 @@ from dataclasses import asdict
 from aiohttp import hdrs, web
 
 from ..engine.notices import Notice, show
-from ..model import BACKUP_FIELDS, INACTIVE, LAUNCHED, LOADED, JobState, encode_backup
+from ..model import BACKUP_FIELDS, INACTIVE, LAUNCHED, LOADED, JobState, RecordError, encode_backup
 from ..remote_exec import Request, RequestError, command
 from ..unit.file import unit_hash
 from ..unit.name import is_machine_id, quote
@@ -268,7 +268,19 @@ class Handlers:
         states = await self.registry.states(
             machine=request.query.get("machineID", ""), unit=request.query.get("unitName", "")
         )
-        return page_answer(request, "states", states, self.token_limit, state_json)
+        launched = await self._launched({state.name for state in states if state.job == LOADED})
+        return page_answer(request, "states", states, self.token_limit, lambda state: state_json(state, launched))
+
+    async def _launched(self, names: set[str]) -> set[str]:
+        """Those of these units whose desired state is launched."""
+        if len(names) > 1:
+            views: Sequence[UnitView | None] = await self.registry.unit_views()
+        else:
+            try:
+                views = [await self.registry.unit_view(name) for name in names]
+            except RecordError:  # its states are shown all the same
+                views = []
+        return {view.unit.name for view in views if view and view.unit.name in names and view.unit.desired == LAUNCHED}
 
     async def get_state(self, request: web.Request) -> web.Response:
         states = await self.registry.states(unit=request.match_info["name"])

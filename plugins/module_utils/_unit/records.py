@@ -85,7 +85,7 @@ class UnitState(NamedTuple):
     """What the systemd of one machine says of a unit; ``hash`` is that of the content it runs.
 
     ``error`` is what keeps the machine from doing what is wanted of the unit. ``digest`` is that of a Quadlet with
-    its parts. ``unstarted``: the machine has not launched the unit, so an inactive one has not run to its end.
+    its parts. ``unstarted``: the machine has yet to launch the unit, so an inactive one has not run to its end.
     """
 
     name: str
