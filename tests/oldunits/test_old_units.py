@@ -67,7 +67,7 @@ def start(lab: Lab) -> None:
 
 
 def remove(lab: Lab) -> None:
-    lab.on(lab.hosts[0], "fleetctl list-unit-files --no-legend --fields=unit | xargs fleetctl destroy")
+    lab.on(lab.hosts[0], "fleetctl list-unit-files --no-legend --fields=unit | xargs fleetctl destroy --no-block")
 
 
 def look(lab: Lab) -> dict[str, str]:

@@ -141,5 +141,5 @@ def failure(machine: Machine, outcome: Outcome, allow_downtime: bool) -> str:
     more = [f"and {len(texts) - _MOST_TOLD} more"] if len(texts) > _MOST_TOLD else []
     what = f"still has {', '.join(left)}" if left else "is changed, but units that it had or got are not up"
     fix = "correct that, stop the units that need not run (fleetctl stop), or raise timeout if they are only slow"
-    undo = ". The machine stays drained until undrain.yml or fleetctl undrain" if machine.draining else ""
+    undo = ". To end the drain, run undrain.yml or fleetctl undrain" if machine.draining and not left else ""
     return f"machine {machine.id} {what}: {'; '.join(texts[:_MOST_TOLD] + more)}; {fix}{undo}"
