@@ -49,7 +49,6 @@ from ..unit.resources import bundle, collision, providers_of, quadlet_warnings, 
 from .errors import CtlError, UsageError
 from .names import can_be_created, listed, resolve, similar
 from .quadlet_files import upload
-from .remote import machines_with_part
 from .session import Session, err, mangle, out
 from .wait import Outcome, Waiter, judge, read
 
@@ -311,6 +310,8 @@ def _wait(session: Session, goals: list[Goal]) -> list[Outcome]:
 def _tell_of_failed_part(session: Session, text: str) -> None:
     """Show the journal of the network, volume, image or build whose service a unit's failure names."""
     if match := re.search(rf"(\S+)-({'|'.join(PART_TYPES)})\.service, which it needs", text):
+        from .remote import machines_with_part  # takes long to load
+
         part = f"{match[1]}.{match[2]}"
         with contextlib.suppress(CtlError):  # the failure itself is reported, with or without the journal
             for machine in machines_with_part(session, part)[:1]:
