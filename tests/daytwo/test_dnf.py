@@ -21,7 +21,7 @@ pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made 
 
 NAMES = {"etcd-server": ["etcd"], "etcd-client": ["etcd"], "docker.io": ["moby-engine"], "iptables": ["iptables-nft"]}
 SAME = ["ca-certificates", "busybox-static", *(f"python3-{name}" for name in ("requests", "aiohttp", "cryptography"))]
-ARCHIVE = {"etcd", "moby-engine", "iptables-nft", "python3-dbus-fast", *SAME}
+ARCHIVE = {"etcd", "moby-engine", "iptables-nft", "nftables", "python3-dbus-fast", *SAME}
 DISGUISE = r"""
 set -eu
 apt-get -qq update
