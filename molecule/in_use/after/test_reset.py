@@ -20,3 +20,4 @@ def test_all_is_as_it_was(host: Host) -> None:
 def test_the_cluster_is_gone(host: Host) -> None:
     assert host.run("systemctl is-active etcd fleet").stdout.split() == ["inactive"] * 2
     assert host.check_output("find /var/lib/flotilla /etc/flotilla /usr/lib/flotilla -type f 2>/dev/null || true") == ""
+    assert "flotilla" not in host.check_output("nft list tables")

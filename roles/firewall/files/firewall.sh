@@ -1,6 +1,6 @@
 #!/bin/sh
 # Keeps the table "inet flotilla" loaded, for flotilla-firewall.service. Written by role flotilla.cluster.firewall.
-# Called as: firewall load | older | watch | stop
+# Called as: firewall load | older | watch
 PATH=$PATH:/usr/sbin:/sbin
 RULES=/etc/flotilla/firewall.nft
 
@@ -35,12 +35,6 @@ watch)
         nft --file $RULES
         kill $$ # systemd starts the unit again, with the rights to look for older containers
     done
-    ;;
-stop)
-    # The rules stay while the unit restarts, so that no port is open in between.
-    if systemctl list-jobs --no-legend flotilla-firewall.service | grep -qw stop; then
-        nft 'table inet flotilla; delete table inet flotilla'
-    fi
     ;;
 *) exit 2 ;;
 esac
