@@ -169,7 +169,8 @@ def test_modules_are_packed_and_compiled_once_until_a_source_changes(run: Run) -
         return "Including module_utils file" in said
 
     def compiled() -> set[str]:
-        return set(run.on("rel-01", "ls -i /run/flotilla/bytecode").splitlines())
+        # ls pads the inode numbers to the widest
+        return {line.strip() for line in run.on("rel-01", "ls -i /run/flotilla/bytecode").splitlines()}
 
     assert not packs()
     before = compiled()
