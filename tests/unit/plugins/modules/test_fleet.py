@@ -739,6 +739,8 @@ def look(units: t.Sequence[dict[str, t.Any]] = (), *found: dict[str, str]) -> li
 
 
 DRAIN = Exchange("POST", f"/fleet/v1/machines/{M1}/drain", status=204)
+# A repeated drain first looks for replicas whose final backup has failed.
+NONE_KEPT = look()[0]
 HERE = placed("a.service", "launched", "launched")
 MOVED = {**HERE, "machineID": M2, "moved": f"leaves machine {M1}, which is being drained"}
 STICKS = {**HERE, "currentState": "inactive", "reason": f"sticks to machine {M1}, which is being drained"}
@@ -776,7 +778,7 @@ def test_a_drain_waits_until_the_machine_is_empty_and_its_units_are_up(run_modul
     ],
 )
 def test_a_drain_fails_for_a_unit_that_is_down_unless_that_is_allowed(run_module, api, again, seen, why):
-    run = [one_machine(name="core-01", draining=again), *([] if again else [DRAIN]), *seen]
+    run = [one_machine(name="core-01", draining=again), NONE_KEPT if again else DRAIN, *seen]
     server = api(*run, *run)
     result = run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True)
     assert result["failed"]
@@ -798,12 +800,12 @@ def test_an_undrain_fails_for_a_unit_that_does_not_come_back(run_module, api):
 
 
 def test_a_drained_machine_is_left_alone(run_module, api):
-    server = api(one_machine(draining=True), *look())
+    server = api(one_machine(draining=True), NONE_KEPT, *look())
     assert run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True)["changed"] is False
 
 
 def test_a_drain_that_does_not_end_names_the_units(run_module, api):
-    server = api(one_machine(draining=True), *look([HERE], state("a.service", "deactivating", "stop")))
+    server = api(one_machine(draining=True), NONE_KEPT, *look([HERE], state("a.service", "deactivating", "stop")))
     result = run_module(
         "fleet_machine", endpoint=server.url, machine=M1, drained=True, allow_downtime=True, timeout=1e-6
     )
