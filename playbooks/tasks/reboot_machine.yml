@@ -56,6 +56,7 @@
 
     - name: reboot_machine | Drain the machine
       when: __reboot.machine
+      run_once: true # the play has one host at a time
       block:
         # Units that stick to the machine are down until it is back.
         - name: reboot_machine | Move the machine's units to other machines

@@ -173,6 +173,18 @@ def test_no_rollback_may_be_asked_for_on_the_command_line(fleet: Fleet) -> None:
     assert "web@1.service" in fleet.units()
 
 
+def test_a_replica_that_waits_for_its_machine_fails_the_play_and_rolls_nothing_back(fleet: Fleet) -> None:
+    assert fleet.deploy({"name": "db"})[0] == 0
+    reason = "sticks to machine 1, which is away"
+    fleet.cluster.behave["db@1.service"] = Behaviour(reason=reason)
+    fleet.server.run(lambda: fleet.cluster.store.place("db@1.service", "", reason))
+    code, output = fleet.deploy({"name": "db"}, {"name": "web"})
+    assert code == 2
+    assert "db@1.service has no machine to run on" in output
+    assert fleet.units()["web@1.service"] == "launched"
+    assert fleet.deploy({"name": "db"}, {"name": "web"}, service_allow_downtime=True)[0] == 0
+
+
 def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(fleet: Fleet) -> None:
     assert fleet.deploy({"name": "db"})[0] == 0
     store = fleet.cluster.store

@@ -208,7 +208,8 @@ def plan(
     texts = {**secrets, "token": "", "known_hosts": host_keys, "login": login}
     settings = {
         "files": {key: f"{text.rstrip()}\n" for key, text in texts.items() if text},
-        "variables": {"service_builds": False, **own, **variables},
+        # A failed play makes the job roll back, which brings no lost machine back.
+        "variables": {"service_builds": False, "service_allow_downtime": True, **own, **variables},
         **({"rollback": rollback} if rollback else {}),
     }
     words = [_proxy.FLEETCTL, "from-git", f"--branch={branch}", f"--interval={interval:g}", repository, playbook]

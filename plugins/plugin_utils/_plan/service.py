@@ -10,7 +10,7 @@ import dataclasses
 import difflib
 import typing as t
 
-from ...module_utils._unit.records import FILES
+from ...module_utils._unit.records import FILES, HAS_RUN
 from .._service import backup, changes, data, ports, problems, units
 from .hosts import Cluster, Controller, Host
 
@@ -31,6 +31,7 @@ class Plan(changes.Changes):
     :ivar last_files: certificates that replace others
     :ivar environment_files: whether services read such files of machines
     :ivar outdated: metadata that take away the keys of images that were built before, by the ids of machines
+    :ivar unplaced: units that have no machine now, and must be up at the end, as C(fleet_unit) takes them
     :ivar report: what the user is told at the end
     """
 
@@ -44,6 +45,7 @@ class Plan(changes.Changes):
     last_files: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     environment_files: bool = False
     outdated: dict[str, dict[str, str]] = dataclasses.field(default_factory=dict)
+    unplaced: list[dict[str, str]] = dataclasses.field(default_factory=list)
     report: list[str] = dataclasses.field(default_factory=list)
 
 
@@ -97,6 +99,16 @@ def _removed_by_misspelling(values: Record, variables: t.Collection[str], change
         for meant in ("service_list", "service_proxies", "service_compose")
         if not values[meant]
         for name in difflib.get_close_matches(meant, [name for name in variables if name not in values], 3, 0.85)
+    ]
+
+
+def _unplaced(wanted: t.Iterable[Record], stored: t.Iterable[Record]) -> list[dict[str, str]]:
+    """The units to be launched that wait for a machine already; the deployment itself does not wait for those."""
+    waiting = {unit["name"] for unit in stored if unit.get("reason") and not unit["reason"].startswith(HAS_RUN)}
+    return [
+        {"name": one["name"], "state": "launched"}
+        for one in wanted
+        if one["state"] == "launched" and one["name"] in waiting
     ]
 
 
@@ -185,5 +197,6 @@ def plan(
         last_files=last,
         environment_files=environment_files,
         outdated=dict(composed.get("outdated", {})),
+        unplaced=[] if values["service_allow_downtime"] else _unplaced(wanted.units, stored),
         report=wanted.answers + wanted.doubts,
     )

@@ -29,3 +29,6 @@ service_timeout: 300
 
 # Whether to roll back when a service does not come up.
 service_rollback: true
+
+# Whether the play succeeds although a replica that was waiting for its machine before still does.
+service_allow_downtime: false

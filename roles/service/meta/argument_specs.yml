@@ -62,6 +62,10 @@ argument_specs:
         description: Whether to roll back when a service does not come up.
         type: bool
         default: true
+      service_allow_downtime:
+        description: Whether the play succeeds although a replica that was waiting for its machine before still does.
+        type: bool
+        default: false
   service_list:
     short_description: Keys of a service in service_list
     description: What each dictionary in C(service_list) may have. Tasks cannot include this entry point.

@@ -2,7 +2,7 @@
 # Units belong to the whole fleet: one host deploys for all, the first if it can.
 - name: Read the deployed units
   flotilla.cluster.fleet_unit_info:
-    fields: [content, desired_state]
+    fields: [content, desired_state, reason]
   register: __service_stored
   run_once: true
   ignore_unreachable: true
@@ -87,6 +87,17 @@
 - name: Replace certificates, and restart replicas with new environment files
   ansible.builtin.include_tasks: finish.yml
   when: __service_plan.finish
+
+# Without a rollback: these units were down before, and all others have the new version.
+- name: Require that units which were waiting for a machine are up
+  flotilla.cluster.fleet_unit:
+    units: "{{ __service_plan.unplaced }}"
+    timeout: "{{ __service_plan.timeout }}"
+  run_once: true
+  delegate_to: "{{ __service_delegate | default(inventory_hostname) }}"
+  when:
+    - __service_plan.unplaced | length > 0
+    - not ansible_check_mode
 
 - name: Show the services' addresses
   ansible.builtin.debug:

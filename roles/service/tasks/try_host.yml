@@ -5,7 +5,7 @@
   block:
     - name: try_host | Read the deployed units
       flotilla.cluster.fleet_unit_info:
-        fields: [content, desired_state]
+        fields: [content, desired_state, reason]
       delegate_to: "{{ __service_candidate }}"
       register: __service_answer
       ignore_unreachable: true
