@@ -12,6 +12,7 @@ import json
 import re
 import typing as t
 
+from .._reserved_ports import NAMES_PORT, REPLICA_PORTS
 from .docker_values import OF_DOCKER
 from .hosts import Cluster, Controller, Host, address
 from .removal import removed
@@ -23,11 +24,6 @@ PROGRAM = "/usr/lib/flotilla/firewall"
 UNIT_FILE = f"/etc/systemd/system/{UNIT}"
 #: The service as it is taken away, whatever it was.
 REMOVED = removed({"name": UNIT, "files": [{"path": RULES}, {"path": PROGRAM}, {"path": UNIT_FILE}]})
-#: First and last host port at which machines reach each other's replicas; role docker's container_run.py hands them
-#: out. They lie above the kernel's default range, from which the engine picks ports for anybody's containers.
-REPLICA_PORTS = (62100, 62999)
-#: Port of the proxy by which containers reach services by name.
-NAMES_PORT = 61980
 
 # A comment in the rules with a host's name and addresses, for plays that do not inspect that host.
 _RECORD = re.compile(r"^# host (\S+): (.*)$", re.MULTILINE)

@@ -22,7 +22,6 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._unit.progress im
     Patience,
     Progress,
     everywhere,
-    not_up,
     progress,
 )
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit.records import Unit, UnitState
@@ -154,21 +153,3 @@ def test_a_server_that_tells_in_order_is_believed_at_once() -> None:
 
 
 JOB = tuple(parse_unit("[Service]\nType=oneshot\nExecStart=/bin/one\n"))
-
-
-@pytest.mark.parametrize(
-    ("seen", "states", "kind"),
-    [
-        (unit("launched"), [says("active")], None),
-        (unit("launched"), [says("activating", "start-pre")], WAITING),
-        (unit("launched")._replace(options=JOB), [says("activating", "start")], None),
-        (unit("launched")._replace(options=JOB), [], WAITING),
-        (unit("launched"), [says("activating", "auto-restart")], LOOPING),
-        (unit("inactive", "", "none of 3 machines fits"), [], UNPLACED),
-        # a global unit goes nowhere else
-        (unit("launched", ""), [], None),
-        (unit("loaded")._replace(desired_state="loaded"), [], None),
-    ],
-)
-def test_what_has_left_a_machine_and_is_not_up_elsewhere(seen: Unit, states: list[UnitState], kind: str | None):
-    assert [step.kind for step in not_up([seen], states).values()] == ([kind] if kind else [])
