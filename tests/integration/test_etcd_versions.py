@@ -488,3 +488,28 @@ def test_a_cluster_tells_what_it_will_run_out_of(
     down = run_module("etcd_cluster_info", limits=kind, **here)
     assert len(down["findings"]) == 1
     assert down["findings"][0].startswith("m3 does not answer")
+
+
+def test_root_gets_a_new_password_without_the_old_one(minor: str, tmp_path: Path, run_module: Run) -> None:
+    cluster = SecureCluster(program(minor), tmp_path / "cluster", 1)
+    client, folder = cluster.authority.issue("nameless", "clientAuth", "/O=machines"), tmp_path / "host"
+    folder.mkdir()
+    # the authority itself stands in for the member's intermediate one
+    files = {"etcd-client": client, "etcd-client-ca": cluster.authority, "etcd-client-ca-issuer": cluster.authority}
+    for name, pair in files.items():
+        (folder / f"{name}.crt").write_bytes(pair.cert.read_bytes())
+        (folder / f"{name}.key").write_bytes(pair.key.read_bytes())
+    member = {"directory": str(folder), "port": cluster.urls[0].rpartition(":")[2], "endpoints": cluster.urls}
+    given = {**member, "etcdctl": str(program(minor, "etcdctl")), "password": "the-new-one"}
+    login = access(cluster, client_cert=str(client.cert), client_key=str(client.key), username="root")
+    try:
+        cluster.start()
+        assert run_module("etcd_root_password", **given)["authentication"] is False
+        root = {"name": "root", "password": "the-lost-one"}
+        assert run_module("etcd_auth", **login, password="the-lost-one", users=[root])["changed"]
+        assert run_module("etcd_root_password", **given, _ansible_check_mode=True)["changed"]
+        assert [run_module("etcd_root_password", **given)["changed"] for _run in range(2)] == [True, False]
+        assert run_module("etcd_kv", **login, password="the-new-one", key="/proof", value="1")["changed"]
+        assert run_module("etcd_kv", **login, password="the-lost-one", key="/proof", value="2")["failed"]
+    finally:
+        cluster.stop()
