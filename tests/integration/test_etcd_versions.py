@@ -509,7 +509,7 @@ def test_root_gets_a_new_password_without_the_old_one(minor: str, tmp_path: Path
         assert run_module("etcd_auth", **login, password="the-lost-one", users=[root])["changed"]
         assert run_module("etcd_root_password", **given, _ansible_check_mode=True)["changed"]
         assert [run_module("etcd_root_password", **given)["changed"] for _run in range(2)] == [True, False]
-        assert run_module("etcd_kv", **login, password="the-new-one", key="/proof", value="1")["changed"]
-        assert run_module("etcd_kv", **login, password="the-lost-one", key="/proof", value="2")["failed"]
+        assert run_module("etcd_kv", **login, password="the-new-one", keys=[{"key": "/a", "value": "1"}])["changed"]
+        assert run_module("etcd_kv", **login, password="the-lost-one", keys=[{"key": "/a", "value": "2"}])["failed"]
     finally:
         cluster.stop()
