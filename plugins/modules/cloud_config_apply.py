@@ -103,6 +103,7 @@ from ansible.module_utils.basic import AnsibleModule
 from ..module_utils._cloud import apply, lint
 from ..module_utils._cloud import document as cloud
 from ..module_utils._cloud import model as models
+from ..module_utils._cloud.networks import network_problems
 from ..module_utils._cloud.walk import ERROR, Finding
 from ..module_utils._host import before as _host_before
 from ..module_utils._host import files, system, units
@@ -305,7 +306,7 @@ def main() -> None:
     cluster = cluster_units()
     if not any(one.severity == ERROR for one in findings):
         model = models.build(lint.substitute(checked.data, params["addresses"]), params["addresses"])
-        findings += cloud.network_problems(model) + cloud.cluster_problems(checked.data, cluster)
+        findings += network_problems(model) + cloud.cluster_problems(checked.data, cluster)
     said = [one._asdict() for one in findings]
     errors = [one.sentence() for one in findings if one.severity == ERROR]
     if errors:

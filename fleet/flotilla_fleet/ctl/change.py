@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from ..unit.claim import collision
 from ..unit.file import (
     UnitFileError,
     blank_after_backslash,
@@ -45,7 +46,7 @@ from ..unit.quadlet import (
     triggered,
 )
 from ..unit.records import Unit
-from ..unit.resources import bundle, collision, providers_of, quadlet_warnings, usage_of
+from ..unit.resources import bundle, providers_of, quadlet_warnings, usage_of
 from .errors import CtlError, UsageError
 from .names import can_be_created, listed, resolve, similar
 from .quadlet_files import upload

@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 
 from ..model import Machine
+from ..unit.claim import collision
 from ..unit.file import Requirements
 from ..unit.glob import glob_match
 from ..unit.name import instance_of, template_of
 from ..unit.records import BUILT, NO_IMAGE
-from ..unit.resources import collision
 
 
 def group_of(name: str) -> str:

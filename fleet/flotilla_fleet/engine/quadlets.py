@@ -18,11 +18,12 @@ from itertools import chain
 from typing import Any
 
 from ..model import INACTIVE, Assignment, Machine, Target, Unit
+from ..unit.claim import collision
 from ..unit.name import is_part, is_quadlet
 from ..unit.option import UnitOption
 from ..unit.quadlet import Options, contents_of, implied_by, references, service_of
 from ..unit.records import CANNOT
-from ..unit.resources import Resource, bundle, collision, providers_of, usage_of
+from ..unit.resources import Resource, bundle, providers_of, usage_of
 from .host import group_of, release_order
 
 NOT_SHARED = (".image", ".build")

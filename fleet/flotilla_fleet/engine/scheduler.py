@@ -16,14 +16,15 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
-from ..model import INACTIVE, LAUNCHED, Assignment, Target, Unit, UnitState
+from ..model import INACTIVE, Assignment, Target, Unit
+from ..unit.claim import collision
 from ..unit.file import Requirements, requirements
 from ..unit.glob import glob_match
 from ..unit.records import HAS_RUN, KEPT
-from ..unit.resources import collision
 from . import unsaved
 from .host import Host, counted, group_of, images_of
 from .quadlets import resolve
+from .readiness import coming_up, is_up
 from .snapshot import Change, Snapshot
 
 
@@ -427,7 +428,7 @@ class Planner:
         if unit is None or not machine_id or not unit.needs.start_first:
             return set()
         peers = [self.snap.units[peer] for peer in unit.needs.peers if peer in self.snap.units]
-        if all(self._is_up(one, self.snap.states.get((machine_id, one.name))) for one in (unit, *peers)):
+        if all(is_up(one, self.snap.states.get((machine_id, one.name))) for one in (unit, *peers)):
             return set()
         others = [self.hosts[other] for other in self.held.get(name, ()) if other in self.hosts and other != machine_id]
         return {
@@ -518,35 +519,14 @@ class Planner:
         """How many more copies of the unit's group may be updated now."""
         group = group_of(unit.name)
         if group not in self.updates:
-            coming = self._coming_up(group)
+            coming = coming_up(self.snap, group)
             has_failed = any(state is not None and state.active == "failed" for _name, _machine, state in coming)
             self.updates[group] = -1 if has_failed else unit.needs.rolling - len(coming)
         if self.updates[group] <= 0 and unit.name not in self.reasons:
-            coming = self._coming_up(group)
+            coming = coming_up(self.snap, group)
             first = f"{coming[0][0]} on machine {coming[0][1]} to become active" if coming else "others of its group"
             self.reasons[unit.name] = f"update waits for {first}"
         return self.updates[group]
-
-    def _coming_up(self, group: str) -> list[tuple[str, str, UnitState | None]]:
-        """Copies of the group that have the wanted content and are not up yet: (unit, machine, state or None)."""
-        copies = []
-        for (machine_id, name), old in sorted(self.snap.assigns.items()):
-            unit = self.snap.units.get(name)
-            if (
-                unit is not None
-                and group_of(name) == group
-                and machine_id in self.hosts
-                and old.options == unit.options
-            ):
-                state = self.snap.states.get((machine_id, name))
-                if not self._is_up(unit, state):
-                    copies.append((name, machine_id, state))
-        return copies
-
-    def _is_up(self, unit: Unit, state: UnitState | None) -> bool:
-        if state is None or state.hash != unit.hash:
-            return False
-        return unit.desired != LAUNCHED or state.active == "active" or bool(state.done)
 
     def _leaves(self, name: str) -> str:
         """The machine that has yet to stop a unit that must not run twice, or was lost before it said so; or ""."""

@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import hashlib
-import ipaddress
 import json
 import re
 import textwrap
@@ -20,6 +19,7 @@ from . import render as renderers
 from . import tree as trees
 from .lint import Checked
 from .model import Model
+from .networks import network_problems
 from .walk import ERROR, INFO, WARNING, Finding, shown
 
 #: The one document that a place is given, by format.
@@ -101,68 +101,6 @@ def _not_cloud_init(model: Model, data: t.Mapping[str, t.Any]) -> t.Iterator[_Re
             yield WARNING, f"coreos.units[{number}]", message
     if any(file.path.startswith("/run/") for file in model.files):
         yield ERROR, "write_files", f"{_EMPTY_RUN} the first boot, and cloud-init writes it only then"
-
-
-def network_problems(model: Model) -> list[Finding]:
-    """What is wrong with interfaces, one by one and together."""
-    findings: list[Finding] = []
-    seen: dict[str, str] = {}
-    for number, one in enumerate(model.networks):
-        problems = [*_address_problems(one, seen), *_route_problems(one), *_layer_problems(one, model.networks)]
-        findings += [_error("network", f"networks[{number}].{key}", message) for key, message in problems]
-    return findings
-
-
-def _address_problems(one: models.Interface, seen: dict[str, str]) -> t.Iterator[tuple[str, str]]:
-    for address in one.addresses:
-        try:
-            ip = str(ipaddress.ip_interface(address).ip)
-        except ValueError:
-            yield "addresses", f"contains the invalid address {shown(address)}; use the form 192.0.2.11/24"
-            continue
-        if "/" not in address:
-            yield "addresses", f"contains {address} without a prefix length; add one, such as {address}/24"
-        if ip in seen:
-            yield "addresses", f"contains {ip}, which {seen[ip]} already uses"
-        seen[ip] = one.key
-    for key, value in (("gateway", one.gateway), *(("dns", server) for server in one.dns)):
-        if value and not models.ip_version(value):
-            yield key, f"is {shown(value)}; give an IP address"
-    if one.dhcp and one.addresses:
-        yield "dhcp", "cannot be combined with addresses; keep one of them"
-
-
-def _route_problems(one: models.Interface) -> t.Iterator[tuple[str, str]]:
-    """Yield the key and the message for each route that no format could set up."""
-    versions = {4, 6} if one.dhcp else {6 if ":" in address else 4 for address in one.addresses}
-    used = [("gateway", models.ip_version(one.gateway))]
-    for number, route in enumerate(one.routes):
-        key = f"routes[{number}]"
-        try:
-            ipaddress.ip_network(route.to)
-        except ValueError:
-            yield f"{key}.to", f"is {shown(route.to)}; give a network such as 198.51.100.0/24, or default"
-            continue
-        if route.via and models.ip_version(route.via) != route.version:
-            yield (
-                f"{key}.via",
-                f"is {shown(route.via)}; give an IPv{route.version} address, as the route is to {route.to}",
-            )
-        used.append((key, route.version))
-    for key, version in used:
-        if version and version not in versions:
-            yield key, f"is for IPv{version}, but {one.key} has no IPv{version} address; add one, or set dhcp"
-
-
-def _layer_problems(one: models.Interface, networks: t.Sequence[models.Interface]) -> t.Iterator[tuple[str, str]]:
-    if one.bond and one.bond not in {other.name for other in networks if other.bond_mode}:
-        yield "bond", f"is {one.bond!r}, but no interface of that name has a bond_mode"
-    if one.bond_mode and not any(other.bond == one.name for other in networks):
-        yield "bond_mode", f"makes {one.name} a bond without members; set bond: {one.name} on its member interfaces"
-    if one.vlan_id and not 1 <= one.vlan_id <= 4094:
-        yield "vlan_id", f"is {one.vlan_id}; allowed: 1 to 4094"
-    if one.vlan_id and one.vlan_link not in {other.name for other in networks if other.name}:
-        yield "vlan_link", f"is {one.vlan_link!r}; name the interface that the VLAN is on"
 
 
 def network_place_problems(model: Model, request: Request) -> list[Finding]:

@@ -19,9 +19,9 @@ import os
 import re
 import typing as t
 
-from . import document as cloud
 from . import lint
 from . import model as models
+from .networks import network_problems
 from .walk import shown
 
 #: Where the installer looks for what it does. An initramfs of initramfs-tools runs it for C(boot=flotilla).
@@ -119,7 +119,7 @@ def read_machine(
 
     :param address: of the machine, by the rule that all roles follow; "" when it is not known
     """
-    networks, network_problems = _read_networks(name, variables, address)
+    networks, of_networks = _read_networks(name, variables, address)
     first = next((one.mac for one in networks if one.mac), "")
     machine = Machine(
         name=name,
@@ -131,7 +131,7 @@ def read_machine(
         networks=networks,
         documents={key: text for key, text in documents.items() if text},
     )
-    return machine, [*network_problems, *_machine_problems(machine)]
+    return machine, [*of_networks, *_machine_problems(machine)]
 
 
 def _read_networks(name: str, variables: Variables, address: str) -> tuple[tuple[models.Interface, ...], Problems]:
@@ -148,7 +148,7 @@ def _read_networks(name: str, variables: Variables, address: str) -> tuple[tuple
     problems = checked.errors
     if not problems:
         model = models.build(lint.substitute(checked.data, addresses))
-        problems = cloud.network_problems(model)
+        problems = network_problems(model)
         if not problems:
             return model.networks, []
     return (), [f"cloud_config_description of {name}: {one.sentence()}" for one in problems]

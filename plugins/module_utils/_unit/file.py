@@ -17,14 +17,12 @@ import hashlib
 import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
+from .claim import Claim
 from .glob import glob_match
 from .name import expand, quote
 from .option import UnitOption
-
-if TYPE_CHECKING:
-    from .resources import Claim
 
 LINE_MAX = 2048  # bytes with the newline, as upstream
 SECTION = "X-Fleet"

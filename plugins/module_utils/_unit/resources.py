@@ -18,6 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
+from .claim import Claim
 from .name import is_part, is_quadlet, is_template
 from .option import UnitOption
 from .quadlet import (
@@ -74,27 +75,6 @@ class Resource(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
-
-
-class Claim(NamedTuple):
-    """What only one unit of a machine can have: a ``name`` of a container or pod, an ``address``, or ports.
-
-    For ports ``kind`` is the protocol, and ``value`` the machine's address, "" for all of them.
-    """
-
-    kind: str
-    value: str
-    first: int = 0
-    last: int = 0
-
-    def collides_with(self, other: Claim) -> bool:
-        same = self.value == other.value or not (self.value and other.value)
-        return self.kind == other.kind and same and self.first <= other.last and other.first <= self.last
-
-    def __str__(self) -> str:
-        if not self.first:
-            return f"{self.kind} {self.value}"
-        return f"port {self.first}{f'-{self.last}' if self.last != self.first else ''}/{self.kind}"
 
 
 class Usage(NamedTuple):
@@ -218,11 +198,6 @@ def usage_of(name: str, options: Options) -> Usage:
     return Usage(
         frozenset(map(by_podman_name, shared)), frozenset(map(by_podman_name, data)), tuple(claims), tuple(secrets)
     )
-
-
-def collision(ours: tuple[Claim, ...], theirs: tuple[Claim, ...]) -> Claim | None:
-    """The first of our claims that collides with one of theirs."""
-    return next((claim for claim in ours for other in theirs if claim.collides_with(other)), None)
 
 
 @lru_cache(4096)
