@@ -74,4 +74,4 @@ class ActionModule(ActionBase):
             said = (done["stdout"] + done["stderr"]).strip()[-2000:]
             # the arguments of a build may hold passwords
             shown = [re.sub("(?s)^(--build-arg=[^=]*=).*", r"\1...", word) for word in shlex.split(command)]
-            raise AnsibleActionFail(f"image_build: {' '.join(shown).split(' <')[0]} failed:\n{said}")
+            raise AnsibleActionFail(f"image_build: {' '.join(shown).split(' <', maxsplit=1)[0]} failed:\n{said}")

@@ -178,11 +178,11 @@ def test_a_replica_that_waits_for_its_machine_fails_the_play_and_rolls_nothing_b
     reason = "sticks to machine 1, which is away"
     fleet.cluster.behave["db@1.service"] = Behaviour(reason=reason)
     fleet.server.run(lambda: fleet.cluster.store.place("db@1.service", "", reason))
-    code, output = fleet.deploy({"name": "db"}, {"name": "web"})
+    code, output = fleet.deploy({"name": "db"}, {"name": "web"}, service_timeout=30)
     assert code == 2
-    assert "db@1.service has no machine to run on" in output
+    assert "db@1.service has no machine to run on" in output.partition("Require that units")[2], output
     assert fleet.units()["web@1.service"] == "launched"
-    assert fleet.deploy({"name": "db"}, {"name": "web"}, service_allow_downtime=True)[0] == 0
+    assert fleet.deploy({"name": "db"}, {"name": "web"}, service_timeout=30, service_allow_downtime=True)[0] == 0
 
 
 def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(fleet: Fleet) -> None:

@@ -36,7 +36,7 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import host
 
 pytest.importorskip("cryptography.x509")
 
-NAMES = ["core-01", "core-02", "core-03"]
+NAMES = ("core-01", "core-02", "core-03")
 # The first host is a member of etcd and no machine.
 GROUPS = {"all": NAMES, "etcd": NAMES, "machines": NAMES[1:]}
 AUTHORITIES = ["etcd-peer-ca", "etcd-client-ca"]
