@@ -52,7 +52,11 @@ class FakeSystemd:
     # what the module calls
 
     def run(
-        self, argv: t.Sequence[str], timeout: float = 30, environment: t.Mapping[str, str] | None = None
+        self,
+        argv: t.Sequence[str],
+        timeout: float = 30,
+        environment: t.Mapping[str, str] | None = None,
+        stdin: str = "",
     ) -> command.CommandResult:
         """Stands in for `command.run`."""
         if argv[0] == "journalctl":
