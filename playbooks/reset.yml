@@ -85,6 +85,10 @@
       changed_when: __reset_units.stdout is search('^stopping ')
       when: not ansible_check_mode
 
+    # Replicas save their volumes when they stop, which may have failed.
+    - name: List volumes that have no backup now
+      ansible.builtin.import_tasks: tasks/unsaved_volumes.yml
+
     - name: Remove CoreOS compatibility
       ansible.builtin.include_role:
         name: flotilla.cluster.fleet

@@ -53,6 +53,15 @@
         - inventory_hostname in __status_fleet
         - __status_host.docker.rules_check is not none
 
+    - name: Check that the cluster's firewall is loaded
+      ansible.builtin.command:
+        argv: [/usr/sbin/nft, list, table, inet, flotilla]
+      register: __status_firewall
+      changed_when: false
+      failed_when: false # what is wrong is part of the report
+      check_mode: false
+      when: __flotilla_look.host.paths.firewall_rules.kind != 'absent'
+
     - name: Query systemd for restart counts
       ansible.builtin.command:
         argv:
@@ -113,7 +122,7 @@
     - name: Build the report
       flotilla.cluster.decision:
         about: status
-        gather: [__flotilla_look, __status_docker, __status_member, __status_rules, __status_restarts]
+        gather: [__flotilla_look, __status_docker, __status_member, __status_rules, __status_firewall, __status_restarts]
         given:
           etcd: "{{ __status_etcd }}"
           machines: "{{ __status_machines }}"

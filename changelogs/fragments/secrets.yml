@@ -13,3 +13,8 @@ minor_changes:
   - The playbook ``recover_secrets.yml`` rebuilds a lost ``.pki`` from the machines, and keeps units and data.
   - The playbook ``rotate_secrets.yml`` replaces the secrets that machines share, without restarting a unit.
   - "``etcd_restore.yml`` sets the present passwords of etcd's users, which a snapshot may know by earlier ones."
+  - "``status.yml`` fails for a host whose firewall is not loaded, and ``reset.yml`` names volumes whose final backup has failed."
+breaking_changes:
+  - >-
+    Role service fails, without a rollback, if a replica still waits for a lost or drained machine at the end. Set
+    ``service_allow_downtime`` to get a warning as before.

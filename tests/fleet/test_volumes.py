@@ -417,6 +417,18 @@ def test_only_a_final_backup_that_succeeds_lets_the_replica_go(saved: Machine) -
     assert "secret" not in str(saved.record)
 
 
+def test_volumes_whose_final_backup_has_failed_count_as_not_saved(saved: Machine) -> None:
+    places = replica.saved_places()
+    assert places
+    saved.broken, saved.error = "backup", ProgramError("restic", 1, "the repository is already locked")
+    with pytest.raises(CtlError):
+        saved.call("leave")
+    assert replica.saved_places() == set()
+    saved.broken = ""
+    saved.call("leave")
+    assert replica.saved_places() == places
+
+
 def test_a_final_backup_that_is_killed_has_failed(saved: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(replica.Replica, "save", lambda *_: sys.exit(9))
     with pytest.raises(SystemExit):

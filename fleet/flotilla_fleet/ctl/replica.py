@@ -63,6 +63,8 @@ class Record:
     """Time of the last one that was."""
     lineage: str = ""
     """That of the backups of the data here: see :class:`~.restic.Backup`."""
+    final_backup_due: bool = False
+    """Whether the replica was stopped here, and no backup has succeeded since."""
 
 
 def needed(backups: Sequence[Backup], record: Record, machine: str, empty: bool) -> Backup | None:
@@ -190,10 +192,11 @@ def read_record(path: Path) -> Record:
 
 
 def saved_places() -> set[str]:
-    """Folders of this machine of which there is a backup."""
+    """Folders of this machine of which there is a backup, and whose final backup has not failed."""
     # a unit that has lost its backup has data since, one that has left has none
     paths = [path for path in RECORDS.glob("*.json") if settings_of(path.stem) or not is_here(path.stem)]
-    return {place for record in map(read_record, paths) if record.saved or record.restored for place in record.places}
+    records = [record for record in map(read_record, paths) if not record.final_backup_due]
+    return {place for record in records if record.saved or record.restored for place in record.places}
 
 
 def is_here(unit: str) -> bool:

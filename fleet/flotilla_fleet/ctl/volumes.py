@@ -203,7 +203,7 @@ def _back_up(replica: Replica, at_rest: bool) -> list[Backup]:
     backups = replica.save(replica.folders if at_rest else replica.copied, known)
     if not backups or backups[-1].id in {backup.id for backup in known}:
         raise CtlError(f"restic has reported success, but {replica.repository.address} does not show the new backup")
-    replica.keep(saved=datetime.now(UTC).isoformat(), places=replica.places)
+    replica.keep(saved=datetime.now(UTC).isoformat(), places=replica.places, final_backup_due=False)
     replica.state(repository=replica.repository.address, time=backups[-1].time.isoformat(), saved_by=local_machine_id())
     tell("saved")
     return backups
@@ -259,10 +259,13 @@ def _leave(replica: Replica, volumes: Sequence[str]) -> None:
     jobs = restic.run(["systemctl", "list-jobs", "--plain", "--no-legend"]).splitlines()
     if not replica.settings["restore"] or [replica.unit, "stop"] not in [job.split()[1:3] for job in jobs]:
         return
+    # On this machine, too: after reset.yml there is no cluster that could tell.
+    replica.keep(final_backup_due=True)
     _check_place(replica)
     state, here = replica.state(), local_machine_id()
     if state.unsaved_on != here and (replica.record.restore or replica.is_empty() or replica.lacks(remembered(state))):
         tell("has not run with the volumes of this machine: there is nothing to save")
+        replica.keep(final_backup_due=False)
         return
     replica.state(unsaved_on=here, error="it has not finished")
     try:

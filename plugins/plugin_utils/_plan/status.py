@@ -150,6 +150,7 @@ def _host(name: str, variables: Record, there: bool, machines: Record) -> dict[s
         "in_fleet": bool(machine),
         "draining": bool(machine.get("draining")),
         "docker": docker_of(variables.get("__status_docker"), variables.get("__status_rules")) if there else {},
+        "firewall_missing": bool((variables.get("__status_firewall") or {}).get("rc")),
         "user_id": int(seen.get("user_id") or 0),
         "looping": looping_of(variables.get("__status_restarts")) if there else [],
     }
@@ -165,6 +166,11 @@ def _host_problems(host: Record, fleet_answers: bool) -> t.Iterator[str]:
     for name in SERVICES:
         if name in host["looping"]:
             yield f"{host['name']}: {name} keeps restarting: look at journalctl -u {name}"
+    if host["firewall_missing"]:
+        yield (
+            f"{host['name']}: the firewall is not loaded, so etcd and private services are open to the network: run"
+            " site.yml, or 'systemctl restart flotilla-firewall' there"
+        )
     if host["docker"].get("problem"):
         yield f"{host['name']}: docker: {host['docker']['problem']}"
     if fleet_answers and host["docker"] and not host["in_fleet"]:

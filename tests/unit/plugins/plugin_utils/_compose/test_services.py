@@ -120,7 +120,11 @@ def test_keys_that_are_options_of_docker_run(service: Service, arguments: list[s
         ),
         (
             {"environment": {"A": "100%", "B": None, "C": "1%\n2"}},
-            {"secret_environment": {"A": "100%"}, "environment": {"C": "1%%\n2"}},
+            {
+                "secret_environment": {"A": "100%", "FLOTILLA_ARGUMENT_1": '"1%\\n2"'},
+                "environment": {"C": "@FLOTILLA_ARGUMENT_1@"},
+                "arguments": ["--secret-arguments"],
+            },
         ),
     ],
 )

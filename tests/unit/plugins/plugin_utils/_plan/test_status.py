@@ -143,6 +143,10 @@ def flushed_rules(seen):
     seen["hostvars"]["core-02"]["__status_rules"] = {"rc": 1, "stdout": "its rules are gone"}
 
 
+def stopped_firewall(seen):
+    seen["hostvars"]["core-02"]["__status_firewall"] = {"rc": 1}
+
+
 def no_root(seen):
     """Docker cannot be judged then."""
     seen["hostvars"]["core-01"]["__flotilla_look"]["host"]["user_id"] = 1000
@@ -171,6 +175,13 @@ def stopped_unit(seen):
             ["core-02: fleet.service keeps restarting: look at journalctl -u fleet.service"],
         ),
         (flushed_rules, ["core-02: docker: its rules are gone: run site.yml"]),
+        (
+            stopped_firewall,
+            [
+                "core-02: the firewall is not loaded, so etcd and private services are open to the network: run"
+                " site.yml, or 'systemctl restart flotilla-firewall' there"
+            ],
+        ),
         (no_root, ["core-01 was inspected as user 1000, not as root: set ansible_become: true"]),
         (stopped_unit, ["unit web.service is inactive on core-01"]),
         (job_that_never_ran, ["unit job.service is inactive on core-01: db.service, which it needs, did not start"]),
