@@ -213,4 +213,5 @@ async def test_our_fleetctl_gives_scripts_the_same(old: Old, monkeypatch: pytest
         theirs, ours = await old(*line.split()), (await fleet.ctl(*line.split()))[:2]
         if theirs != ours:
             differ[line] = (theirs, ours)
-    assert not differ
+    # a name that is neither a unit nor a file is misspelt, and what was meant runs on
+    assert differ == dict.fromkeys(["stop nope", "unload nope"], ((0, ""), (1, "")))

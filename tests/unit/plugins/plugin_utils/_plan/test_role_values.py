@@ -12,9 +12,14 @@ import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import config
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import fleet, pki
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 
-OPEN_KEY = "-----BEGIN PRIVATE KEY-----"
-LOCKED_KEY = "-----BEGIN ENCRYPTED PRIVATE KEY-----"
+KEY = ec.generate_private_key(ec.SECP256R1())
+OPEN_KEY, LOCKED_KEY = (
+    KEY.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption).decode()
+    for encryption in (serialization.NoEncryption(), serialization.BestAvailableEncryption(b"x"))
+)
 
 
 def of_pki(keys: t.Sequence[str] = (), **variables: t.Any) -> list[str]:
