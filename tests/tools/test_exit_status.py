@@ -102,6 +102,13 @@ def test_an_ignored_failure_is_judged_later_or_has_its_reason_beside_it() -> Non
     assert [step for step in ignoring if not is_judged(step) and not has_reason(step)] == []
 
 
+def test_a_task_that_runs_once_and_ignores_a_lost_host_ignores_errors_too() -> None:
+    """Otherwise Ansible says "ignoring", ends the play there, and shows no failed host."""
+    once = [step for step in steps() if step.own.get("run_once") and step.own.get("ignore_unreachable")]
+    assert once
+    assert [step for step in once if not step.own.get("ignore_errors")] == []
+
+
 def test_a_rescue_ends_with_a_failure() -> None:
     rescues = [step for step in steps() if "rescue" in step.own]
     assert rescues

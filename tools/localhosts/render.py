@@ -97,7 +97,7 @@ def inventory(cluster: Cluster, directory: Path, control_directory: Path) -> str
         "flotilla_local_cluster": cluster.name,
     }
     lines = ["# Written by tools/hosts.py; changes are lost.", "all:", "  vars:"]
-    lines += [f"    {name}: {json.dumps(value)}" for name, value in variables.items()]
+    lines += [f"    {name}: {json.dumps(value)}" for name, value in variables.items() if name not in cluster.variables]
     # Quoted, as YAML takes a name such as "on" for a truth value.
     lines += [f"    {json.dumps(name)}: {json.dumps(value)}" for name, value in cluster.variables.items()]
     lines += ["  hosts:"]

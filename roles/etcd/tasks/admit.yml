@@ -9,5 +9,5 @@
   # A member without rules lets it in as it is. If a member blocks it, the wait for the new member fails.
   failed_when: false
   ignore_unreachable: true
-  any_errors_fatal: false
+  ignore_errors: true # noqa: ignore-errors with run_once Ansible would end the play for an unreachable host all the same
   run_once: true

@@ -7,7 +7,7 @@
   run_once: true
   # a host that is gone has nothing to stop; the next task warns of it
   ignore_unreachable: true
-  any_errors_fatal: false
+  ignore_errors: true # noqa: ignore-errors with run_once Ansible would end the play for an unreachable host all the same
 
 - name: stop_removed | Warn that the removed host keeps its data and keys
   ansible.builtin.debug:
