@@ -133,7 +133,8 @@ def test_a_play_finds_the_certificates_of_machines_in_order(lab: Lab) -> None:
 def test_a_machine_that_has_left_the_inventory_is_not_renewed(lab: Lab) -> None:
     left = lab.inventory.with_name("left.yml")
     left.write_text(re.sub(rf" +{HOSTS[3]}:.*\n( +ansible_host: .*\n)?", "", lab.inventory.read_text()))
-    lab.play("site.yml", inventory=left)
+    # The firewall would shut it out already, and hide whether its certificates do.
+    lab.play("site.yml", inventory=left, firewall_allowed=[lab.addresses[3]])
     lab.on(HOSTS[3], 'sed -i \'s/"days": .*/"days": 9999,/\' /etc/flotilla/renewal.json')
     said = lab.on(HOSTS[3], "systemctl start flotilla-certificates.service; journalctl -n 5 -u flotilla-certificates")
     assert "its machine has left the cluster" in words(said)
@@ -145,7 +146,7 @@ def test_a_machine_that_is_revoked_while_it_runs_is_shut_out(lab: Lab) -> None:
     submit = "printf '[Service]\\nExecStart=/bin/true\\n' >{0}.service; fleetctl submit {0}.service 2>&1 || true"
     lab.on(stolen, submit.format("before"))
     before, begun = [lab.on(host, runs) for host in HOSTS[:3]], time.monotonic()
-    lab.play("revoke.yml", inventory=lab.inventory.with_name("left.yml"))
+    lab.play("revoke.yml", inventory=lab.inventory.with_name("left.yml"), firewall_allowed=[lab.addresses[3]])
     print(f"revoke.yml took {time.monotonic() - begun:.0f} s")
     # etcd has to refuse the machine, and not the machine an etcd that it does not know
     authority = "/etc/flotilla/pki/etcd-client-ca.crt"
