@@ -11,4 +11,5 @@ from types import ModuleType
 # aiohttp 3.8 would load tables of all encodings to guess those of answers; etcd's are UTF-8, and fleetd is to be small.
 sys.modules.setdefault("cchardet", ModuleType("cchardet"))
 
-__version__ = "1.1.0"
+# The version of the collection (galaxy.yml), which is not on the machines; "make release" sets both.
+__version__ = "2.0.0"
