@@ -27,8 +27,9 @@ ssh: ## open a shell on a local host (HOST=core-01), or run one command there (C
 
 ##@ Tests
 .PHONY: test lint pytest test-page units sanity integration molecule releases base apt-lists chromium
+STAGES := lint pytest test-page units sanity integration molecule releases test-faults-quick
 test: venv ## all of the stages below, up to the first that fails (KEEP_GOING=1: to the last)
-	@tools/stages.sh lint pytest test-page units sanity integration molecule releases test-faults-quick
+	@tools/stages.sh $(STAGES)
 
 LINTERS := lint-python lint-types lint-yaml lint-ansible lint-docs
 .PHONY: $(LINTERS)
@@ -172,8 +173,19 @@ test-in-use: venv base ## a host with docker, containers, a proxy and a firewall
 	$(BIN)/molecule test --scenario-name in_use
 
 .PHONY: test-etcd
-test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on local hosts: about twenty minutes
+test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on local hosts; test-etcd-NAME runs one file
 	$(BIN)/pytest tests/daytwo
+
+test-etcd-%: venv base
+	$(BIN)/pytest tests/daytwo/test_$*.py
+
+# Every target test-* that is not a stage of make test. Each file of test-etcd has hosts of its own, and so a result of its own.
+SLOW_SUITES = $(filter-out $(STAGES) test-all test-etcd,$(shell sed -n 's/^\(test-[a-z-]*\):.*\#\#.*/\1/p' Makefile)) \
+	$(patsubst tests/daytwo/test_%.py,test-etcd-%,$(wildcard tests/daytwo/test_*.py)) soak chaos
+
+.PHONY: test-all
+test-all: venv ## every slow suite that has not passed on this code, for hours (SUITES='test-git ...', AGAIN=1); see tests/results.csv
+	@$(BIN)/python tools/run_suites.py $(SLOW_SUITES) $(if $(AGAIN),--again) --only $(SUITES)
 
 ##@ Measurements
 .PHONY: bench-up bench-again bench-failover bench-fleet bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets
