@@ -1,0 +1,344 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Local hosts for tests: making and removing them, running playbooks and commands on them, cutting their power.
+
+For example::
+
+    with Lab(tmp_path, "mine", "my-", 1, packages="installed") as lab:
+        lab.play("site.yml")
+        assert lab.addresses[0] in lab.fleetctl("list-machines")
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any, Self
+
+from localhosts import cluster as clusters
+from localhosts import guest
+from localhosts.system import Progress
+
+from support.commands import ROOT
+
+OUTPUT = ROOT / "tests/output"
+PROGRAMS = Path(sys.executable).parent
+"""The folder of ansible-playbook and the other programs of .venv."""
+PLAY_SECONDS = 900
+BOOT_SECONDS = 60.0
+# A forked child of a killed controller may hold a module for a moment.
+SETTLES = 3
+
+
+class CommandFailed(subprocess.CalledProcessError):
+    """A command on a host ended with a status other than 0. The message includes its output."""
+
+    def __str__(self) -> str:
+        return f"{self.cmd} failed with status {self.returncode}: {self.stdout[-2000:]}{self.stderr[-2000:]}"
+
+
+class _Quiet(Progress):
+    def say(self, text: str) -> None:
+        pass
+
+
+class Lab:
+    """A cluster of local hosts (systemd-nspawn). ``with`` makes the hosts, and removes them whatever happens.
+
+    :arg folder: for the inventory and the cluster's secrets (``pki``)
+    :arg cluster: its name on this machine; two runs at the same time need two names
+    :arg prefix: the hosts are called this and a number, from 01 to ``count``
+    :arg packages: "installed" if new hosts have the roles' Debian packages already; see tools/hosts.py up --help
+    :arg suite: the hosts' release of Debian; by default HOSTS_SUITE, or that of this machine
+    :arg variables: for all hosts, in the inventory
+    :ivar extra_vars: given to every playbook with ``-e``
+    :ivar environment: added to the environment of ansible-playbook
+    :ivar as_user: the beginning of a command that runs ansible-playbook as another user
+    """
+
+    def __init__(
+        self,
+        folder: Path,
+        cluster: str,
+        prefix: str,
+        count: int = 3,
+        *,
+        packages: str = "cached",
+        suite: str | None = None,
+        variables: Mapping[str, Any] | None = None,
+    ) -> None:
+        self.folder = folder
+        self.cluster = cluster
+        self.prefix = prefix
+        self.packages = packages
+        self.suite = suite
+        self.variables = {"pki_directory": str(folder / "pki"), **(variables or {})}
+        self.hosts = [f"{prefix}{number:02}" for number in range(1, count + 1)]
+        self.addresses: list[str] = []
+        self.inventory = folder / "hosts.yml"
+        self.extra_vars: dict[str, Any] = {}
+        self.environment: dict[str, str] = {}
+        self.as_user: Sequence[str] = ()
+        self._machine_ids: dict[str, str] = {}
+
+    @classmethod
+    def of_scenario(cls, cluster: str) -> Self:
+        """The hosts that the running Molecule scenario has made. Use it without ``with``: Molecule removes them."""
+        known = clusters.load(cluster)
+        lab = cls(Path(os.environ["MOLECULE_EPHEMERAL_DIRECTORY"]), cluster, known.prefix, len(known.hosts))
+        lab.inventory = Path(os.environ["MOLECULE_SCENARIO_DIRECTORY"], "inventory")
+        lab.environment["ANSIBLE_CONFIG"] = str(ROOT / "ansible.cfg")
+        lab._read_hosts()
+        return lab
+
+    def __enter__(self) -> Self:
+        assert os.geteuid() == 0, "local hosts are made by root: run this as root"
+        self.down()  # what a run that was killed has left
+        try:
+            self.up()
+        except BaseException:
+            self.down()
+            raise
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        self.down()
+
+    # -- hosts
+
+    def up(self, files: Path | None = None) -> None:
+        """Make those of ``hosts`` that do not exist yet; ``files``/HOST is copied to a new host before it boots."""
+        order = clusters.Order(
+            cluster=self.cluster,
+            hosts=len(self.hosts),
+            prefix=self.prefix,
+            packages=self.packages,
+            suite=self.suite,
+            inventory=self.folder / "hosts.yml",
+            variables=self.variables,
+            files=files,
+        )
+        clusters.up(order, _Quiet())
+        self._read_hosts()
+
+    def _read_hosts(self) -> None:
+        known = clusters.load(self.cluster)
+        self.hosts = [host.name for host in known.hosts]
+        self.addresses = [str(known.address(host)) for host in known.hosts]
+        self._machine_ids = {host.name: host.machine_id for host in known.hosts}
+
+    def down(self) -> None:
+        """Remove the hosts with their disks and their network."""
+        clusters.down(self.cluster, True, _Quiet())
+
+    def kill(self, host: str) -> None:
+        """End a host as a power failure does."""
+        clusters.kill_host(self.cluster, host, _Quiet())
+
+    def stop(self, host: str) -> None:
+        """Shut a host down."""
+        clusters.stop_host(self.cluster, host, _Quiet())
+
+    def start(self, *hosts: str) -> None:
+        """Switch on those of these hosts (by default, of all) that are off, and return when they answer ssh."""
+        clusters.start_hosts(self.cluster, hosts or self.hosts, BOOT_SECONDS, _Quiet())
+
+    def is_on(self, host: str) -> bool:
+        return guest.is_running(guest.Place(self.cluster, host))
+
+    def address(self, host: str) -> str:
+        return self.addresses[self.hosts.index(host)]
+
+    def machine_id(self, host: str) -> str:
+        return self._machine_ids[host]
+
+    def others(self, *hosts: str) -> list[str]:
+        """All hosts but these."""
+        return [host for host in self.hosts if host not in hosts]
+
+    @property
+    def gateway(self) -> str:
+        """The address at which the hosts reach this machine."""
+        return str(clusters.load(self.cluster).gateway)
+
+    # -- commands
+
+    @property
+    def ssh_config(self) -> Path:
+        return clusters.directory(self.cluster) / "ssh_config"
+
+    def ssh(self, host: str, *options: str) -> list[str]:
+        """The beginning of an ssh command to a host."""
+        return ["ssh", "-F", str(self.ssh_config), "-o", "ConnectTimeout=20", *options, host]
+
+    def on(self, host: str, script: str, *, stdin: str = "", timeout: float = 600, check: bool = True) -> str:
+        """Run a shell script on a host as root and return its standard output.
+
+        Raises CommandFailed when it fails or the host is off, unless ``check`` is false.
+        """
+        if not self.is_on(host):
+            # ssh would take seconds to find that out
+            done = subprocess.CompletedProcess(script, 255, "", f"{host} is off")
+        else:
+            command = [*self.ssh(host), script]
+            done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
+        if check and done.returncode:
+            raise CommandFailed(done.returncode, f"on {host}, {script!r}", done.stdout, done.stderr)
+        return done.stdout
+
+    def on_all(self, script: str, *, stdin: str = "", timeout: float = 600) -> dict[str, str]:
+        """Run a script on all hosts at the same time; returns the output by host."""
+        with ThreadPoolExecutor(max_workers=16) as pool:
+            said = pool.map(lambda host: self.on(host, script, stdin=stdin, timeout=timeout), self.hosts)
+            return dict(zip(self.hosts, said, strict=True))
+
+    def get(self, port: int, path: str = "/", seconds: float = 5) -> str:
+        """A page from the first host that serves it. Raises OSError when none does."""
+        problem = OSError()
+        for address in self.addresses:
+            try:
+                return get(address, port, path, seconds)
+            except OSError as error:
+                problem = error
+        raise problem
+
+    # -- playbooks
+
+    def of_members(self, *hosts: str, group: str = "etcd") -> Path:
+        """Write an inventory in which only these hosts are members of the group."""
+        made = self.folder / f"{'-'.join((group, *hosts))}.yml"
+        only = f"    {group}:\n      hosts:\n" + "".join(f"        {host}: {{}}\n" for host in hosts) + "    others:\n"
+        made.write_text(self.inventory.read_text().replace(f"    {group}:\n", only, 1))
+        return made
+
+    def play_command(
+        self,
+        name: str | Path,
+        *,
+        inventory: Path | None = None,
+        more: Sequence[str] = (),
+        tree: Path = ROOT,
+        **variables: Any,
+    ) -> list[str]:
+        """The command that runs a playbook.
+
+        :arg name: a file in the collection's folder playbooks, or an absolute path
+        :arg more: further arguments of ansible-playbook
+        :arg tree: another copy of the collection
+        :arg variables: given with ``-e``
+        """
+        program = [*self.as_user, str(PROGRAMS / "ansible-playbook"), "-i", str(inventory or self.inventory)]
+        return [*program, *more, str(tree / "playbooks" / name), "-e", json.dumps({**self.extra_vars, **variables})]
+
+    def run(
+        self, name: str | Path, *, environment: Mapping[str, str] | None = None, **options: Any
+    ) -> subprocess.CompletedProcess[str]:
+        """Run a playbook, whether it fails or not. ``options`` are those of ``play_command``."""
+        path = f"{os.environ.get('PATH', os.defpath)}{os.pathsep}{PROGRAMS}"
+        return subprocess.run(
+            self.play_command(name, **options),
+            cwd=options.get("tree", ROOT),
+            env={**os.environ, "PATH": path, **self.environment, **(environment or {})},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=PLAY_SECONDS,
+            check=False,
+        )
+
+    def play(self, name: str | Path, *, fails: bool = False, **options: Any) -> str:
+        """Run a playbook that must succeed (or, with ``fails``, must fail), and return its output."""
+        done = self.run(name, **options)
+        said = done.stdout + done.stderr
+        assert (done.returncode != 0) == fails, said[-6000:]
+        return said
+
+    def killed(self, at: int | str, name: str | Path, **options: Any) -> None:
+        """Run a playbook, and kill ansible-playbook at a task, which is given by its number or name."""
+        callback = {
+            "KILLED_AT": str(at),
+            "ANSIBLE_CALLBACK_PLUGINS": str(ROOT / "tests/support/callback"),
+            "ANSIBLE_CALLBACKS_ENABLED": "killed_at",
+        }
+        done = self.run(name, environment=callback, **options)
+        time.sleep(SETTLES)
+        assert done.returncode == -9, (done.stdout + done.stderr)[-6000:]
+
+    # -- etcd and fleet
+
+    def files(self) -> tuple[str, str, str]:
+        """Copy the first host's CA certificate, client certificate and key for etcd; returns their paths here."""
+        authority, certificate, key = (self.folder / f"etcd-client{end}" for end in ("-ca.crt", ".crt", ".key"))
+        for path in (authority, certificate, key):
+            path.write_text(self.on(self.hosts[0], f"cat /etc/flotilla/pki/{path.name}"))
+        return str(authority), str(certificate), str(key)
+
+    def root_password(self) -> str:
+        """The password of etcd's user root; "" if no play has made users."""
+        path = self.folder / "pki/etcd-users/root"
+        return path.read_text().strip() if path.exists() else ""
+
+    def etcdctl_command(self, endpoint: str = "") -> str:
+        """The beginning of a script for a host that runs etcdctl as etcd's root, on all members or on ``endpoint``."""
+        password = self.root_password()
+        user = f" --user root:{password}" if password else ""
+        # etcdctl refuses --endpoints while the variable is set
+        member = f" ETCDCTL_ENDPOINTS={endpoint}" if endpoint else ""
+        return f". /etc/profile.d/flotilla-etcdctl.sh;{member} etcdctl{user} "
+
+    def etcdctl(self, arguments: str, host: str = "") -> str:
+        """The output of etcdctl on a host, by default the first."""
+        return self.on(host or self.hosts[0], self.etcdctl_command() + arguments)
+
+    def versions(self) -> list[str]:
+        """The versions of etcd that the members run, sorted."""
+        status = json.loads(self.etcdctl("endpoint status --cluster -w json"))
+        return sorted(item["Status"]["version"] for item in status)
+
+    def fleetctl(self, arguments: str, host: str = "", *, check: bool = True) -> str:
+        """The output of fleetctl on a host, by default the first that is on."""
+        asked = host or next(filter(self.is_on, self.hosts))
+        return self.on(asked, f"fleetctl {arguments}", check=check)
+
+    def active(self, unit: str, asked: str = "") -> list[str]:
+        """The hosts on which a unit is active, according to fleet on the host ``asked``."""
+        states = json.loads(self.fleetctl("list-units --format=json --fields=unit,machine,active", asked))
+        ids = [state["machine"] for state in states if (state["unit"], state["active"]) == (unit, "active")]
+        return [host for host in self.hosts if self.machine_id(host) in ids]
+
+
+def get(address: str, port: int, path: str = "/", seconds: float = 5) -> str:
+    """A page by HTTP. Raises OSError when it cannot be had within ``seconds``."""
+    try:
+        with urllib.request.urlopen(f"http://{address}:{port}{path}", timeout=seconds) as answer:
+            return str(answer.read().decode())
+    except urllib.error.HTTPError as refusal:
+        refusal.close()
+        raise
+
+
+def changes(said: str) -> int:
+    """The number of changed tasks of all hosts in the output of a playbook."""
+    counts = re.findall(r"changed=(\d+)", said.rpartition("PLAY RECAP")[2])
+    assert counts, f"the playbook ran on no host: {said[-2000:]}"
+    return sum(map(int, counts))
+
+
+def unchanged(said: str) -> bool:
+    """Whether the output of a playbook shows that it changed none of its hosts."""
+    return changes(said) == 0
+
+
+def words(said: str) -> str:
+    """The output of a playbook without its line breaks."""
+    return " ".join(said.split())
