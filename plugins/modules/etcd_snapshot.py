@@ -47,6 +47,8 @@ options:
     description:
       - How many snapshots stay in the folder of O(path). The oldest are removed once O(path) is saved or verified.
       - O(path) counts as the newest, and stays even with V(0). Without this option nothing is removed.
+      - Snapshots with a higher revision than O(path) are from before the cluster was rebuilt or restored. They are
+        neither removed nor counted, and a warning names them.
     type: int
   keep_patterns:
     description: Shell patterns for the names of the files that O(keep) counts and removes.
@@ -148,6 +150,7 @@ from ansible.module_utils.basic import AnsibleModule
 from ..module_utils._etcd.client import ETCD_ARGUMENTS, ETCD_REQUIRED_TOGETHER
 from ..module_utils._etcd.cluster import EtcdClusterClient, member_opener
 from ..module_utils._etcd.snapshot import Snapshot, choose, is_restored, parse_restore, prune, restore, save, verify
+from ..module_utils._etcd.snapshot_revision import read_revision
 from ..module_utils._http import answer
 from ..module_utils._http_errors import OptionError
 
@@ -168,11 +171,18 @@ def saved(params: dict[str, t.Any], check: bool) -> dict[str, t.Any]:
     return {**_shown(snapshot, True), **more}
 
 
-def _pruned(result: dict[str, t.Any], params: dict[str, t.Any], check: bool) -> dict[str, t.Any]:
+def _pruned(module: AnsibleModule, result: dict[str, t.Any]) -> dict[str, t.Any]:
+    params = module.params
     if params["keep"] is None:
         return result
-    removed = prune(params["path"], params["keep"], params["keep_patterns"], check)
-    return {**result, "changed": result["changed"] or bool(removed), "removed": removed}
+    revision = read_revision(params["path"]) if result["size"] else result["revision"]
+    pruned = prune(params["path"], revision, params["keep"], params["keep_patterns"], module.check_mode)
+    if pruned.ahead:
+        module.warn(
+            f"Kept {', '.join(pruned.ahead)}: ahead of the new snapshot (revision {revision or 'unknown'}), so from"
+            " before etcd was rebuilt or restored. Restore one with etcd_restore.yml if data are missing, or delete it"
+        )
+    return {**result, "changed": result["changed"] or bool(pruned.removed), "removed": pruned.removed}
 
 
 def run(module: AnsibleModule) -> dict[str, t.Any]:
@@ -182,10 +192,10 @@ def run(module: AnsibleModule) -> dict[str, t.Any]:
     if (params["keep"] or 0) < 0:
         raise OptionError(f"keep is {params['keep']}; give the number of snapshots that stay")
     if params["state"] == "saved":
-        return _pruned(saved(params, module.check_mode), params, module.check_mode)
+        return _pruned(module, saved(params, module.check_mode))
     snapshot = verify(params["path"])
     if params["state"] == "verified":
-        return _pruned(_shown(snapshot, False), params, module.check_mode)
+        return _pruned(module, _shown(snapshot, False))
     wanted = parse_restore(params)
     if is_restored(wanted, snapshot):
         return _shown(snapshot, False)

@@ -22,6 +22,7 @@ from pathlib import Path
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import versions
+from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.snapshot_revision import read_revision
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
 from support.etcd import binary, free_port
 from support.etcd_builds import VERSIONS, build
@@ -156,6 +157,13 @@ def test_a_snapshot_is_saved_verified_and_restored(
     leader = run_module("etcd_member", name="m1", state="follower", _ansible_check_mode=True, **here)["leader"]
     assert saved["member"] != next(member.url for member in cluster.members if member.name == leader)
     assert run_module("etcd_snapshot", path=str(path), state="verified")["sha256"] == saved["sha256"]
+    assert read_revision(str(path)) == saved["revision"]
+    # after a deletion and a compaction, no key has the store's revision
+    run_module("etcd_kv", keys={"/gone/key": "x"}, **here)
+    run_module("etcd_kv", keys={}, prune=["/gone/"], **here)
+    assert run_module("etcd_maintenance", keep_revisions=0, **here)["changed"] is True
+    later = run_module("etcd_snapshot", path=str(tmp_path / "later.snapshot"), **here)
+    assert read_revision(later["path"]) == later["revision"] > saved["revision"]
 
     tool = str(program(minor, "etcdctl" if minor == "3.4" else "etcdutl"))
     data = tmp_path / "data"

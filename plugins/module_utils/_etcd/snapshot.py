@@ -22,6 +22,7 @@ from dataclasses import dataclass
 from .._host import files
 from .._http_errors import ClusterError, OptionError, printable
 from .cluster import EtcdClusterClient, OpenMember, Status, look
+from .snapshot_revision import read_revision
 
 # bbolt writes whole pages; what is left over is the sum
 _PAGE = 512
@@ -128,10 +129,35 @@ def save(source: EtcdClusterClient, path: str) -> Snapshot:
     return Snapshot(path, snapshot.size, snapshot.sha256)
 
 
-def prune(path: str, keep: int, patterns: t.Sequence[str], check: bool) -> list[str]:
-    """Removes the oldest files beside a snapshot, and returns their paths. It stays itself, whatever clocks have said.
+@dataclass(frozen=True)
+class Pruned:
+    """Paths of old snapshots: those removed, and those kept because they may hold what the new one lacks."""
 
-    :param keep: how many stay, the snapshot included
+    removed: list[str]
+    ahead: list[str]
+
+
+def _is_ahead(path: str, revision: int | None) -> bool:
+    """Whether a file is a good snapshot that is not known to be at or before a revision."""
+    own = read_revision(path)
+    if own is not None and revision is not None and own <= revision:
+        return False
+    try:
+        verify(path)
+    except ClusterError:
+        return False
+    return True
+
+
+def prune(path: str, revision: int | None, keep: int, patterns: t.Sequence[str], check: bool) -> Pruned:
+    """Removes the oldest files beside a snapshot, which itself stays whatever clocks have said.
+
+    A cluster's revision only grows. So a snapshot with a higher one is from before the cluster was rebuilt or restored,
+    and may be the only copy of its data: it is neither removed nor counted.
+
+    :param revision: that of the snapshot at ``path``, None if it is not known
+    :param keep: how many stay, that snapshot included
+    :raises ClusterError: when a file cannot be read or removed
     """
     folder, own = os.path.split(path)
     matches = {match for pattern in patterns for match in glob.glob(os.path.join(glob.escape(folder), pattern))}
@@ -139,7 +165,8 @@ def prune(path: str, keep: int, patterns: t.Sequence[str], check: bool) -> list[
         one for one in matches if os.path.basename(one) != own and os.path.isfile(one) and not os.path.islink(one)
     ]
     try:
-        surplus = sorted(others, key=os.path.getmtime, reverse=True)[max(keep - 1, 0) :]
+        ahead = sorted(one for one in others if _is_ahead(one, revision))
+        surplus = sorted(set(others).difference(ahead), key=os.path.getmtime, reverse=True)[max(keep - 1, 0) :]
         if not check:
             for old in surplus:
                 os.unlink(old)
@@ -148,7 +175,7 @@ def prune(path: str, keep: int, patterns: t.Sequence[str], check: bool) -> list[
             f"{error.filename} cannot be removed: {os.strerror(error.errno or 0).lower()}; remove it by hand, or"
             " leave out keep"
         ) from error
-    return surplus
+    return Pruned(surplus, ahead)
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,7 @@ import dataclasses
 import hashlib
 import json
 import os
+import struct
 import threading
 
 import pytest
@@ -22,8 +23,30 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.maintenance
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import ANY, Exchange
 
 SNAPSHOT = "/v3/maintenance/snapshot"
-PAGES = bytes(range(256)) * 20
-WHOLE = PAGES + hashlib.sha256(PAGES).digest()
+
+
+def leaf(entries):
+    """A leaf page of bbolt."""
+    elements, content = b"", b""
+    for key, value in entries.items():
+        elements += struct.pack("<4xIII", 16 * len(entries) - len(elements) + len(content), len(key), len(value))
+        content += key + value
+    return struct.pack("<8xHH4x", 2, len(entries)) + elements + content
+
+
+def signed(pages):
+    return pages + hashlib.sha256(pages).digest()
+
+
+def snapshot_at(revision):
+    """The smallest snapshot of a store at this revision. tests/integration has those that etcd writes."""
+    buckets = {b"key": bytes(16) + leaf({revision.to_bytes(8, "big"): b""}), b"meta": bytes(16) + leaf({})}
+    meta = struct.pack("<16xIII4xQ", 0xED0CDAED, 2, 2560, 1)
+    return signed(meta.ljust(2560, b"\0") + leaf(buckets).ljust(2560, b"\0"))
+
+
+WHOLE = snapshot_at(7)
+PAGES = WHOLE[:-32]
 
 
 def look(server):
@@ -150,6 +173,22 @@ def test_the_oldest_snapshots_make_way_for_a_whole_one(run_module, tmp_path, opt
     result = run_module("etcd_snapshot", path=str(folder / "new.snapshot"), state="verified", **options)
     assert sorted(path.name for path in before - set(folder.iterdir())) == [f"{name}.snapshot" for name in removed]
     assert result.get("changed", False) == (bool(removed) or "_ansible_check_mode" in options)
+
+
+def test_a_rebuilt_cluster_keeps_the_snapshots_of_its_predecessor(run_module, tmp_path):
+    files = {
+        "predecessor": snapshot_at(9000),
+        "unknown-format": signed(bytes(5120)),
+        "damaged": snapshot_at(9000)[:-1],
+        "oldest": snapshot_at(5),
+        "older": snapshot_at(7),
+        "new": snapshot_at(7),
+    }
+    for time, (name, content) in enumerate(files.items()):
+        (tmp_path / f"{name}.snapshot").write_bytes(content)
+        os.utime(tmp_path / f"{name}.snapshot", (time, time))
+    run_module("etcd_snapshot", path=str(tmp_path / "new.snapshot"), state="verified", keep=2)
+    assert sorted(path.stem for path in tmp_path.iterdir()) == ["new", "older", "predecessor", "unknown-format"]
 
 
 def test_a_restore_needs_the_member_in_the_cluster(run_module, tmp_path):
