@@ -421,7 +421,7 @@ def test_volumes_whose_final_backup_has_failed_count_as_not_saved(saved: Machine
     places = replica.saved_places()
     assert places
     saved.broken, saved.error = "backup", ProgramError("restic", 1, "the repository is already locked")
-    with pytest.raises(CtlError):
+    with pytest.raises(CtlError, match=r"if it has ended: restic --repo \S+ unlock --remove-all"):
         saved.call("leave")
     assert replica.saved_places() == set()
     saved.broken = ""

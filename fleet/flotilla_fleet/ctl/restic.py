@@ -222,7 +222,14 @@ class Repository:
             self.guard()
             check_stall(pid)
 
-        return run(command, {**os.environ, **environment}, guard)
+        try:
+            return run(command, {**os.environ, **environment}, guard)
+        except ProgramError as exc:
+            if "repository is already locked" not in exc.stderr:
+                raise
+            raise CtlError(
+                f"{exc}; wait for that program, or if it has ended: restic --repo {self.address} unlock --remove-all"
+            ) from None
 
     def backups(self, create: bool = False) -> list[Backup]:
         """Its backups, the oldest first. One that does not answer is no empty one.
