@@ -140,6 +140,17 @@ def test_a_port_for_the_machine_alone_that_others_reach_is_told(files: Files, po
     assert files.read(text).warnings == []
 
 
+def test_a_private_service_is_refused_where_the_firewall_does_not_run(files: Files) -> None:
+    """As on a cluster of release 1.0.0 that has not seen site.yml since."""
+    text = "services: {db: {image: x, expose: [5432]}, web: {image: y, environment: {U: 'db:5432'}}}"
+    assert files.read(text).look
+    machines = {"c-01": ["1f"], "c-02": ["2f", "firewall inactive"]}
+    (error,) = files.read(text, machines=machines).problems
+    assert "shop-db would be open to the network, as flotilla-firewall.service does not run on c-02" in error
+    assert files.read(text, machines=machines, firewall=False).problems == []
+    assert files.read(text, machines={"c-01": ["1f"]}).problems == []
+
+
 def test_a_port_of_dockers_choice_keeps_its_address(files: Files) -> None:
     plan = files.read("services: {a: {image: x, ports: ['127.0.0.1::5432', '[::1]::53/udp']}}", firewall=False)
     arguments = ["--publish=127.0.0.1::5432", "--publish=[::1]::53/udp"]

@@ -24,12 +24,14 @@ def test_containers_of_others_and_names_without_an_address(tmp_path: Path) -> No
         "docker": f"case $1$2 in ps--all) echo 1f ;; inspect*) cat <<'E'\n{CONTAINERS}E\n;; esac",
         "getent": '[ "$2" = shop.example ]',
         "ss": "",
+        "systemctl": "exit 3",
     }
     for name, text in programs.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)
     command = ["sh", "-c", (FILES / "machine.sh").read_text(), "sh", "shop.example", "typo.example"]
     said = subprocess.run(command, check=True, capture_output=True, text=True, env={"PATH": f"{tmp_path}:/bin"}).stdout
+    assert "firewall inactive" in said.splitlines()
     assert said.endswith(
         "container shop-db-1 shop_data\ncontainer ledgerdb ledger_data other\ncontainer podmans\ncontainer backup\n"
         "unknown typo.example\n"

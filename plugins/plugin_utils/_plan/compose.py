@@ -39,7 +39,7 @@ class Plan:
     :ivar proxies: as C(service_proxies) takes them
     :ivar builds: images to build
     :ivar unknown: images whose ports and volumes have to be known for a full answer
-    :ivar look: whether machines have to be asked for their ports and volumes
+    :ivar look: whether machines have to be asked for their ports, volumes and firewall
     :ivar sites: host names to ask them for as well, so that the deployment need not ask again
     :ivar outdated: metadata that take away the keys of other images of the deployment, by the ids of machines
     """
@@ -56,9 +56,13 @@ class Plan:
     outdated: dict[str, dict[str, str]] = dataclasses.field(default_factory=dict)
 
 
+def _service_of(unit: t.Mapping[str, t.Any]) -> str:
+    return str(re.split(r"@|\.service$", unit["name"])[0])
+
+
 def _settled(stored: t.Iterable[t.Mapping[str, t.Any]]) -> set[str]:
     """Services whose units are not where another one is."""
-    return {re.split(r"@|\.service$", unit["name"])[0] for unit in stored if "\nMachineOf=" not in unit["content"]}
+    return {_service_of(unit) for unit in stored if "\nMachineOf=" not in unit["content"]}
 
 
 def _published(stored: t.Sequence[t.Mapping[str, t.Any]], name: str) -> dict[int, str]:
@@ -75,15 +79,30 @@ def _chosen(service: Service) -> set[int]:
     return set(service.announce) - {int(match["container"]) for match in service.published if match["host"]}
 
 
-def _open(project: Project, described: t.Iterable[Service], host: Host) -> list[str]:
-    """With docker compose nobody outside reaches what has no ports, or has them at 127.0.0.1; here machines have to."""
+def _private(project: Project, described: t.Iterable[Service]) -> list[str]:
+    """Return the services that the files do not publish, but that get a port on their machine for other machines."""
     public = {
         project.named(name): {
             entry.get("target") for entry in service.get("ports") or () if not _LOOPBACK.match(entry.get("host_ip", ""))
         }
         for name, service in project.model["services"].items()
     }
-    names = [one.name for one in described if _chosen(one) - public.get(one.name, set())]
+    return [one.name for one in described if _chosen(one) - public.get(one.name, set())]
+
+
+def _unguarded(names: t.Sequence[str], host: Host, machines: t.Mapping[str, t.Sequence[str]]) -> list[str]:
+    """Return an error if private services need the firewall, and a machine's answer to machine.sh says it has none."""
+    hosts = [name for name, lines in machines.items() if "firewall inactive" in lines]
+    if not (names and hosts and host.values["firewall_enabled"]):
+        return []
+    return [
+        f"{', '.join(names)} would be open to the network, as flotilla-firewall.service does not run on"
+        f" {', '.join(hosts)}: run site.yml first, or set firewall_enabled: false if the machines' network is closed"
+    ]
+
+
+def _open(names: t.Sequence[str], host: Host) -> list[str]:
+    """Return a warning if there are private services and the user has switched the firewall off."""
     if not names or host.values["firewall_enabled"]:
         return []
     return [
@@ -209,13 +228,16 @@ def plan(
     described, own_fronts, wrong = _service_problems.read(imported.services, imported.proxies)
     problems = problems or wrong
     problems = problems or _service_problems.problems(described, model["name"], fronts + own_fronts, controller.now)
+    private = [] if removes or problems else _private(project, described)
+    problems = problems or _unguarded(private, host, machines)
+    new_private = set(private) - {_service_of(unit) for unit in stored}
     to_build = [] if removes else imported.builds
     new_ports = {entry.port for proxy in own_fronts for entry in proxy.listen} - own
     return Plan(
         problems,
         [
             *imported.warnings,
-            *([] if removes or problems else _open(project, described, host)),
+            *_open(private, host),
             *(text for text in said if _OBSOLETE not in text and not _UNSET.search(text)),
         ],
         model["name"],
@@ -223,7 +245,7 @@ def plan(
         imported.proxies,
         to_build,
         [] if removes else imported.unknown,
-        not removes and bool(new_ports or imported.volumes),
+        not removes and bool(new_ports or imported.volumes or new_private),
         _https.new_sites(fronts, stored, model["name"]),
         outdated(to_build, model["name"], present),
     )
