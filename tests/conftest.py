@@ -5,8 +5,14 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import HealthCheck, settings
 
 # How long an example takes says more about the machine than about the code: none fails for being slow.
 settings.register_profile("flotilla", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("flotilla")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    # here and not in pyproject.toml, which ansible-test does not read
+    config.addinivalue_line("markers", "root: needs root, and fails without")

@@ -28,7 +28,8 @@ from aiohttp import web  # noqa: E402
 from bench_scale import cpu, put_many  # noqa: E402
 from browser import Browser  # noqa: E402
 from simulated import SimulatedCluster, machine  # noqa: E402
-from support.etcd import EtcdProcess, binary  # noqa: E402
+from support import debian  # noqa: E402
+from support.etcd import EtcdProcess  # noqa: E402
 
 from flotilla_fleet.api.app import make_app, make_runner  # noqa: E402
 from flotilla_fleet.api.registry import Registry  # noqa: E402
@@ -131,10 +132,7 @@ def main() -> int:
     options = parser.parse_args()
     if options.serve:
         asyncio.run(serve(*options.serve))
-    program = binary("etcd", "etcd-server")
-    if program is None:
-        print("bench_page: no etcd in PATH and none from the distribution's packages", file=sys.stderr)
-        return 1
+    program = debian.program("etcd", "etcd-server")
     with tempfile.TemporaryDirectory() as name:
         server = EtcdProcess(program, Path(name) / "etcd")
         server.start()

@@ -24,7 +24,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "fleet"), str(ROOT / "tests")]
 
-from support.etcd import EtcdProcess, binary  # noqa: E402
+from support import debian  # noqa: E402
+from support.etcd import EtcdProcess  # noqa: E402
 
 from flotilla_fleet.api.registry import Registry  # noqa: E402
 from flotilla_fleet.engine.engine import Engine  # noqa: E402
@@ -158,10 +159,7 @@ def main() -> int:
     parser.add_argument("--machines", type=int, default=1000)
     parser.add_argument("--units", type=int, default=10000)
     options = parser.parse_args()
-    program = binary("etcd", "etcd-server")
-    if program is None:
-        print("bench_scale: no etcd in PATH and none from the distribution's packages", file=sys.stderr)
-        return 1
+    program = debian.program("etcd", "etcd-server")
     with tempfile.TemporaryDirectory() as name:
         server = EtcdProcess(program, Path(name) / "etcd")
         server.start()

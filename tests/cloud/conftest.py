@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -58,8 +57,6 @@ class Lab:
 @pytest.fixture(scope="session")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """Hosts are made by the tests that need them, and removed at the end."""
-    if os.geteuid() != 0:
-        pytest.skip("local hosts are made by root")
     made = Lab(CLUSTER, tmp_path_factory.mktemp("lab"))
     try:
         yield made

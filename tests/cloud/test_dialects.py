@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -34,7 +33,7 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.module_utils._cloud
 )
 from localhosts import image
 from localhosts.system import Progress, mounts_below
-from support.etcd import unpack_package
+from support import debian
 
 from .conftest import ROOT, Lab
 
@@ -42,28 +41,24 @@ IGNITABLE = {key: value for key, value in EVERYTHING.items() if key != "packages
 HOST = "live-02"
 
 
+pytestmark = pytest.mark.root
+
+
 def render(config: dict[str, Any], format_: str) -> dict[str, str]:
     return cloud.render(config, cloud.Request(format_, ADDRESSES, allow_secrets=True)).documents
-
-
-def unpacked(package: str) -> Path:
-    root = unpack_package(package)
-    if root is None:
-        pytest.skip(f"apt does not give the package {package}")
-    return root
 
 
 def cloud_init_path() -> str:
     """Return a PYTHONPATH with Debian's cloud-init and the libraries that it imports."""
     packages = ("cloud-init", "python3-configobj", "python3-jsonpatch", "python3-json-pointer", "python3-oauthlib")
-    return ":".join(str(unpacked(one) / "usr/lib/python3/dist-packages") for one in packages)
+    return ":".join(str(debian.unpack(one) / "usr/lib/python3/dist-packages") for one in packages)
 
 
 @pytest.mark.parametrize(
     "config", [{}, CONFIG, IGNITABLE, OVERLAPPING], ids=["empty", "usual", "everything", "overlapping"]
 )
 def test_ignition_is_valid(config: dict[str, Any], tmp_path: Path) -> None:
-    program = unpacked("ignition") / "usr/bin/ignition-validate"
+    program = debian.unpack("ignition") / "usr/bin/ignition-validate"
     document = tmp_path / "config.ign"
     document.write_text(render(config, "ignition")["config.ign"])
     done = subprocess.run([program, document], capture_output=True, text=True, timeout=30, check=False)
@@ -71,7 +66,7 @@ def test_ignition_is_valid(config: dict[str, Any], tmp_path: Path) -> None:
 
 
 def test_a_stub_is_valid_and_the_validator_finds_faults(tmp_path: Path) -> None:
-    program = unpacked("ignition") / "usr/bin/ignition-validate"
+    program = debian.unpack("ignition") / "usr/bin/ignition-validate"
     document = tmp_path / "config.ign"
     request = cloud.Request("ignition", ADDRESSES, "virtualbox", stub_url="https://config.example.org/a.ign")
     stub = cloud.render(CONFIG, request).payload.text
@@ -82,7 +77,7 @@ def test_a_stub_is_valid_and_the_validator_finds_faults(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("config", [{}, CONFIG, EVERYTHING], ids=["empty", "usual", "everything"])
 def test_cloud_config_matches_cloud_inits_schema(config: dict[str, Any]) -> None:
-    folder = unpacked("cloud-init") / "usr/lib/python3/dist-packages/cloudinit/config/schemas"
+    folder = debian.unpack("cloud-init") / "usr/lib/python3/dist-packages/cloudinit/config/schemas"
     schema = json.loads((folder / "schema-cloud-config-v1.json").read_text())
     validator = jsonschema.Draft4Validator(schema)
     found = yaml.safe_load(render(config, "cloud-init")["user-data"])
@@ -150,8 +145,6 @@ print(json.dumps([files(openstack.convert_net_json(json.loads(drive), known_macs
 @pytest.fixture
 def root(tmp_path: Path) -> Iterator[Path]:
     """A fresh system to fill: the image of local hosts, with a layer for what is written."""
-    if os.geteuid() != 0:
-        pytest.skip("file systems are mounted by root")
     layers = [str(image.root_of(key)) for key in image.ensure(Progress(), "cached")]
     for name in ("upper", "work"):
         (tmp_path / name).mkdir(mode=0o755)
@@ -170,7 +163,7 @@ def root(tmp_path: Path) -> Iterator[Path]:
 
 def ignite(root: Path, config: Path, scratch: Path) -> None:
     """Run the stages of Ignition that fill a root file system."""
-    engine = unpacked("ignition") / "usr/lib/dracut/modules.d/30ignition/ignition"
+    engine = debian.unpack("ignition") / "usr/lib/dracut/modules.d/30ignition/ignition"
     # it labels files for SELinux, of which this system has none
     (root / "etc/selinux").mkdir(exist_ok=True)
     (root / "etc/selinux/config").write_text("SELINUX=disabled\nSELINUXTYPE=targeted\n")
@@ -238,12 +231,7 @@ def test_a_system_filled_by_ignition_boots_as_described(lab: Lab, root: Path, tm
 
 @pytest.mark.parametrize(("target", "label"), [("iso", "cidata"), ("config-drive", "config-2")])
 def test_an_iso_has_the_label_and_the_files_that_machines_look_for(tmp_path: Path, target: str, label: str) -> None:
-    if not (shutil.which("xorriso") or os.geteuid() == 0):
-        pytest.skip("xorriso is not installed")
-    if not shutil.which("xorriso"):
-        install = ["apt-get", "-qq", "-y", "--no-install-recommends", "install", "xorriso"]
-        if subprocess.run(install, capture_output=True, timeout=300, check=False).returncode:
-            pytest.skip("apt does not give xorriso")
+    debian.install("xorriso")
     play = tmp_path / "play.yml"
     folder = tmp_path / "made/documents"
     variables = {"cloud_config_media": "iso", "cloud_config_target": target, "cloud_config_directory": str(folder)}

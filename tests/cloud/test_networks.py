@@ -98,6 +98,9 @@ renderer.render_network_state(network_state.parse_net_config_data(config), targe
 """
 
 
+pytestmark = pytest.mark.root
+
+
 def interfaces(case: str) -> tuple[models.Interface, ...]:
     config = {"networks": [{"name": "lan0", "dns": SERVERS, **CASES[case][0]}]}
     return cloud.render(config, cloud.Request("cloud-init")).model.networks
@@ -105,8 +108,6 @@ def interfaces(case: str) -> tuple[models.Interface, ...]:
 
 def boot(folder: Path, case: str, script: str, *packages: str) -> str:
     """Run the script on a machine that has the folder's ``files``, and check the case's routes. Return its output."""
-    if os.geteuid() != 0:
-        pytest.skip("namespaces are made by root")
     routes = CASES[case][1]
     asks = "".join(f"ip route get {address} || true\n" for address in routes)
     (folder / "files").mkdir(exist_ok=True)

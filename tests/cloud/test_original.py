@@ -160,6 +160,9 @@ LIVED_IN = {
 }
 
 
+pytestmark = pytest.mark.root
+
+
 @dataclass
 class Written:
     """What is in a directory: contents, mode and owner of files, and where links point."""
@@ -170,12 +173,7 @@ class Written:
 
 @pytest.fixture(scope="module")
 def agent() -> Path:
-    if os.geteuid() != 0:
-        pytest.skip("the original is shut into a directory by root")
-    made = original.program()
-    if isinstance(made, str):
-        pytest.skip(made)
-    return made
+    return original.program()
 
 
 def tree(root: Path) -> Written:

@@ -14,8 +14,9 @@ from pathlib import Path
 import pytest
 import requests
 from daytwo.lab import words
-from support.etcd import EtcdProcess, binary, etcd_or_skip, free_port
-from support.secure_etcd import DiscoveryService, discovery_or_skip
+from support import debian
+from support.etcd import EtcdProcess, free_port, running_etcd
+from support.secure_etcd import DiscoveryService, running_discovery
 
 from .conftest import ROOT, run
 
@@ -25,12 +26,12 @@ PLAY = [{"hosts": "all", "gather_facts": False, "roles": [{"role": "flotilla.clu
 
 @pytest.fixture(scope="module")
 def backend(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    yield from etcd_or_skip(tmp_path_factory.mktemp("backend"), "--enable-v2")
+    yield from running_etcd(tmp_path_factory.mktemp("backend"), "--enable-v2")
 
 
 @pytest.fixture(scope="module")
 def service(backend: EtcdProcess, tmp_path_factory: pytest.TempPathFactory) -> Iterator[DiscoveryService]:
-    yield from discovery_or_skip(tmp_path_factory.mktemp("discovery"), backend.url)
+    yield from running_discovery(tmp_path_factory.mktemp("discovery"), backend.url)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -101,8 +102,7 @@ def test_no_member_gets_documents_when_another_one_fails(service: DiscoveryServi
 
 
 def test_a_cluster_that_is_up_needs_no_token(backend: EtcdProcess, service: DiscoveryService, tmp_path: Path) -> None:
-    program = binary("etcd", "etcd-server")
-    assert program
+    program = debian.program("etcd", "etcd-server")
     documents = Documents(tmp_path, service.url)
     # a play has given that cluster users
     (tmp_path / "users").mkdir()

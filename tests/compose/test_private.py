@@ -15,7 +15,7 @@ from support import docker_compose
 from support.deployed import wait
 from support.stranger import HOST4, HOST6, beside
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 FILE = """
 name: own

@@ -87,8 +87,6 @@ class Lab:
     def use(self, minor: str) -> None:
         """From here on the inventory asks for this version."""
         made = build(minor)
-        if isinstance(made, str):
-            pytest.skip(made)
         self.release = {
             "etcd_source": "release",
             "etcd_release_version": made.version,

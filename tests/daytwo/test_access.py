@@ -18,7 +18,7 @@ from daytwo.lab import Lab, unchanged, words
 from support import etcd_permissions
 from support.cluster_access import Files, log_in, try_to_ask
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 HOSTS = ["da-01", "da-02", "da-03"]
 

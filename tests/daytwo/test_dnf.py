@@ -10,14 +10,13 @@ roles ask for and how, not that a cluster runs on Fedora.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from daytwo.lab import Lab, unchanged, words
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 NAMES = {"etcd-server": ["etcd"], "etcd-client": ["etcd"], "docker.io": ["moby-engine"], "iptables": ["iptables-nft"]}
 SAME = ["ca-certificates", "busybox-static", *(f"python3-{name}" for name in ("requests", "aiohttp", "cryptography"))]

@@ -10,7 +10,6 @@ skipped. What is measured is printed at the end (tests/output/etcd-daytwo.json).
 from __future__ import annotations
 
 import json
-import os
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -22,7 +21,7 @@ HOSTS = ["ed-01", "ed-02", "ed-03"]
 # an inventory that never heard of the version that -e named
 UNNAMED = {"etcd_release_version": "", "etcd_release_url": "", "etcd_release_sha256": ""}
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 
 @pytest.fixture(scope="module")

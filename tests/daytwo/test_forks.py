@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,7 +13,7 @@ import yaml
 from daytwo.lab import Lab, unchanged
 from support.deployed import wait
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 
 @pytest.fixture

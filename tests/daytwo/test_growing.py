@@ -15,7 +15,7 @@ from collections.abc import Iterator
 import pytest
 from daytwo.lab import Lab, unchanged, words
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 HOSTS = ["dg-01", "dg-02", "dg-03"]
 # nobody answers there

@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 from daytwo.lab import Lab, unchanged, words
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 HOSTS = ["dx-01", "dx-02", "dx-03"]
 SEED = int(os.environ.get("DAYTWO_SEED", time.time()))

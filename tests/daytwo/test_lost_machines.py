@@ -8,7 +8,6 @@ Part of make test-etcd, as root.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 
 import pytest
@@ -16,7 +15,7 @@ from daytwo.lab import Lab, words
 
 HOSTS = ["dl-01", "dl-02", "dl-03", "dl-04"]
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 
 @pytest.fixture(scope="module")

@@ -17,7 +17,7 @@ from daytwo.lab import Lab, unchanged
 from daytwo.test_reboots import REBOOT_SECONDS, have_rebooted, in_turn, upgrades
 from support.deployed import wait
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 MACHINE, SECOND, THIRD = HOSTS = ["dm-01", "dm-02", "dm-03"]
 UPGRADE = """cat > /etc/systemd/system/apt-daily-upgrade.service.d/test.conf <<END

@@ -24,7 +24,7 @@ from support.etcd import free_port
 from support.etcd_builds import build
 from support.secure_etcd import Authority
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 NEWEST = "3.6.14"  # what the collection takes when no version is named
 
@@ -102,8 +102,6 @@ def test_packages_where_no_release_can_be_had(lab: Lab, mirror: Mirror) -> None:
 
 def test_a_release_where_it_can_be_had(lab: Lab, mirror: Mirror) -> None:
     made = build("3.6")
-    if isinstance(made, str):
-        pytest.skip(made)
     mirror.offer(made.archive)
     lab.release["etcd_release_sha256"] = made.sha256
     said = lab.play("cluster.yml", more=["--check"], etcd_release_mirror=mirror.url)

@@ -17,7 +17,7 @@ from itertools import pairwise
 import pytest
 from daytwo.lab import ROOT, Lab
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 HOSTS = ["dr-01", "dr-02", "dr-03"]
 UNITS = [f"stays@{number}.service" for number in range(1, 7)]

@@ -17,7 +17,7 @@ from collections.abc import Iterator
 import pytest
 from daytwo.lab import Lab, unchanged, words
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 HOSTS = ["dr-01", "dr-02", "dr-03", "dr-04"]
 LIFE = 20.0  # seconds

@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 from daytwo.lab import Lab, unchanged, words
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 PASSWORD = "a password of the shop"
 UNIT = (

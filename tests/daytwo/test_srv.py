@@ -14,7 +14,7 @@ from collections.abc import Iterator
 import pytest
 from daytwo.lab import Lab, unchanged, words
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 DOMAIN = "cluster.test"
 

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 import pytest
 from daytwo.lab import Lab
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 HOSTS = ["dw-01", "dw-02", "dw-03", "dw-04"]
 

@@ -18,7 +18,7 @@ import pytest
 from daytwo.lab import ROOT, Lab, unchanged
 from support.deployed import wait
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 BEFORE = os.environ.get("TAKEOVER_FROM", "064c224")
 UNIT = """[Service]
@@ -35,8 +35,7 @@ RUNS = (
 def old_tree(tmp_path: Path) -> Path:
     """The collection as it was, with the link by which Ansible finds it."""
     archive = subprocess.run(["git", "archive", BEFORE], cwd=ROOT, capture_output=True, check=False)
-    if archive.returncode:
-        pytest.skip(f"commit {BEFORE} is not in this clone: {archive.stderr.decode().strip()}")
+    assert archive.returncode == 0, f"commit {BEFORE} is not in this clone: run git fetch --unshallow"
     tree = tmp_path / "before"
     link = tree / ".collections/ansible_collections/flotilla/cluster"
     link.parent.mkdir(parents=True)

@@ -18,7 +18,7 @@ import yaml
 from daytwo.lab import unchanged, words
 from engine.lab import PLAYBOOK, Host
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 SUITE, OLD, NEW = "flotilla-test", "28.5.0", "28.5.1"
 FOLDER, PORT = "/var/lib/repository", 8000

@@ -18,7 +18,7 @@ from daytwo.lab import unchanged, words
 from engine.lab import Host
 from support.deployed import get, wait
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 ROOT = Path(__file__).resolve().parents[2]
 IMAGE = "flotilla/busybox:1"

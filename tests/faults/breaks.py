@@ -11,8 +11,6 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 
-import pytest
-
 from . import clocks
 from .lab import HERE, Host, wait
 
@@ -26,8 +24,7 @@ def set_clock(host: Host, seconds: float) -> None:
 @contextlib.contextmanager
 def own_clocks(hosts: Sequence[Host]) -> Iterator[None]:
     """What :func:`set_clock` does to these is undone at the end; the kernel's clock stays as it is."""
-    if not clocks.SUPPORTED:
-        pytest.skip("clocks of processes are moved on x86-64 only")
+    assert clocks.SUPPORTED, "clocks of processes can be moved on x86-64 only: run this on such a machine"
     try:
         yield
     finally:

@@ -38,8 +38,6 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
 
 @pytest.fixture(scope="session")
 def cluster() -> Iterator[Lab]:
-    if os.geteuid() != 0:
-        pytest.skip("local hosts are made by root")
     try:
         yield labs.make()
     finally:

@@ -6,6 +6,8 @@
 from __future__ import annotations
 
 import base64
+import os
+import platform
 import time
 
 import pytest
@@ -13,6 +15,9 @@ from faults.lab import LIGHT, SLACK, Host, Lab, on, wait
 
 from flotilla_fleet.agent.agent import HALT_FIRST
 from flotilla_fleet.unit.records import FILES
+
+# RestartMode= and RestartSteps= came with systemd 254, which hosts have with HOSTS_SUITE=trixie.
+SINCE_254 = (os.environ.get("HOSTS_SUITE") or platform.freedesktop_os_release()["VERSION_CODENAME"]) != "bookworm"
 
 
 def _submit(lab: Lab, units: dict[str, str], desired: str = "launched") -> Host:
@@ -31,10 +36,8 @@ def test_what_is_bound_to_a_unit_that_crashes_comes_back(lab: Lab) -> None:
     wait("both run anew", HALT_FIRST + 5 + SLACK, lambda: len(set(lab.invocations().values()) - before) == 2)
 
 
-@pytest.mark.parametrize("mode", ["normal", "direct"])
+@pytest.mark.parametrize("mode", ["normal", "direct"] if SINCE_254 else ["normal"])
 def test_on_failure_fires_at_each_try_and_fleet_adds_none(lab: Lab, mode: str) -> None:
-    if mode == "direct" and _version(lab[0]) < 254:
-        pytest.skip("RestartMode= came with systemd 254: HOSTS_SUITE=trixie")
     host = _submit(lab, {"t-tell.service": "[Service]\nExecStart=/bin/sh -c 'echo told >>/run/t-log'\n"}, "loaded")
     host.run("rm -f /run/t-log")
     limits = "[Unit]\nOnFailure=t-tell.service\nStartLimitBurst=3\nStartLimitIntervalSec=60\n"
@@ -46,16 +49,16 @@ def test_on_failure_fires_at_each_try_and_fleet_adds_none(lab: Lab, mode: str) -
     assert (log.count("try"), log.count("told")) == (3, 4 if _version(host) >= 254 and mode == "normal" else 1)
 
 
-def test_fleetctl_restart_ends_a_delay_that_has_grown(lab: Lab) -> None:
-    if _version(lab[0]) < 254:
-        pytest.skip("RestartSteps= came with systemd 254: HOSTS_SUITE=trixie")
-    host = _submit(lab, {"t-slow.service": f"{LIGHT}Restart=always\nRestartSteps=1\nRestartMaxDelaySec=1h\n"})
-    delay = "systemctl show -P RestartUSecNext t-slow.service"
-    lab.until_active(["t-slow.service"])
-    host.run("systemctl kill --signal=KILL t-slow.service")
-    wait("a long delay", 10, lambda: host.run(delay).strip() == "1h")
-    host.run("fleetctl restart t-slow.service")
-    assert host.run(delay).strip() == "100ms"
+if SINCE_254:
+
+    def test_fleetctl_restart_ends_a_delay_that_has_grown(lab: Lab) -> None:
+        host = _submit(lab, {"t-slow.service": f"{LIGHT}Restart=always\nRestartSteps=1\nRestartMaxDelaySec=1h\n"})
+        delay = "systemctl show -P RestartUSecNext t-slow.service"
+        lab.until_active(["t-slow.service"])
+        host.run("systemctl kill --signal=KILL t-slow.service")
+        wait("a long delay", 10, lambda: host.run(delay).strip() == "1h")
+        host.run("fleetctl restart t-slow.service")
+        assert host.run(delay).strip() == "100ms"
 
 
 def test_a_pattern_is_no_name_of_a_unit(lab: Lab) -> None:

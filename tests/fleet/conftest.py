@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
+from support.wait import wait_async
 
 _HERE = Path(__file__).resolve().parent
 for _folder in (_HERE, _HERE.parents[1] / "fleet"):
@@ -17,13 +18,13 @@ for _folder in (_HERE, _HERE.parents[1] / "fleet"):
         sys.path.insert(0, str(_folder))
 
 from ctl_runner import _interruptible, ctl, store  # noqa: E402, F401
-from fakes import TTL, FakeMachine, until  # noqa: E402
-from support.etcd import EtcdProcess, etcd_or_skip  # noqa: E402
+from fakes import TTL, FakeMachine  # noqa: E402
+from support.etcd import EtcdProcess, running_etcd  # noqa: E402
 
 
 @pytest.fixture(scope="module")
 def etcd_process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    yield from etcd_or_skip(tmp_path_factory.mktemp("etcd"))
+    yield from running_etcd(tmp_path_factory.mktemp("etcd"))
 
 
 @pytest.fixture
@@ -32,7 +33,7 @@ async def pair(etcd_process: EtcdProcess, tmp_path: Path) -> AsyncIterator[list[
     machines = [FakeMachine(x, [etcd_process.url], tmp_path / x, ttl=TTL, prefix=prefix) for x in "ab"]
     for machine in machines:
         await machine.start()
-    await until(lambda: all(m.presence.lease for m in machines), "both present")
+    await wait_async("both present", 15, lambda: all(m.presence.lease for m in machines))
     yield machines
     for machine in machines:
         await machine.stop()

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -331,13 +330,6 @@ class FakeMachine:
 async def put(machine: FakeMachine, name: str, text: str = SLEEP, desired: JobState = "launched") -> None:
     view = await machine.registry.unit_view(name)
     assert await machine.registry.put_unit(name, parse_unit(text), desired, view.unit if view else None)
-
-
-async def until(condition: Callable[[], bool], what: str, seconds: float = 15.0) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, f"not within {seconds} s: {what}"
-        await asyncio.sleep(0.02)
 
 
 def active(*machines: FakeMachine) -> list[str]:

@@ -26,6 +26,7 @@ from api_server import MACHINE_ID, UnixConnection
 from api_server import Server as ApiServer
 from memory_etcd import MemoryEtcd, Server
 from memory_store import MemoryStore
+from support.wait import wait, wait_async
 
 from flotilla_fleet.ctl import follow
 from flotilla_fleet.ctl.announce import Place, whereabouts
@@ -38,20 +39,6 @@ from flotilla_fleet.services import Announcement, AnnouncementError, ServiceRegi
 KEYS = Keys("/f/")
 ME = "a" * 32
 FLEET = Path(__file__).resolve().parents[2] / "fleet"
-
-
-async def until(condition: Callable[[], bool], seconds: float = 5) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it did not happen in time"
-        await asyncio.sleep(0.01)
-
-
-def wait_until(condition: Callable[[], bool], seconds: float = 10) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it did not happen in time"
-        time.sleep(0.01)
 
 
 # -- what a machine announces -------------------------------------------------------
@@ -82,9 +69,9 @@ async def test_a_key_is_there_as_long_as_it_is_announced(etcd: Server) -> None:
             )
             assert kv.lease in etcd.leases
             assert await services.read() == (Announcement("web", "web@1.service", ME, "192.0.2.1", 80),)
-        await until(lambda: not etcd.select("/f/announce/", b"/f/announce0"))
+        await wait_async("no announcement", 5, lambda: not etcd.select("/f/announce/", b"/f/announce0"))
         # without anything to announce there is nothing to renew
-        await until(lambda: not etcd.leases)
+        await wait_async("no lease is left", 5, lambda: not etcd.leases)
 
 
 async def test_the_keys_of_a_machine_that_died_end_with_its_lease(etcd: Server) -> None:
@@ -109,10 +96,14 @@ async def test_a_lease_that_was_lost_is_replaced_with_all_keys(etcd: Server) -> 
         services.announce("web", "web@1.service", "192.0.2.1", 80),
         services.announce("web", "web@2.service", "192.0.2.1", 81),
     ):
-        await until(lambda: len(etcd.select("/f/announce/", b"/f/announce0")) == 2)
+        await wait_async("both announcements", 5, lambda: len(etcd.select("/f/announce/", b"/f/announce0")) == 2)
         [lease] = etcd.leases
         etcd.revoke(lease)
-        await until(lambda: len(etcd.select("/f/announce/", b"/f/announce0")) == 2 and lease not in etcd.leases)
+        await wait_async(
+            "both announcements",
+            5,
+            lambda: len(etcd.select("/f/announce/", b"/f/announce0")) == 2 and lease not in etcd.leases,
+        )
 
 
 async def test_what_ends_while_etcd_is_away_is_removed_when_it_is_back(etcd: Server) -> None:
@@ -124,11 +115,13 @@ async def test_what_ends_while_etcd_is_away_is_removed_when_it_is_back(etcd: Ser
         await asyncio.sleep(0.05)
         assert len(etcd.select("/f/announce/", b"/f/announce0")) == 2
         client.down = False
-        await until(
+        await wait_async(
+            "the announcement",
+            5,
             lambda: (
                 [kv.key for kv in etcd.select("/f/announce/", b"/f/announce0")]
                 == [f"/f/announce/{ME}/web/web@2.service"]
-            )
+            ),
         )
 
 
@@ -141,8 +134,8 @@ async def test_a_put_whose_answer_was_lost_leaves_no_key_behind(etcd: Server) ->
         await asyncio.wait_for(other.wait(), 5)
         client.lose = 1
         async with services.announce("web", "web@1.service", "192.0.2.1", 80):
-            await until(lambda: client.lose == 0)
-        await until(lambda: len(etcd.select("/f/announce/", b"/f/announce0")) == 1)
+            await wait_async("the answer is lost", 5, lambda: client.lose == 0)
+        await wait_async("the announcement", 5, lambda: len(etcd.select("/f/announce/", b"/f/announce0")) == 1)
 
 
 async def test_who_announces_anew_is_told_and_the_one_before_takes_nothing_back(etcd: Server) -> None:
@@ -171,7 +164,7 @@ async def test_all_listeners_follow_what_all_machines_announce(etcd: Server) -> 
             assert here.announced == (Announcement("web", "web@1.service", "b" * 32, "192.0.2.2", 80),)
             async with here.listen() as late:
                 assert late.is_set()
-        await until(lambda: here.announced == ())
+        await wait_async("no announcement", 5, lambda: here.announced == ())
 
 
 async def test_while_etcd_is_away_what_was_told_stays(etcd: Server) -> None:
@@ -182,7 +175,7 @@ async def test_while_etcd_is_away_what_was_told_stays(etcd: Server) -> None:
     ):
         await asyncio.wait_for(told.wait(), 5)
         async with services.listen() as news:
-            await until(lambda: bool(services.announced))
+            await wait_async("the announcement", 5, lambda: bool(services.announced))
             news.clear()
             client.down = True
             await asyncio.sleep(0.1)
@@ -291,13 +284,13 @@ def test_an_announcement_is_its_connection(api: tuple[ApiServer, MemoryEtcd], et
     assert listed == [{**expected, "service": "web", "unit": "web@1.service"}]
     assert server.call("GET", "/fleet/v1/announcements?service=db").json == {"announcements": []}
     held.close()
-    wait_until(lambda: not keys_in(etcd), 2)
+    wait("no announcement", 2, lambda: not keys_in(etcd), 0.01)
 
 
 def test_a_fleetd_that_ends_lets_its_clients_go_at_once_and_leaves_the_keys(etcd: Server, tmp_path: Path) -> None:
     with served(etcd, tmp_path / "fleet.sock") as (server, _client):
         held = Held(server, "POST", "service=web&unit=web@1.service&port=8080")
-        wait_until(lambda: bool(keys_in(etcd)))
+        wait("the announcement", 10, lambda: bool(keys_in(etcd)), 0.01)
         began = time.monotonic()
     assert time.monotonic() - began < 1.5
     held.response.read()
@@ -484,23 +477,23 @@ def test_a_sidekick_follows_its_container(
     api: tuple[ApiServer, MemoryEtcd], etcd: Server, engine: FakeEngine, tmp_path: Path
 ) -> None:
     with sidekick(tmp_path) as process:
-        wait_until(lambda: bool(engine.streams))
+        wait("a stream of events", 10, lambda: bool(engine.streams), 0.01)
         engine.becomes(changed(State={"Health": {"Status": "starting"}}))
-        wait_until(lambda: "starting" in (tmp_path / "log").read_text())
+        wait("the line in the log", 10, lambda: "starting" in (tmp_path / "log").read_text(), 0.01)
         assert not keys_in(etcd)
         engine.becomes(RUNNING)
-        wait_until(lambda: keys_in(etcd) == ["web/web@1.service"])
+        wait("the announcement", 10, lambda: keys_in(etcd) == ["web/web@1.service"], 0.01)
         engine.becomes(changed(State={"Health": {"Status": "unhealthy"}}))
-        wait_until(lambda: not keys_in(etcd))
+        wait("no announcement", 10, lambda: not keys_in(etcd), 0.01)
         engine.becomes(RUNNING)
-        wait_until(lambda: bool(keys_in(etcd)))
+        wait("the announcement", 10, lambda: bool(keys_in(etcd)), 0.01)
         engine.becomes(None)
-        wait_until(lambda: not keys_in(etcd))
+        wait("no announcement", 10, lambda: not keys_in(etcd), 0.01)
         engine.becomes(RUNNING)
-        wait_until(lambda: bool(keys_in(etcd)))
+        wait("the announcement", 10, lambda: bool(keys_in(etcd)), 0.01)
         began = time.monotonic()
         process.send_signal(signal.SIGTERM)
-        wait_until(lambda: not keys_in(etcd))
+        wait("no announcement", 10, lambda: not keys_in(etcd), 0.01)
         assert process.wait(5) == 0
         assert time.monotonic() - began >= 0.3
 
@@ -510,9 +503,9 @@ def test_a_sidekick_that_is_killed_takes_its_key_along(
 ) -> None:
     engine.container = RUNNING
     with sidekick(tmp_path) as process:
-        wait_until(lambda: bool(keys_in(etcd)))
+        wait("the announcement", 10, lambda: bool(keys_in(etcd)), 0.01)
         process.kill()
-        wait_until(lambda: not keys_in(etcd), 2)
+        wait("no announcement", 2, lambda: not keys_in(etcd), 0.01)
 
 
 def test_a_sidekick_keeps_announcing_while_the_engine_restarts(
@@ -520,13 +513,13 @@ def test_a_sidekick_keeps_announcing_while_the_engine_restarts(
 ) -> None:
     engine.container = RUNNING
     with sidekick(tmp_path):
-        wait_until(lambda: bool(keys_in(etcd)) and bool(engine.streams))
+        wait("an announcement and a stream of events", 10, lambda: bool(keys_in(etcd)) and bool(engine.streams), 0.01)
         [kv] = etcd.select("/f/announce/", b"/f/announce0")
         engine.restarts()
-        wait_until(lambda: bool(engine.streams))
+        wait("a stream of events", 10, lambda: bool(engine.streams), 0.01)
         assert etcd.select("/f/announce/", b"/f/announce0") == (kv,)
         engine.becomes(None)
-        wait_until(lambda: not keys_in(etcd))
+        wait("no announcement", 10, lambda: not keys_in(etcd), 0.01)
 
 
 def test_a_container_that_takes_the_place_of_another_leaves_no_moment_without(
@@ -536,12 +529,12 @@ def test_a_container_that_takes_the_place_of_another_leaves_no_moment_without(
     ports = {"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "32999"}]}
     engine.container = engine.renamed = {**RUNNING, "Id": "ab12"}
     with sidekick(tmp_path):
-        wait_until(lambda: bool(keys_in(etcd)) and bool(engine.streams))
+        wait("an announcement and a stream of events", 10, lambda: bool(keys_in(etcd)) and bool(engine.streams), 0.01)
         begun = etcd.revision
         engine.becomes(None)
         time.sleep(1)
         engine.becomes(changed(NetworkSettings={"Ports": ports}))
-        wait_until(lambda: b"32999" in etcd.select("/f/announce/", b"/f/announce0")[0].value)
+        wait("the new port", 10, lambda: b"32999" in etcd.select("/f/announce/", b"/f/announce0")[0].value, 0.01)
         time.sleep(0.2)
         changes = [change for change in etcd.history if change.revision > begun and "/announce/" in change.key]
         assert [change.kv is not None for change in changes] == [True]
@@ -554,24 +547,29 @@ def test_a_container_stays_announced_when_its_successor_passes_the_check(
     engine.container = {**changed(State={"Health": {"Status": "starting"}}), "Id": "ab12"}
     (tmp_path / "healthy-web-1").write_text("ab12")
     with sidekick(tmp_path):
-        wait_until(lambda: bool(keys_in(etcd)) and bool(engine.streams))
+        wait("an announcement and a stream of events", 10, lambda: bool(keys_in(etcd)) and bool(engine.streams), 0.01)
         (tmp_path / "healthy-web-1").write_text("cd34")
         engine.becomes(engine.container)
         time.sleep(1)
         assert keys_in(etcd) == ["web/web@1.service"]
         engine.becomes({**engine.container, "Id": "ef56"})
-        wait_until(lambda: not keys_in(etcd))
+        wait("no announcement", 10, lambda: not keys_in(etcd), 0.01)
 
 
 def test_a_sidekick_announces_to_the_next_fleetd(etcd: Server, engine: FakeEngine, tmp_path: Path) -> None:
     engine.container = RUNNING
     with sidekick(tmp_path):
         with served(etcd, tmp_path / "fleet.sock"):
-            wait_until(lambda: bool(keys_in(etcd)))
+            wait("the announcement", 10, lambda: bool(keys_in(etcd)), 0.01)
         (tmp_path / "fleet.sock").unlink(missing_ok=True)
         before = max(etcd.leases, default=0)
         with served(etcd, tmp_path / "fleet.sock"):
-            wait_until(lambda: [kv.lease > before for kv in etcd.select("/f/announce/", b"/f/announce0")] == [True])
+            wait(
+                "the announcement",
+                10,
+                lambda: [kv.lease > before for kv in etcd.select("/f/announce/", b"/f/announce0")] == [True],
+                0.01,
+            )
 
 
 # -- files that follow ----------------------------------------------------------------
@@ -649,13 +647,13 @@ def test_a_file_follows_and_is_told_of_only_when_it_changed(
     client, reloads = api[1], tmp_path / "reloads"
     name = f"web-1-{MACHINE_ID[:8]}\n"
     with follower(tmp_path):
-        wait_until(lambda: reloads.exists() and reloads.read_text() == "first\nnobody\n")
+        wait("the reload", 10, lambda: reloads.exists() and reloads.read_text() == "first\nnobody\n", 0.01)
         one = hold("POST", "service=web&unit=web@1.service&port=8080")
-        wait_until(lambda: reloads.read_text() == f"first\nnobody\nfirst\n{name}")
+        wait("the reload", 10, lambda: reloads.read_text() == f"first\nnobody\nfirst\n{name}", 0.01)
         # a service that the template does not name, and one that the check refuses
         hold("POST", "service=db&unit=db.service&port=8080")
         bad = hold("POST", "service=web&unit=web@66.service&port=8080")
-        wait_until(lambda: "stays as it is" in (tmp_path / "log").read_text())
+        wait("the line in the log", 10, lambda: "stays as it is" in (tmp_path / "log").read_text(), 0.01)
         assert (tmp_path / "file").read_text() == f"first\n{name}"
         bad.close()
         client.down = True
@@ -664,7 +662,7 @@ def test_a_file_follows_and_is_told_of_only_when_it_changed(
         assert reloads.read_text().count("first") == 2
         client.down = False
         one.close()
-        wait_until(lambda: reloads.read_text() == f"first\nnobody\nfirst\n{name}first\nnobody\n")
+        wait("the reload", 10, lambda: reloads.read_text() == f"first\nnobody\nfirst\n{name}first\nnobody\n", 0.01)
 
 
 def test_without_fleetd_the_file_stays(tmp_path: Path) -> None:
@@ -689,7 +687,7 @@ def test_a_file_that_is_refused_stays_and_once_says_so(hold: Hold, tmp_path: Pat
 
 def test_announced_services_are_listed(etcd: Server, hold: Hold, tmp_path: Path) -> None:
     hold("POST", "service=web&unit=web@1.service&port=8080")
-    wait_until(lambda: bool(keys_in(etcd)))
+    wait("the announcement", 10, lambda: bool(keys_in(etcd)), 0.01)
     with fleetctl(tmp_path, "list-announced", "--no-legend", "--fields=service,unit,address") as process:
         assert process.wait(10) == 0
     assert (tmp_path / "log").read_text().split() == ["web", "web@1.service", "192.0.2.7:8080"]

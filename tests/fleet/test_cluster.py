@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 from fakes import FakeMachine
 from support.etcd import EtcdProcess
+from support.wait import wait_async
 
 from flotilla_fleet.daemon import metrics_of
 from flotilla_fleet.engine.notifier import Notifier
@@ -39,26 +40,18 @@ class Cluster:
         view = await registry.unit_view(name)
         assert await registry.put_unit(name, parse_unit(text), desired, view.unit if view else None)
 
-    async def until(self, condition: Callable[[], bool], what: str, seconds: float = 15.0) -> float:
-        start = time.monotonic()
-        while not condition():
-            assert time.monotonic() < start + seconds, f"{what}: not within {seconds} s"
-            await asyncio.sleep(0.02)
-        return time.monotonic() - start
-
     def running(self, name: str) -> list[str]:
         return sorted(letter for letter, m in self.machines.items() if name in m.systemd.active)
 
-    async def until_running(self, name: str, count: int = 1) -> float:
-        return await self.until(lambda: len(self.running(name)) == count, f"{name} running on {count}")
+    async def until_running(self, name: str, count: int = 1) -> None:
+        await wait_async(f"{name} running on {count}", 15, lambda: len(self.running(name)) == count)
 
     async def until_states(self, name: str, count: int, active: str = "active") -> None:
-        for _ in range(500):
+        async def is_so() -> bool:
             states = await self.machines["a"].registry.states(unit=name)
-            if len([s for s in states if s.active == active]) == count:
-                return
-            await asyncio.sleep(0.02)
-        raise AssertionError(f"{name}: {states}")
+            return [state.active for state in states].count(active) == count
+
+        await wait_async(f"{name} is {active} on {count} machines", 15, is_so)
 
     def leaders(self) -> list[str]:
         return sorted(letter for letter, machine in self.machines.items() if machine.engine.leading)
@@ -126,7 +119,7 @@ async def test_loaded_then_launched_then_destroyed(cluster: Cluster) -> None:
     await cluster.put("x.service")
     await cluster.until_running("x.service")
     assert await cluster.registry.delete_unit("x.service") == Unit("x.service", tuple(parse_unit(SLEEP))).hash
-    await cluster.until(lambda: cluster.running("x.service") == [], "stopped")
+    await wait_async("stopped", 15, lambda: cluster.running("x.service") == [])
     await cluster.until_states("x.service", 0)
     for machine in cluster.machines.values():
         assert not list((machine.directory / "units").glob("x.service"))
@@ -141,7 +134,9 @@ async def test_a_dead_machine_loses_its_units_to_the_others_once(cluster: Cluste
     starts = {letter: dict(m.systemd.starts) for letter, m in cluster.machines.items() if letter != victim}
     mine = set(cluster.machines[victim].systemd.active)
     await cluster.machines[victim].die()
-    took = await cluster.until(lambda: all(cluster.running(name) for name in mine), "moved", seconds=TTL + 3)
+    begun = time.monotonic()
+    await wait_async("moved", TTL + 3, lambda: all(cluster.running(name) for name in mine))
+    took = time.monotonic() - begun
     assert took < TTL + 2
     for letter, before in starts.items():
         now = cluster.machines[letter].systemd.starts
@@ -153,7 +148,7 @@ async def test_the_leaders_death_is_survived(cluster: Cluster) -> None:
     await cluster.until_running("u.service")
     leader = cluster.leaders()[0]
     await cluster.machines[leader].die()
-    await cluster.until(lambda: len(cluster.leaders()) == 1 and cluster.leaders() != [leader], "another leader")
+    await wait_async("another leader", 15, lambda: len(cluster.leaders()) == 1 and cluster.leaders() != [leader])
     await cluster.until_running("u.service")
     writer = cluster.machines[cluster.leaders()[0]].registry
     assert await writer.put_unit("v.service", parse_unit(SLEEP), "launched", None)
@@ -169,7 +164,7 @@ async def test_a_restarted_fleetd_touches_no_unit_and_nobody_notices(cluster: Cl
         presence = await cluster.etcd.get(machine.keys.presence(machine.id))
         for _ in range(3):
             await machine.restart()
-        await cluster.until(lambda m=machine: m.presence.lease is not None, "present again")  # type: ignore[misc]
+        await wait_async("present again", 15, lambda m=machine: m.presence.lease is not None)  # type: ignore[misc]
         again = await cluster.etcd.get(machine.keys.presence(machine.id))
         assert presence is not None
         assert again is not None
@@ -185,8 +180,8 @@ async def test_new_content_replaces_the_old_on_the_same_machine(cluster: Cluster
     await cluster.until_running("u.service")
     place = cluster.running("u.service")
     await cluster.put("u.service", "[Service]\nExecStart=/bin/sleep 77\n")
-    await cluster.until(
-        lambda: any("77" in m.systemd.active.get("u.service", "") for m in cluster.machines.values()), "new content"
+    await wait_async(
+        "new content", 15, lambda: any("77" in m.systemd.active.get("u.service", "") for m in cluster.machines.values())
     )
     assert cluster.running("u.service") == place
 
@@ -204,16 +199,16 @@ async def test_a_replaced_unit_never_vanishes_from_the_states(cluster: Cluster) 
 async def test_a_moving_unit_is_stopped_before_it_starts_elsewhere(cluster: Cluster) -> None:
     await cluster.registry.patch_metadata([("a" * 32, "role", "db")])
     await cluster.put("m.service", SLEEP + "[X-Fleet]\nMachineMetadata=role=db\n")
-    await cluster.until(lambda: cluster.running("m.service") == ["a"], "on a")
+    await wait_async("on a", 15, lambda: cluster.running("m.service") == ["a"])
     a = cluster.machines["a"].systemd
     a.slow.add("m.service")
     a.let_stop.clear()
     await cluster.registry.patch_metadata([("b" * 32, "role", "db"), ("a" * 32, "role", "")])
-    await cluster.until(lambda: a.calls["stop"] > 0, "stopping on a")
+    await wait_async("stopping on a", 15, lambda: a.calls["stop"] > 0)
     await asyncio.sleep(0.5)
     assert cluster.running("m.service") == ["a"]
     a.let_stop.set()
-    await cluster.until(lambda: cluster.running("m.service") == ["b"], "on b")
+    await wait_async("on b", 15, lambda: cluster.running("m.service") == ["b"])
 
 
 async def test_a_unit_starts_when_what_it_conflicts_with_has_stopped(cluster: Cluster) -> None:
@@ -279,7 +274,7 @@ async def test_garbage_in_a_unit_freezes_it_where_it_runs(cluster: Cluster) -> N
 async def test_many_units_need_few_calls_of_systemd(cluster: Cluster) -> None:
     for number in range(60):
         await cluster.put(f"u{number}.service")
-    await cluster.until(lambda: sum(len(m.systemd.active) for m in cluster.machines.values()) == 60, "60 units")
+    await wait_async("60 units", 15, lambda: sum(len(m.systemd.active) for m in cluster.machines.values()) == 60)
     for machine in cluster.machines.values():
         assert machine.systemd.calls["reload"] == 0, "a new unit file needs no reload"
 
@@ -301,11 +296,11 @@ async def test_a_cloned_machine_is_refused_and_the_first_undisturbed(
 
 async def test_a_rebooted_machine_is_back_before_its_old_lease_ends(cluster: Cluster) -> None:
     await cluster.put("u.service", SLEEP + f"[X-Fleet]\nMachineID={'b' * 32}\n")
-    await cluster.until(lambda: cluster.running("u.service") == ["b"], "on b")
+    await wait_async("on b", 15, lambda: cluster.running("u.service") == ["b"])
     b = cluster.machines["b"]
     await b.die()
     await b.boot_again()
-    await cluster.until(lambda: cluster.running("u.service") == ["b"], "running again on b")
+    await wait_async("running again on b", 15, lambda: cluster.running("u.service") == ["b"])
     await asyncio.sleep(TTL + 1)
     assert cluster.running("u.service") == ["b"]
     assert b.systemd.starts["u.service"] == 1
@@ -320,7 +315,7 @@ async def test_an_engine_that_was_paused_writes_nothing(cluster: Cluster) -> Non
     epoch = zombie._epoch
     image = zombie.image
     await cluster.machines[leader].crash()
-    await cluster.until(lambda: cluster.leaders() not in ([], [leader]), "another leader")
+    await wait_async("another leader", 15, lambda: cluster.leaders() not in ([], [leader]))
     zombie.etcd = cluster.etcd
     zombie._epoch = epoch
     from flotilla_fleet.engine.snapshot import Change
@@ -346,9 +341,10 @@ async def test_a_job_that_is_done_runs_once_more_for_each_start(cluster: Cluster
     job, registry = "[Service]\nType=oneshot\nExecStart=/bin/true\n", cluster.registry
     for starts in range(1, 5):
         await cluster.put("job.service", job)
-        await cluster.until(
-            lambda starts=starts: sum(m.systemd.starts["job.service"] for m in cluster.machines.values()) == starts,  # type: ignore[misc]
+        await wait_async(
             f"started {starts} times",
+            15,
+            lambda starts=starts: sum(m.systemd.starts["job.service"] for m in cluster.machines.values()) == starts,
         )
         for machine in cluster.machines.values():
             await machine.systemd.stop("job.service")  # it has ended

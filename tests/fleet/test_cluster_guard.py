@@ -11,8 +11,9 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from fakes import TTL, FakeMachine, active, put, until
+from fakes import TTL, FakeMachine, active, put
 from support.etcd import EtcdProcess
+from support.wait import wait_async
 
 from flotilla_fleet.cluster_guard import Known, accept, known_of, refusal
 from flotilla_fleet.etcd import (
@@ -53,8 +54,8 @@ async def own(tmp_path: Path, etcd_process: EtcdProcess) -> AsyncIterator[tuple[
             await machine.start()
         for name in ("u0.service", "u1.service"):
             await put(machines[0], name)
-        await until(lambda: active(*machines) == ["u0.service", "u1.service"], "running")
-        await until(lambda: all(m.state_files.read("registry") for m in machines), "remembered")
+        await wait_async("running", 15, lambda: active(*machines) == ["u0.service", "u1.service"])
+        await wait_async("remembered", 15, lambda: all(m.state_files.read("registry") for m in machines))
         yield etcd, machines
     finally:
         for machine in machines:
@@ -63,14 +64,14 @@ async def own(tmp_path: Path, etcd_process: EtcdProcess) -> AsyncIterator[tuple[
 
 
 async def frozen(machine: FakeMachine) -> str:
-    for _ in range(200):
+    async def refusal() -> str:
         try:
             await machine.registry.unit_views()
         except EtcdError as exc:
-            if "fleetd --accept-registry" in str(exc):
-                return str(exc)
-        await asyncio.sleep(0.05)
-    raise AssertionError("not frozen")
+            return str(exc) if "fleetd --accept-registry" in str(exc) else ""
+        return ""
+
+    return str(await wait_async("the registry is frozen", 15, refusal, 0.05))
 
 
 async def revision_of(url: str) -> int:
@@ -93,7 +94,7 @@ async def test_an_older_state_of_etcd_freezes_until_it_is_accepted(
     for name in ("u2.service", "u3.service"):
         await put(machines[0], name)
     everything = [f"u{number}.service" for number in range(4)]
-    await until(lambda: active(*machines) == everything, "four running")
+    await wait_async("four running", 15, lambda: active(*machines) == everything)
     etcd.kill()
     shutil.rmtree(data)
     (etcd.directory / "old").rename(data)
@@ -118,11 +119,11 @@ async def test_an_older_state_of_etcd_freezes_until_it_is_accepted(
     assert not any(machine.engine.leading for machine in machines)
     for machine in machines:
         accept(machine.state_files)
-    await until(lambda: active(*machines) == ["u0.service", "u1.service"], "as the registry says", 30)
+    await wait_async("as the registry says", 30, lambda: active(*machines) == ["u0.service", "u1.service"])
     for machine in machines:
         assert all(count == 1 for count in machine.systemd.starts.values())
     await put(machines[1], "u4.service")
-    await until(lambda: "u4.service" in active(*machines), "new units run")
+    await wait_async("new units run", 15, lambda: "u4.service" in active(*machines))
 
 
 async def test_a_wiped_etcd_stops_nothing_even_after_a_restart(own: tuple[EtcdProcess, list[FakeMachine]]) -> None:
@@ -157,9 +158,9 @@ async def test_an_accepted_registry_is_remembered(tmp_path: Path, etcd_process: 
     await machine.boot_again()
     assert "belongs to etcd cluster" in await frozen(machine)
     accept(StateFiles(machine.directory / "state"))
-    await until(lambda: machine.presence.lease is not None, "present")
-    await until(lambda: machine.state_files.read("registry").get("revision", 0) > 2, "remembered")
+    await wait_async("present", 15, lambda: machine.presence.lease is not None)
+    await wait_async("remembered", 15, lambda: machine.state_files.read("registry").get("revision", 0) > 2)
     assert not machine.state_files.read("accept")
     await machine.restart()
-    await until(lambda: machine.presence.lease is not None, "present again")
+    await wait_async("present again", 15, lambda: machine.presence.lease is not None)
     await machine.stop()

@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 from api_server import Server
 from memory_store import MACHINES, Behaviour, Cluster, MemoryStore
+from support.wait import wait as wait_until
 
 from flotilla_fleet import __version__
 from flotilla_fleet.api import answers, handlers
@@ -74,10 +75,7 @@ class Ctl:
         return result.out
 
     def settle(self, condition: Callable[[], bool]) -> None:
-        end = time.monotonic() + 5
-        while not self.server.run(condition):
-            assert time.monotonic() < end, "the cluster did not get there"
-            time.sleep(0.01)
+        wait_until("the state of the cluster", 5, lambda: self.server.run(condition), 0.01)
 
 
 @pytest.fixture
@@ -821,7 +819,7 @@ def test_nobody_listens(ctl: Ctl, tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="only root can become somebody else")
+@pytest.mark.root
 def test_no_permission(ctl: Ctl, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     os.chmod(ctl.server.path, stat.S_IRUSR | stat.S_IWUSR)
     pid = os.fork()

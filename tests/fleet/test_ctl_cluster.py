@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 from fakes import FakeMachine
-from support.etcd import EtcdProcess, etcd_or_skip
+from support.etcd import EtcdProcess, running_etcd
+from support.wait import wait_async
 
 from flotilla_fleet.api.app import make_app, make_runner
 from flotilla_fleet.api.registry import Registry
@@ -25,7 +26,7 @@ WEB = "[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nConflicts=web@*.serv
 
 @pytest.fixture(scope="module")
 def etcd_process(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    yield from etcd_or_skip(tmp_path_factory.mktemp("etcd"))
+    yield from running_etcd(tmp_path_factory.mktemp("etcd"))
 
 
 class AnsweringRegistry(Registry):
@@ -68,10 +69,8 @@ async def fleet(etcd_process: EtcdProcess, tmp_path: Path, capfd: pytest.Capture
     machines = [FakeMachine(letter, [etcd_process.url], tmp_path / letter, ttl=2, prefix=prefix) for letter in "abc"]
     for machine in machines:
         await machine.start()
-    deadline = time.monotonic() + 15
-    while not (all(m.presence.lease for m in machines) and any(m.engine.leading for m in machines)):
-        assert time.monotonic() < deadline, "the machines did not find together"
-        await asyncio.sleep(0.02)
+    await wait_async("all machines", 15, lambda: all(machine.presence.lease for machine in machines))
+    await wait_async("a leader", 15, lambda: any(machine.engine.leading for machine in machines))
     runner = make_runner(make_app(AnsweringRegistry(machines), machines[0].id))
     await runner.setup()
     await web.UnixSite(runner, str(tmp_path / "fleet.sock")).start()

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 from ctl_runner import F1, F2, GLOBAL, PLAIN, Ctl, running
+from support.wait import wait
 from world import A, B, unit, world
 
 from flotilla_fleet import usage
@@ -119,9 +120,7 @@ def test_changes_are_told_once_as_they_come(ctl: Ctl) -> None:
 
     with ctl.process("events") as process:
         assert process.stdout is not None
-        end = time.monotonic() + 30
-        while not ctl.store.listened and time.monotonic() < end:
-            time.sleep(0.05)
+        wait("fleetctl listens", 30, lambda: ctl.store.listened, 0.05)
         ctl.server.run(change)
         lines = [process.stdout.readline().decode().rstrip("\n").partition("  ")[2] for _line in range(3)]
         process.send_signal(signal.SIGINT)

@@ -14,8 +14,9 @@ from typing import NamedTuple
 
 import pytest
 from aiohttp import web
-from fakes import SLEEP, FakeMachine, put, until
+from fakes import SLEEP, FakeMachine, put
 from support.etcd import EtcdProcess
+from support.wait import wait_async
 from test_ctl_cluster import AnsweringRegistry, Fleet
 
 from flotilla_fleet.api.app import make_app, make_runner
@@ -132,7 +133,9 @@ async def fleet(
     machines = [FakeMachine(x, [etcd_process.url], tmp_path / x, ttl=30, prefix=f"/{tmp_path.name}/") for x in "ab"]
     for machine in machines:
         await machine.start()
-    await until(lambda: all(m.presence.lease for m in machines) and any(m.engine.leading for m in machines), "a leader")
+    await wait_async(
+        "a leader", 15, lambda: all(m.presence.lease for m in machines) and any(m.engine.leading for m in machines)
+    )
     await machines[0].registry.patch_metadata([(A, "disk", "ssd")])
     for name in "ayz":
         await put(machines[0], f"{name}.service", desired="inactive")

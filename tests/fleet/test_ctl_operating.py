@@ -609,7 +609,6 @@ def test_a_reader_that_wants_one_line(ctl: Ctl) -> None:
             assert process.stderr.read() == b""
 
 
-@pytest.mark.skipif(not os.path.exists("/dev/full"), reason="no /dev/full here")
 def test_a_full_disk(ctl: Ctl) -> None:
     with open("/dev/full", "wb") as full, ctl.process("list-machines", stdout=full) as process:
         _out, err = process.communicate(timeout=30)

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 from api_server import Answer
 from api_server import Server as ApiServer
-from fakes import until
 from memory_etcd import file_store
 from memory_store import MemoryStore
+from support.wait import wait_async
 
 from flotilla_fleet.agent.files import UnitFiles
 from flotilla_fleet.etcd import op_delete, op_put
@@ -168,11 +168,11 @@ async def test_new_content_reaches_units_that_run(store: FileStore, tmp_path: Pa
     assert (folder / "a.example").read_bytes() == b"1"
     try:
         await store.put(File("tls/b.example", b"2"), versioned=False)
-        await until(lambda: machine.reloaded == ["proxy.service"], "one unit told")
+        await wait_async("one unit told", 15, lambda: machine.reloaded == ["proxy.service"])
         await store.put(File("tls/a.example", b"3"), versioned=False)
-        await until(lambda: sorted(machine.reloaded[1:]) == ["one.service", "proxy.service"], "both told")
+        await wait_async("both told", 15, lambda: sorted(machine.reloaded[1:]) == ["one.service", "proxy.service"])
         await store.etcd.txn([], [op_delete("/t/file/tls/b.example")])
-        await until(lambda: [path.name for path in folder.iterdir()] == ["a.example"], "the file gone")
+        await wait_async("the file gone", 15, lambda: [path.name for path in folder.iterdir()] == ["a.example"])
     finally:
         follower.cancel()
 

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 from fakes import FakeMachine
 from proxy import Proxy
 from support.etcd import EtcdProcess
+from support.wait import wait_async
 
 from flotilla_fleet.unit.file import parse_unit
 
@@ -30,12 +31,6 @@ class Pair:
     async def put(self, name: str, text: str) -> None:
         view = await self.b.registry.unit_view(name)
         assert await self.b.registry.put_unit(name, parse_unit(text), "launched", view.unit if view else None)
-
-    async def until(self, condition: Callable[[], bool], what: str, seconds: float = 15.0) -> None:
-        end = time.monotonic() + seconds
-        while not condition():
-            assert time.monotonic() < end, f"not within {seconds} s: {what}"
-            await asyncio.sleep(0.01)
 
 
 @pytest.fixture
@@ -61,17 +56,17 @@ async def on_a(pair: Pair, name: str, extra: str = "") -> None:
     for machine in (pair.a, pair.b):
         await pair.b.registry.patch_metadata([(machine.id, "first", "yes" if machine is pair.a else "")])
     await pair.put(name, f"{SLEEP}[X-Fleet]\nMachineMetadata=first=yes\n{extra}")
-    await pair.until(lambda: name in pair.a.systemd.active, f"{name} runs on a")
+    await wait_async(f"{name} runs on a", 15, lambda: name in pair.a.systemd.active)
     await pair.b.registry.patch_metadata([(pair.b.id, "first", "yes")])
 
 
 async def test_a_run_unit_goes_on_and_after_healing_there_is_one(pair: Pair) -> None:
     await on_a(pair, "u.service")
     pair.proxy.cut()
-    await pair.until(lambda: "u.service" in pair.b.systemd.active, "moved to b", TTL + 3)
+    await wait_async("moved to b", TTL + 3, lambda: "u.service" in pair.b.systemd.active)
     assert "u.service" in pair.a.systemd.active, "a unit that may run twice was stopped"
     pair.proxy.heal()
-    await pair.until(lambda: "u.service" not in pair.a.systemd.active, "the old copy is stopped", 20)
+    await wait_async("the old copy is stopped", 20, lambda: "u.service" not in pair.a.systemd.active)
     assert "u.service" in pair.b.systemd.active
     assert pair.b.systemd.starts["u.service"] == 1
 
@@ -100,7 +95,7 @@ async def test_a_stop_unit_never_runs_on_both(pair: Pair, meanwhile: str) -> Non
     assert both == 0
     pair.a.systemd.let_stop.set()
     pair.proxy.heal()
-    await pair.until(lambda: pair.a.presence.lease is not None and not pair.a.agent.fence.is_up, "a is back", 20)
+    await wait_async("a is back", 20, lambda: pair.a.presence.lease is not None and not pair.a.agent.fence.is_up)
     await asyncio.sleep(0.5)
     assert pair.a.systemd.starts["u.service"] == 1
     assert "u.service" in pair.b.systemd.active
@@ -128,10 +123,10 @@ async def test_with_etcd_gone_for_all_nothing_happens_and_nothing_is_forgotten(
         for machine in machines:
             await machine.start()
         pair = Pair(machines[0], machines[1], Proxy(gone.url))
-        await pair.until(lambda: all(m.presence.lease for m in machines), "present")
+        await wait_async("present", 15, lambda: all(m.presence.lease for m in machines))
         for number in range(4):
             await pair.put(f"u{number}.service", SLEEP)
-        await pair.until(lambda: sum(len(m.systemd.active) for m in machines) == 4, "running")
+        await wait_async("running", 15, lambda: sum(len(m.systemd.active) for m in machines) == 4)
         before = [dict(m.systemd.active) for m in machines]
         gone.kill()
         await asyncio.sleep(TTL * 2)
@@ -139,7 +134,7 @@ async def test_with_etcd_gone_for_all_nothing_happens_and_nothing_is_forgotten(
         gone.start()
         await asyncio.sleep(TTL * 2)
         await pair.put("new.service", SLEEP)
-        await pair.until(lambda: any("new.service" in m.systemd.active for m in machines), "new unit", 20)
+        await wait_async("new unit", 20, lambda: any("new.service" in m.systemd.active for m in machines))
         for machine, held in zip(machines, before, strict=True):
             assert held.items() <= machine.systemd.active.items()
             assert not machine.systemd.stops

@@ -9,7 +9,8 @@ import asyncio
 from pathlib import Path
 
 import pytest
-from fakes import SLEEP, TTL, FakeMachine, active, put, until
+from fakes import SLEEP, TTL, FakeMachine, active, put
+from support.wait import wait_async
 
 from flotilla_fleet import etcd as e
 from flotilla_fleet import presence
@@ -64,7 +65,7 @@ async def test_a_lease_that_etcd_neither_renews_nor_ends(left: int, overdue: lis
 @pytest.mark.parametrize("seconds", [0.1, 2 * TTL])
 async def test_a_restart_moves_nothing_however_long_it_takes(pair: list[FakeMachine], seconds: float) -> None:
     await put(pair[0], "u.service")
-    await until(lambda: len(active(*pair)) == 1, "running")
+    await wait_async("running", 15, lambda: len(active(*pair)) == 1)
     one, other = pair if pair[0].systemd.active else reversed(pair)
     lease, key = one.presence.lease, one.keys.presence(one.id)
     assert lease is not None
@@ -76,7 +77,7 @@ async def test_a_restart_moves_nothing_however_long_it_takes(pair: list[FakeMach
     await asyncio.sleep(seconds)
     one.build()
     await one.start()
-    await until(lambda: one.presence.lease is not None, "present")
+    await wait_async("present", 15, lambda: one.presence.lease is not None)
     assert (one.presence.lease is not None and one.presence.lease.id == lease.id) is (seconds < TTL)
     await asyncio.sleep(TTL)
     assert one.systemd.starts["u.service"] == 1
@@ -96,16 +97,16 @@ async def test_trouble_is_told_at_once_and_taken_back(pair: list[FakeMachine]) -
             return [machine.trouble for machine in machines if machine]
 
         pair[0].presence.tell_trouble(trouble)
-        await until(lambda: seen() == [trouble], "the engine has heard of it")
+        await wait_async("the engine has heard of it", 15, lambda: seen() == [trouble])
 
     before = await pair[1].etcd.get(pair[0].keys.presence(pair[0].id))
     await tell("is not well")
     for number in range(3):
         await put(pair[1], f"u{number}.service")
-    await until(lambda: len(pair[1].systemd.active) == 3, "all on the other machine")
+    await wait_async("all on the other machine", 15, lambda: len(pair[1].systemd.active) == 3)
     await tell("")
     await put(pair[1], "v.service")
-    await until(lambda: "v.service" in pair[0].systemd.active, "used again")
+    await wait_async("used again", 15, lambda: "v.service" in pair[0].systemd.active)
     after = await pair[1].etcd.get(pair[0].keys.presence(pair[0].id))
     assert before is not None
     assert after is not None
@@ -114,12 +115,12 @@ async def test_trouble_is_told_at_once_and_taken_back(pair: list[FakeMachine]) -
 
 async def test_a_clone_is_refused_though_it_sees_the_same_boot_id(pair: list[FakeMachine], tmp_path: Path) -> None:
     await put(pair[0], "u.service", SLEEP + f"[X-Fleet]\nMachineID={pair[0].id}\n")
-    await until(lambda: "u.service" in pair[0].systemd.active, "running")
+    await wait_async("running", 15, lambda: "u.service" in pair[0].systemd.active)
     clone = FakeMachine("a", pair[0].endpoints, tmp_path / "clone", ttl=TTL, prefix=pair[0].keys.prefix)
     clone.ip, clone.boot = "192.0.2.200", pair[0].boot
     await clone.boot_again()
     try:
-        await until(lambda: "cloned" in clone.presence.problem, "it says why")
+        await wait_async("it says why", 15, lambda: "cloned" in clone.presence.problem)
         assert pair[0].ip in clone.presence.problem
         await asyncio.sleep(2 * TTL)
         assert clone.presence.lease is None
@@ -136,12 +137,12 @@ async def test_a_machine_that_got_another_id_lets_its_old_one_go(pair: list[Fake
     await pair[0].crash()
     pair[0].id = pair[1].id
     await pair[0].boot_again()
-    await until(lambda: "cloned" in pair[0].presence.problem, "refused")
-    for _ in range(200):
-        if await pair[1].etcd.get(old) is None:
-            return
-        await asyncio.sleep(0.05)
-    raise AssertionError("the old id is kept alive")
+    await wait_async("refused", 15, lambda: "cloned" in pair[0].presence.problem)
+
+    async def is_gone() -> bool:
+        return await pair[1].etcd.get(old) is None
+
+    await wait_async("the old id has expired", 15, is_gone, 0.05)
 
 
 async def test_a_machine_with_another_address_is_itself_still(pair: list[FakeMachine]) -> None:
@@ -150,4 +151,4 @@ async def test_a_machine_with_another_address_is_itself_still(pair: list[FakeMac
     pair[0].ip = "192.0.2.99"
     pair[0].ttl = TTL + 1  # so that the lease cannot be taken up
     await pair[0].restart()
-    await until(lambda: pair[0].presence.lease is not None, "present", 1.5)
+    await wait_async("present", 1.5, lambda: pair[0].presence.lease is not None)

@@ -8,13 +8,14 @@ from __future__ import annotations
 import asyncio
 import socket
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 import pytest
 from fakes import FakeMachine, FakeSystemd
 from support.etcd import EtcdProcess
+from support.wait import wait_async
 
 from flotilla_fleet.agent.agent import Agent
 from flotilla_fleet.config import Config
@@ -30,13 +31,6 @@ from flotilla_fleet.unit.file import parse_unit
 ME = "a" * 32
 TTL = 20
 """Seconds; longer than any test takes, so that nothing comes right because a lease has ended."""
-
-
-async def until(condition: Callable[[], object], what: str, seconds: float = 10.0) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, f"{what}: not within {seconds} s"
-        await asyncio.sleep(0.02)
 
 
 async def put(machine: FakeMachine, name: str) -> None:
@@ -62,12 +56,12 @@ async def test_an_endpoint_that_refuses_holds_up_no_start(etcd_process: EtcdProc
             await machine.start()
             if endpoints[1] != endpoints[0]:
                 await put(machine, "u.service")
-                await until(lambda m=machine: "u.service" in m.systemd.active, "the unit runs")  # type: ignore[misc]
+                await wait_async("the unit runs", 10, lambda m=machine: "u.service" in m.systemd.active)  # type: ignore[misc]
                 assert time.monotonic() - begun < 5
             else:  # and without any that answers it goes on trying
                 await asyncio.sleep(0.5)
                 machine.etcd._endpoints[:] = [etcd_process.url, dead]
-                await until(lambda m=machine: m.presence.lease, "registered")  # type: ignore[misc]
+                await wait_async("registered", 10, lambda m=machine: m.presence.lease)  # type: ignore[misc]
             await machine.stop()
 
 
@@ -91,7 +85,7 @@ async def test_a_registration_without_an_answer_is_taken_up(
 
     monkeypatch.setattr(Etcd, "txn", txn)
     await machine.start()
-    await until(lambda: machine.presence.lease, "registered", 5)
+    await wait_async("registered", 5, lambda: machine.presence.lease)
     assert lost
     key = await machine.etcd.get(machine.keys.presence(machine.id))
     assert key is not None
@@ -119,7 +113,7 @@ async def test_a_template_that_upstream_left_on_a_host_is_cleared_away(tmp_path:
     assert sorted(path.name for path in units.iterdir()) == ["README", "notes.txt"]
     await rig.agent.refresh()
     await rig.list("u.service")
-    await until(lambda: "u.service" in rig.systemd.active, "others are served")
+    await wait_async("others are served", 10, lambda: "u.service" in rig.systemd.active)
 
 
 # -- 7 and 8: unloading ---------------------------------------------------------
@@ -167,13 +161,13 @@ async def test_units_are_unloaded_together_and_one_that_cannot_be_holds_up_none(
     rig = Rig(tmp_path, systemd)
     names = [f"u{number}.service" for number in range(30)]
     await rig.list(*names)
-    await until(lambda: len(systemd.active) == 30, "started")
+    await wait_async("started", 10, lambda: len(systemd.active) == 30)
     begun = time.monotonic()
     await rig.list()
-    await until(lambda: [path.name for path in rig.units.iterdir()] == [systemd.held], "the others are gone")
+    await wait_async("the others are gone", 10, lambda: [path.name for path in rig.units.iterdir()] == [systemd.held])
     assert time.monotonic() - begun < 2
     systemd.held = ""
-    await until(lambda: not list(rig.units.iterdir()), "tried again")
+    await wait_async("tried again", 10, lambda: not list(rig.units.iterdir()))
     assert not rig.agent.local
 
 
@@ -197,13 +191,13 @@ async def test_units_of_any_type_are_started_once_and_removed(tmp_path: Path, ki
     name = f"u.{kind}"
     rig = Rig(tmp_path)
     await rig.list(name)
-    await until(lambda: name in rig.systemd.active, "started")
+    await wait_async("started", 10, lambda: name in rig.systemd.active)
     for _ in range(3):
         await rig.list(name)
         await asyncio.sleep(0.05)
     assert rig.systemd.calls["start"] == 1
     await rig.list()
-    await until(lambda: not rig.agent.local, "removed")
+    await wait_async("removed", 10, lambda: not rig.agent.local)
     assert name not in rig.systemd.active
     assert not list(rig.units.iterdir())
 

@@ -638,7 +638,7 @@ def test_a_volume_inside_another_is_not_followed_out_of_it(saved: Machine) -> No
     assert saved.call("prepare") == "own", "a link outside of all volumes is the operator's"
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="mounts need root")
+@pytest.mark.root
 def test_restic_can_follow_no_link_even_one_that_appears_later(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def read(folders: dict[str, Path], path: str) -> str:
         words = restic.as_in_container({folder: str(place) for folder, place in folders.items()}, ["cat", path])

@@ -12,7 +12,6 @@ import stat
 import subprocess
 import sys
 import threading
-import time
 import webbrowser
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -24,6 +23,7 @@ from api_server import Server
 from memory_etcd import MemoryEtcd
 from memory_etcd import Server as Store
 from simulated import SimulatedCluster, machine
+from support.wait import wait
 
 from flotilla_fleet.ctl import web
 from flotilla_fleet.ctl.main import main
@@ -146,10 +146,7 @@ def test_a_journal_ends_with_the_browser(start: Callable[..., Page]) -> None:
     assert b"Started web@1.service" in answer.readline()
     assert page.cluster.asking == 1
     answer.close()
-    end = time.monotonic() + 5
-    while page.cluster.asking:
-        assert time.monotonic() < end, "the machine is still asked for the journal"
-        time.sleep(0.02)
+    wait("the request for the journal has ended", 5, lambda: not page.cluster.asking, 0.02)
 
 
 def test_errors_of_fleetd_reach_the_page(start: Callable[..., Page]) -> None:

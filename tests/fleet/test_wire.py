@@ -177,7 +177,7 @@ class Pki:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        x509 = pytest.importorskip("cryptography.x509")
+        from cryptography import x509
         from cryptography.hazmat.primitives.asymmetric import ec
 
         self._x509 = x509

@@ -18,8 +18,9 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._host_service imp
 from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import ClusterError
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.fleet import roles as fleet_etcd_roles
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
-from support.etcd import EtcdProcess, etcd_or_skip
-from support.secure_etcd import SecureCluster, secure_cluster_or_skip
+from support.etcd import EtcdProcess, running_etcd
+from support.secure_etcd import SecureCluster, running_secure_cluster
+from support.wait import wait_async
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "fleet"))
 
@@ -56,12 +57,12 @@ def wanted(machines: Sequence[str] = IDS) -> dict[str, t.Any]:
 
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    yield from etcd_or_skip(tmp_path_factory.mktemp("auth"))
+    yield from running_etcd(tmp_path_factory.mktemp("auth"))
 
 
 @pytest.fixture(scope="module")
 def secure(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureCluster]:
-    yield from secure_cluster_or_skip(tmp_path_factory.mktemp("secure"), 1)
+    yield from running_secure_cluster(tmp_path_factory.mktemp("secure"), 1)
 
 
 @pytest.fixture
@@ -234,14 +235,6 @@ async def test_a_machine_cannot_end_the_lease_of_another(client: e.Etcd) -> None
     await mine.lease_revoke(lease)
 
 
-async def until(what: Callable[[], bool], words: str) -> None:
-    for _try in range(1000):
-        if what():
-            return
-        await asyncio.sleep(0.02)
-    raise AssertionError(words)
-
-
 async def test_a_machine_with_a_new_id_is_told_how_it_gets_its_user(
     client: e.Etcd, etcd: EtcdProcess, tmp_path: Path
 ) -> None:
@@ -249,7 +242,7 @@ async def test_a_machine_with_a_new_id_is_told_how_it_gets_its_user(
     name = f"fleet-machine-{IDS[0]}"
     clone = FakeMachine("d", [etcd.url], tmp_path, users={"machine": (name, secret(name))})
     await clone.start()
-    await until(lambda: "permission denied" in clone.presence.problem, "the machine is refused")
+    await wait_async("the machine is refused", 20, lambda: "permission denied" in clone.presence.problem)
     assert clone.presence.problem.endswith("; run site.yml, which makes the id's user of etcd")
     await clone.stop()
 
@@ -257,7 +250,7 @@ async def test_a_machine_with_a_new_id_is_told_how_it_gets_its_user(
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[EtcdProcess]:
     """An etcd that knows no users yet."""
-    yield from etcd_or_skip(tmp_path / "etcd")
+    yield from running_etcd(tmp_path / "etcd")
 
 
 @pytest.fixture
@@ -286,9 +279,9 @@ async def test_a_fleet_of_users_lives_through_authentication_and_a_restart_of_et
             with suppress(EtcdError):
                 await machines[0].registry.put_unit(name, options, "launched", None)
                 break
-        await until(lambda: sum(name in machine.systemd.active for machine in machines) == 1, f"{name} runs")
+        await wait_async(f"{name} runs", 20, lambda: sum(name in machine.systemd.active for machine in machines) == 1)
 
-    await until(lambda: all(machine.presence.lease for machine in machines), "machines are present")
+    await wait_async("machines are present", 20, lambda: all(machine.presence.lease for machine in machines))
     await run("before.service")
     result = await asyncio.to_thread(run_module, "etcd_auth", endpoints=[server.url], **wanted())
     assert "msg" not in result, result["msg"]
@@ -299,6 +292,6 @@ async def test_a_fleet_of_users_lives_through_authentication_and_a_restart_of_et
     await run("again.service")
     assert machines[1].presence.lease is lease
     await machines[1].restart()
-    await until(lambda: machines[1].presence.lease is not None, "a machine comes back")
+    await wait_async("a machine comes back", 20, lambda: machines[1].presence.lease is not None)
     await run("last.service")
     assert all(not machine.systemd.stops for machine in machines)

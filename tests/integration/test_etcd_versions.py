@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What changes members and their data, on every minor version of etcd, and the table of versions against the programs.
 
-etcd 3.4 is Debian's; later ones are built from their Go modules, where that can be done (tests/support/etcd_builds.py).
+etcd 3.4 is Debian's; later ones are built from their Go modules (tests/support/etcd_builds.py).
 """
 
 from __future__ import annotations
@@ -24,9 +24,11 @@ import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import versions
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.snapshot_revision import read_revision
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
-from support.etcd import binary, free_port
+from support import debian
+from support.etcd import free_port
 from support.etcd_builds import VERSIONS, build
 from support.secure_etcd import SecureCluster
+from support.wait import wait
 
 pytestmark = pytest.mark.etcd
 MINORS = ["3.4", *VERSIONS]
@@ -36,16 +38,10 @@ Run = Callable[..., dict[str, t.Any]]
 
 
 def program(minor: str, name: str = "etcd") -> Path:
-    """A program of a minor version, or the test is skipped."""
+    """A program of a minor version."""
     if minor == "3.4":
-        found = binary(name, "etcd-server" if name == "etcd" else "etcd-client")
-        if found is None:
-            pytest.skip(f"no {name} 3.4 from the distribution's packages")
-        return found
-    made = build(minor)
-    if isinstance(made, str):
-        pytest.skip(made)
-    return made.folder / name
+        return debian.program(name, "etcd-server" if name == "etcd" else "etcd-client")
+    return build(minor).folder / name
 
 
 @pytest.mark.parametrize("minor", MINORS)
@@ -107,10 +103,11 @@ def test_a_member_is_added_promoted_moved_to_and_removed(
     fourth = cluster.join(program(minor), tmp_path / "m4", "m4", peer)
     try:
         fourth.start()
-        end = time.monotonic() + 30
-        while not run_module("etcd_member", peer_urls=[peer], **here)["member"]["client_urls"]:
-            assert time.monotonic() < end, fourth.log.read_text()[-2000:]
-            time.sleep(0.1)
+        wait(
+            f"the new member has started (see {fourth.log})",
+            30,
+            lambda: run_module("etcd_member", peer_urls=[peer], **here)["member"]["client_urls"],
+        )
         promoted = run_module("etcd_member", peer_urls=[peer], state="promoted", **here)
         assert (promoted["changed"], promoted["member"]["learner"]) == (True, False)
         assert run_module("etcd_member", name="m4", state="promoted", **here)["changed"] is False
@@ -191,7 +188,7 @@ def test_a_snapshot_is_saved_verified_and_restored(
     alone = cluster.join(program(minor), tmp_path / "restored", "r1", peer, data=data, others=False)
     try:
         alone.start()
-        cluster.wait(alone)
+        cluster.wait_for(alone)
         read = run_module("etcd_kv_info", prefixes=["/s/"], **access(cluster, endpoints=[alone.url]))
         assert read["data"] == keys
         assert (read["revision"] > 1_000_000_000) == (minor != "3.4")
@@ -319,10 +316,7 @@ def test_keys_are_swapped_pruned_and_end_with_their_lease(
         assert sorted(result["diff"]["before"]) == ["/k/binary", "/k/more", "/k/old"]
     assert run_module("etcd_kv", **wanted, **here)["changed"] is False
 
-    end = time.monotonic() + 20
-    while run_module("etcd_kv_info", keys=["/short"], **here)["kvs"]:
-        assert time.monotonic() < end, "the key outlives its lease"
-        time.sleep(0.2)
+    wait("the key ends with its lease", 20, lambda: not run_module("etcd_kv_info", keys=["/short"], **here)["kvs"])
     brief = run_module("etcd_kv", keys=[{"key": "/s", "value": "x", "ttl": 1}], **here)
     assert "leases of this cluster live 2 s at least; give 2 or more" in brief["msg"]
 

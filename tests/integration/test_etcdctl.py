@@ -17,7 +17,8 @@ from pathlib import Path
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.fleet import roles as fleet_etcd_roles
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
-from support.etcd import EtcdProcess, etcd_or_skip
+from support.etcd import EtcdProcess, running_etcd
+from support.wait import wait
 
 from flotilla_fleet import etcdctl
 
@@ -30,7 +31,7 @@ Call = Callable[..., tuple[int, str, str]]
 
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    yield from etcd_or_skip(tmp_path_factory.mktemp("etcdctl"))
+    yield from running_etcd(tmp_path_factory.mktemp("etcdctl"))
 
 
 @pytest.fixture
@@ -103,10 +104,7 @@ def test_folders(call: Call) -> None:
 
 def test_a_key_with_a_time_to_live_goes(call: Call) -> None:
     assert call("set", "/t/short", "1", "--ttl", "1")[0] == 0
-    end = time.monotonic() + 20
-    while call("get", "/t/short")[0] == 0:
-        assert time.monotonic() < end
-        time.sleep(0.2)
+    wait("the key has expired", 20, lambda: call("get", "/t/short")[0] != 0)
 
 
 def test_a_watch_ends_with_the_first_change(call: Call, etcd: EtcdProcess) -> None:

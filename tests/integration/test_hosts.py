@@ -16,10 +16,11 @@ from pathlib import Path
 
 import pytest
 from localhosts import guest, network, plan
+from support.wait import wait
 
 pytestmark = [
     pytest.mark.hosts,
-    pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root"),
+    pytest.mark.root,
 ]
 
 PROGRAM = Path(__file__).resolve().parents[2] / "tools" / "hosts.py"
@@ -143,13 +144,11 @@ def test_a_host_that_reboots_comes_back_and_is_switched_off_as_before(cluster: s
     for _ in range(2):
         before = guest.life(guest.Place(cluster, "core-01")).supervisor
         on(cluster, "core-01", "echo kept > /root/file; systemctl reboot", check=False)
-        deadline = time.monotonic() + 60
-        again = boot
-        while again in (boot, ""):
-            assert time.monotonic() < deadline, "it does not come back"
-            time.sleep(0.2)
-            again = on(cluster, "core-01", "cat /proc/sys/kernel/random/boot_id", check=False)
-        boot = again
+        boot = wait(
+            "another boot",
+            60,
+            lambda old=boot: on(cluster, "core-01", "cat /proc/sys/kernel/random/boot_id").replace(old, ""),
+        )
         assert guest.life(guest.Place(cluster, "core-01")).supervisor != before
         assert on(cluster, "core-01", "cat /root/file; systemctl is-system-running --wait") == "kept\nrunning\n"
     hosts("stop", "--cluster", cluster, "core-01")

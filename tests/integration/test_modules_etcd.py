@@ -13,7 +13,6 @@ import json
 import os
 import subprocess
 import sys
-import time
 import typing as t
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -21,19 +20,19 @@ from pathlib import Path
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import client as _etcd
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import kv as _etcd_kv
-from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.client import EtcdClient
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import EtcdClusterClient
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.kv_entries import Wanted
-from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import ClusterError
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
-from support.etcd import EtcdProcess, binary, etcd_or_skip, free_port
+from support import debian
+from support.etcd import EtcdProcess, free_port, running_etcd
 from support.secure_etcd import (
     Authority,
     DiscoveryService,
     SecureCluster,
-    discovery_or_skip,
-    secure_cluster_or_skip,
+    running_discovery,
+    running_secure_cluster,
 )
+from support.wait import wait
 
 pytestmark = pytest.mark.etcd
 ROOT = Path(__file__).resolve().parents[2]
@@ -43,7 +42,7 @@ Run = Callable[..., dict[str, t.Any]]
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureCluster]:
-    yield from secure_cluster_or_skip(tmp_path_factory.mktemp("cluster"), 3)
+    yield from running_secure_cluster(tmp_path_factory.mktemp("cluster"), 3)
 
 
 def plain_client(cluster: SecureCluster, **more: t.Any) -> EtcdClusterClient:
@@ -149,7 +148,7 @@ def test_a_member_that_dies_is_passed_over(cluster: SecureCluster, run_module: R
         assert "connection refused" in alone["msg"]
     finally:
         victim.start()
-        cluster.wait(victim)
+        cluster.wait_for(victim)
 
 
 def test_without_a_majority_nothing_is_claimed(cluster: SecureCluster, run_module: Run) -> None:
@@ -164,17 +163,17 @@ def test_without_a_majority_nothing_is_claimed(cluster: SecureCluster, run_modul
         for member in cluster.members[:2]:
             member.start()
         for member in cluster.members:
-            cluster.wait(member)
+            cluster.wait_for(member)
     assert run_module("etcd_kv_info", keys=["/t/minority"], **cluster.access())["kvs"] == []
 
 
 @pytest.fixture
 def small(tmp_path: Path) -> Iterator[SecureCluster]:
-    yield from secure_cluster_or_skip(tmp_path / "small", 1)
+    yield from running_secure_cluster(tmp_path / "small", 1)
 
 
 def test_a_server_certificate_without_client_usage_is_explained(tmp_path: Path, run_module: Run) -> None:
-    for cluster in secure_cluster_or_skip(tmp_path, 1, server_usages="serverAuth"):
+    for cluster in running_secure_cluster(tmp_path, 1, server_usages="serverAuth"):
         result = run_module("etcd_kv", keys={"/t/a": "1"}, **cluster.access(timeout=5))
         assert "must allow client authentication, too" in result["msg"]
 
@@ -255,16 +254,16 @@ def test_as_ansible_runs_it(small: SecureCluster, tmp_path: Path) -> None:
 
 @pytest.fixture(scope="module")
 def backend(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    yield from etcd_or_skip(tmp_path_factory.mktemp("backend"), "--enable-v2")
+    yield from running_etcd(tmp_path_factory.mktemp("backend"), "--enable-v2")
 
 
 @pytest.fixture(scope="module")
 def service(backend: EtcdProcess, tmp_path_factory: pytest.TempPathFactory) -> Iterator[DiscoveryService]:
-    yield from discovery_or_skip(tmp_path_factory.mktemp("discovery"), backend.url)
+    yield from running_discovery(tmp_path_factory.mktemp("discovery"), backend.url)
 
 
 def test_three_members_find_each_other_by_a_token(service: DiscoveryService, run_module: Run, tmp_path: Path) -> None:
-    program = binary("etcd", "etcd-server")
+    program = debian.program("etcd", "etcd-server")
     made = run_module("etcd_discovery", url=service.url, size=3)
     token = made["token_url"]
     waiting = run_module("etcd_discovery", token=token, size=3)
@@ -283,7 +282,7 @@ def test_three_members_find_each_other_by_a_token(service: DiscoveryService, run
             with (tmp_path / f"log{number}").open("wb") as log:
                 processes.append(subprocess.Popen(command, stdout=log, stderr=log))
         found = EtcdClusterClient([client], request_timeout=10, timeout=40)
-        until_answered(found)
+        wait("the members have found each other", 40, lambda: found.range(b"x") is not None)
         assert [member.name for member in found.member_list()] == ["core-01", "core-02", "core-03"]
         full = run_module("etcd_discovery", token=token)
         assert sorted(member["name"] for member in full["members"]) == ["core-01", "core-02", "core-03"]
@@ -300,21 +299,8 @@ def test_three_members_find_each_other_by_a_token(service: DiscoveryService, run
     assert token.rpartition("/")[2] not in unknown["msg"]
 
 
-def until_answered(client: EtcdClient) -> None:
-    """Members that wait for each other take no connection yet."""
-    while True:
-        try:
-            client.range(b"x")
-        except ClusterError:
-            if client.deadline.passed:
-                raise
-            time.sleep(0.2)
-        else:
-            return
-
-
 def test_the_service_without_its_etcd(tmp_path: Path, run_module: Run) -> None:
-    for lonely in discovery_or_skip(tmp_path, f"http://127.0.0.1:{free_port()}"):
+    for lonely in running_discovery(tmp_path, f"http://127.0.0.1:{free_port()}"):
         made = run_module("etcd_discovery", url=lonely.url, size=3)
         assert "the etcd behind the service is down or does not serve the v2 API" in made["msg"]
         read = run_module("etcd_discovery", url=lonely.url, token="ab" * 16)

@@ -15,8 +15,9 @@ from pathlib import Path
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import events as _events
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
-from support.etcd import etcd_or_skip
+from support.etcd import running_etcd
 from support.fleet_modules import TEXT, Run, life_of_a_unit, template_and_global
+from support.wait import wait
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "fleet"))
 
@@ -47,7 +48,7 @@ class Cluster:
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     directory = tmp_path_factory.mktemp("fleet")
-    for etcd in etcd_or_skip(directory / "etcd"):
+    for etcd in running_etcd(directory / "etcd"):
         machines = {letter: FakeMachine(letter, [etcd.url], directory / letter) for letter in "abc"}
         with Server(machines["a"].registry, directory / "fleet.sock") as server:
             made = Cluster(server, machines)
@@ -65,13 +66,10 @@ def only_events_wake(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_machines_are_there(cluster: Cluster, run_module: Run) -> None:
-    end = time.monotonic() + 20
-    while True:
-        found = run_module("fleet_machine_info", endpoint=cluster.endpoint)["machines"]
-        if len(found) == 3 or time.monotonic() > end:
-            break
-        time.sleep(0.1)
-    assert [machine["primary_ip"] for machine in found] == ["192.0.2.97", "192.0.2.98", "192.0.2.99"]
+    def addresses() -> list[str]:
+        return [one["primary_ip"] for one in run_module("fleet_machine_info", endpoint=cluster.endpoint)["machines"]]
+
+    wait("all machines", 20, lambda: addresses() == ["192.0.2.97", "192.0.2.98", "192.0.2.99"])
 
 
 def test_the_life_of_a_unit(cluster: Cluster, run_module: Run) -> None:

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from ansible_collections.flotilla.cluster.plugins.lookup import this_run
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
-from support.etcd import EtcdProcess, etcd_or_skip
+from support.etcd import EtcdProcess, running_etcd
 from support.fleet_modules import Run
 
 pytestmark = pytest.mark.etcd
@@ -25,13 +25,12 @@ LOCK, MARK = "/flotilla/reboot/lock", "/flotilla/reboot/drained/m"
 
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    yield from etcd_or_skip(tmp_path_factory.mktemp("etcd"))
+    yield from running_etcd(tmp_path_factory.mktemp("etcd"))
 
 
 @pytest.fixture(autouse=True)
 def no_reboot() -> None:
-    if Path("/run/reboot-required").exists():
-        pytest.skip("this machine asks for a reboot, which the playbook would do")
+    assert not Path("/run/reboot-required").exists(), "the playbook would reboot this machine: reboot it first"
 
 
 def reboot(etcd: EtcdProcess, folder: Path, **variables: str) -> str:

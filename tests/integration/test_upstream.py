@@ -19,7 +19,7 @@ from support.fleet_modules import Run, life_of_a_unit, template_and_global
 
 pytestmark = [
     pytest.mark.hosts,
-    pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root"),
+    pytest.mark.root,
 ]
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -101,8 +101,6 @@ class Hosts:
 @pytest.fixture(scope="module")
 def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hosts]:
     archive = upstream.archive()
-    if archive is None:
-        pytest.skip("there is no Go here to build upstream's fleet with, or it cannot get the sources")
     made = Hosts(tmp_path_factory.mktemp("up"))
     try:
         made.up()

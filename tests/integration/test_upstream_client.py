@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from support.upstream import archive
+from support.wait import wait_async
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "fleet"))
 
@@ -32,8 +33,6 @@ SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"
 @pytest.fixture(scope="module")
 def program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     found = archive()
-    if found is None:
-        pytest.skip("there is no Go here to build upstream's fleetctl with, or it cannot get the sources")
     return found.unpack(tmp_path_factory.mktemp("upstream")) / "fleetctl"
 
 
@@ -204,10 +203,11 @@ async def test_our_fleetctl_gives_scripts_the_same(old: Old, monkeypatch: pytest
     for line in ("submit submitted.service web@.service", "load loaded.service", "start up.service web@1"):
         assert (await fleet.ctl(*line.split()))[0] == 0
     await fleet.ctl("start", "--no-block", "nowhere.service", "everywhere.service")
-    for _try in range(500):
-        if (await fleet.ctl("list-units", "--no-legend"))[1].count("running") == 5:  # three of them everywhere.service
-            break
-        await asyncio.sleep(0.02)
+
+    async def all_run() -> bool:
+        return (await fleet.ctl("list-units", "--no-legend"))[1].count("running") == 5
+
+    await wait_async("two units, and everywhere.service three times", 30, all_run)
     differ = {}
     for line in SAME.strip().splitlines():
         theirs, ours = await old(*line.split()), (await fleet.ctl(*line.split()))[:2]

@@ -3,8 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The Vagrantfile: what it asks Vagrant for, what it refuses, and that Vagrant itself takes it.
 
-Debian's package vagrant brings Ruby as well. It is installed when it is missing, and the tests are skipped where it is
-not to be had.
+Debian's package vagrant brings Ruby as well. It is installed when it is missing.
 """
 
 from __future__ import annotations
@@ -21,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support import debian
 from support.commands import ROOT, done
 
 STUB = Path(__file__).with_name("vagrant_stub.rb")
@@ -49,14 +49,7 @@ $forwarded_ports = {80 => 8080}
 @pytest.fixture(scope="module")
 def ruby() -> str:
     """Ruby, as it comes with Vagrant."""
-    if not (shutil.which("ruby") and shutil.which("vagrant")):
-        if os.geteuid() != 0 or not shutil.which("apt-get"):
-            pytest.skip("vagrant is not installed, and only root can install it")
-        apt = ["apt-get", "-qq", "-y", "--no-install-recommends", "-o", "DPkg::Lock::Timeout=300", "install", "vagrant"]
-        environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
-        done = subprocess.run(apt, env=environment, capture_output=True, text=True, timeout=600, check=False)
-        if done.returncode:
-            pytest.skip(f"apt does not give vagrant: {done.stderr[-300:]}")
+    debian.install("vagrant")
     return "ruby"
 
 
@@ -291,23 +284,3 @@ def test_vagrant_itself_takes_it(ruby: str, folder: Path) -> None:
     done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode != 0
     assert "$num_instances is 0; give 1 to 99" in done.stdout + done.stderr
-
-
-@pytest.mark.parametrize("provider", ["libvirt", "lxc"])
-def test_a_provider_that_is_here_knows_every_setting(ruby: str, folder: Path, provider: str) -> None:
-    """Only a provider's own plugin can say that, and it says it of one that is wrong."""
-    query = ["dpkg-query", "--show", "--showformat=${db:Status-Status}", f"vagrant-{provider}"]
-    if subprocess.run(query, capture_output=True, text=True, timeout=30, check=False).stdout != "installed":
-        pytest.skip(f"the package vagrant-{provider} is not installed")
-    environment = {**os.environ, "VAGRANT_CWD": str(folder), "VAGRANT_HOME": str(folder / ".home"), "LANG": "C.UTF-8"}
-    environment["VAGRANT_DEFAULT_PROVIDER"] = provider
-    command = ["vagrant", "validate"]
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    vagrantfile = folder / "Vagrantfile"
-    block = f"provider :{provider} do |{provider}, override|\n"
-    assert block in vagrantfile.read_text()
-    vagrantfile.write_text(vagrantfile.read_text().replace(block, f"{block}        {provider}.no_such_setting = 1\n"))
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
-    assert done.returncode != 0
-    assert "no_such_setting" in done.stdout + done.stderr

@@ -10,7 +10,6 @@ is missing of QEMU and iPXE, and takes everything away at the end.
 from __future__ import annotations
 
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -32,6 +31,9 @@ UEFI = Path("/usr/share/OVMF/OVMF_CODE.fd"), Path("/usr/share/OVMF/OVMF_VARS.fd"
 PATIENCE = 1800.0  # a machine that is emulated beside other work takes many times as long
 DISK_SIZE = 4 << 30
 DATA = b"somebody's data".ljust(440, b"\0") + bytes(70) + b"\x55\xaa"
+
+
+pytestmark = pytest.mark.root
 
 
 def run(*argv: str, timeout: float = 900, check: bool = True, **environment: str) -> str:
@@ -120,8 +122,6 @@ def write_inventory(folder: Path, machines: tuple[Machine, ...], subnet: str, ga
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """A cluster of one host, which serves three machines that are off."""
-    if os.geteuid() != 0:
-        pytest.skip("machines and their bridge are made by root")
     system.install(*PACKAGES)
     run(sys.executable, "tools/netboot_image.py", str(FILES))
     folder = tmp_path_factory.mktemp("netboot")

@@ -38,6 +38,9 @@ PLAY = """
 """
 
 
+pytestmark = pytest.mark.root
+
+
 def run(*argv: str, check: bool = True, timeout: float = 300) -> str:
     quiet = {"ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"), "ANSIBLE_NOCOLOR": "1"}
     return "".join(done(*argv, timeout=timeout, check=check, **quiet))
@@ -57,8 +60,6 @@ def archive(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """A host whose Python is gone, and which reaches no network but the machine's."""
-    if os.geteuid() != 0:
-        pytest.skip("local hosts are made by root")
     made = tmp_path_factory.mktemp("python")
     try:
         hosts_py("up", "--cluster", CLUSTER, "--prefix=nbpy-", "--hosts=1", f"--inventory={made}/hosts.yml")
@@ -102,8 +103,6 @@ def test_modules_run_where_there_was_no_python(folder: Path, archive: tuple[Path
 
 
 def test_it_needs_nothing_but_a_shell_and_the_kernel(tmp_path: Path, archive: tuple[Path, str]) -> None:
-    if os.geteuid() != 0:
-        pytest.skip("only root can change its root")
     root, directory = tmp_path / "root", "/opt/flotilla/python"
     for name in ("bin", "dev", "tmp"):
         (root / name).mkdir(parents=True)

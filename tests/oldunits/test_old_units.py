@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 from daytwo.lab import Lab, unchanged
-from support.etcd import unpack_package
+from support import debian
 
 from flotilla_fleet.ctl.check import findings
 from flotilla_fleet.unit.records import HAS_RUN
@@ -90,9 +90,7 @@ def running(lab: Lab) -> set[str]:
 
 
 def test_old_units(lab: Lab) -> None:
-    package = unpack_package("busybox-static")
-    if package is None:
-        pytest.skip("apt has no busybox-static, which stands in for images")
+    package = debian.unpack("busybox-static")
     gateway = lab.addresses[0].rpartition(".")[0] + ".1"
     with registry(gateway, next(package.glob("**/bin/busybox"))) as url:
         variables: dict[str, object] = {

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import aiohttp
+from support.wait import wait, wait_async
 
 PROGRAM = shutil.which("chromium-headless-shell") or shutil.which("chromium") or ""
 _KEYS = {"Enter": "\r"}
@@ -36,6 +37,7 @@ class Browser:
         self._answers: dict[int, asyncio.Future[dict[str, Any]]] = {}
 
     async def __aenter__(self) -> Browser:
+        assert PROGRAM, "Chromium is missing: make test-page installs it"
         self._folder = tempfile.mkdtemp(prefix="flotilla-chromium-")
         self._process = await asyncio.create_subprocess_exec(
             *(PROGRAM, "--headless", "--no-sandbox", "--remote-debugging-port=0", "--hide-scrollbars"),
@@ -59,10 +61,8 @@ class Browser:
 
     def _port(self) -> str:
         """Where the browser listens, which it writes into a file when it does."""
-        file, end = Path(self._folder, "DevToolsActivePort"), time.monotonic() + 30
-        while not (file.exists() and "\n" in file.read_text()):
-            assert time.monotonic() < end, f"{PROGRAM} does not start"
-            time.sleep(0.02)
+        file = Path(self._folder, "DevToolsActivePort")
+        wait(f"{PROGRAM} has started", 30, lambda: "\n" in file.read_text(), 0.02)
         return file.read_text().split()[0]
 
     async def __aexit__(self, *_exc: object) -> None:
@@ -116,9 +116,7 @@ class Browser:
     async def until(self, expression: str, seconds: float = 30.0) -> float:
         """Wait until the expression is true; how long that took."""
         started = time.monotonic()
-        while not await self.js(f"Boolean({expression})"):
-            assert time.monotonic() - started < seconds, f"not within {seconds} s: {expression}"
-            await asyncio.sleep(0.01)
+        await wait_async(expression, seconds, lambda: self.js(f"Boolean({expression})"))
         return time.monotonic() - started
 
     async def press(self, key: str) -> None:

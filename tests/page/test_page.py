@@ -15,12 +15,13 @@ from pathlib import Path
 
 import pytest
 from aiohttp import web
-from browser import PROGRAM, Browser
-from fakes import FakeMachine, put, until
+from browser import Browser
+from fakes import FakeMachine, put
 from memory_etcd import MemoryEtcd
 from memory_etcd import Server as Store
 from simulated import SimulatedCluster, machine
-from support.etcd import etcd_or_skip
+from support.etcd import running_etcd
+from support.wait import wait_async
 
 from flotilla_fleet.api.app import make_app, make_runner
 from flotilla_fleet.api.registry import Registry
@@ -37,8 +38,6 @@ Dec 20 06:00:04 oslo-3 systemd[1]: invoices.service: Main process exited, code=e
 Dec 20 06:00:04 oslo-3 systemd[1]: Failed to send today's invoices.
 """
 GLOBAL = "[Service]\nExecStart=/usr/bin/node-exporter\n[X-Fleet]\nGlobal=true\n"
-
-pytestmark = pytest.mark.skipif(not PROGRAM, reason="no Chromium here: make test-page installs it")
 
 
 @asynccontextmanager
@@ -84,13 +83,13 @@ def click(text: str, among: str = "button") -> str:
 async def machines(tmp_path: Path) -> AsyncIterator[list[FakeMachine]]:
     """Three machines with engine and agents on a real etcd."""
     async with AsyncExitStack() as stack:
-        etcd = next(etcds := etcd_or_skip(tmp_path))
+        etcd = next(etcds := running_etcd(tmp_path))
         stack.callback(lambda: next(etcds, None))
         made = [FakeMachine(letter, [etcd.url], tmp_path / letter) for letter in "abc"]
         for one in made:
             await one.start()
             stack.push_async_callback(one.stop)
-        await until(lambda: any(one.engine.leading for one in made), "one leads")
+        await wait_async("one leads", 15, lambda: any(one.engine.leading for one in made))
         yield made
 
 
@@ -105,7 +104,7 @@ async def test_the_page_drains_a_machine_and_shows_one_that_dies(
     monkeypatch.setattr(Registry, "execute", volumes)
     await put(first, "web.service", f"[Service]\nExecStart=/bin/sleep 9\n[X-Fleet]\nMachineID={second.id}\n")
     await put(first, "api.service")
-    await until(lambda: sum(len(one.systemd.active) for one in machines) == 2, "both units run")
+    await wait_async("both units run", 15, lambda: sum(len(one.systemd.active) for one in machines) == 2)
     async with page_of(first.registry, tmp_path, "--write") as page:
         await page.until(on(second.ip, "web"))
         source = next(one for one in machines if "api.service" in one.systemd.active)

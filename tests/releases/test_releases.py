@@ -23,7 +23,7 @@ import pytest
 import yaml
 from daytwo.lab import ROOT, Lab, unchanged
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="local hosts are made by root")
+pytestmark = pytest.mark.root
 
 CANARY = "kanarienvogel-271828"
 REGISTRY = {"name": "registry.example", "username": "site", "password": f"{CANARY}-of-the-registry"}

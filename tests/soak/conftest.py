@@ -18,8 +18,6 @@ HISTORY = {"etcd_auto_compaction_retention": "20s", "etcd_extra_flags": {"snapsh
 
 @pytest.fixture(scope="session")
 def lab() -> Iterator[Lab]:
-    if os.geteuid() != 0:
-        pytest.skip("local hosts are made by root")
     try:
         yield labs.make(HISTORY)
     finally:

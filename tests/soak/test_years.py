@@ -15,15 +15,12 @@ import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
-import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.check import read_certificates
 from ansible_collections.flotilla.cluster.plugins.module_utils._limits import Limits, certificate_findings
 from faults import clocks
 from faults.lab import Host, Lab, names, witness
 
 from flotilla_fleet.etcd import EtcdError, op_put
-
-pytestmark = pytest.mark.skipif(not clocks.SUPPORTED, reason="clocks of processes are moved on x86-64 only")
 
 DAY = 86400
 YEAR = 365 * DAY
@@ -105,6 +102,7 @@ def runs(host: Host) -> set[str]:
 
 
 def test_nobody_touches_a_cluster_for_years(lab: Lab) -> None:
+    assert clocks.SUPPORTED, "clocks of processes can be moved on x86-64 only: run this on such a machine"
     lab.whole()
     units = names(6)
     lab.submit(dict.fromkeys(units, witness()))

@@ -9,25 +9,13 @@ DOCKER_COMPOSE names a folder with another C(docker-compose) to run the tests wi
 from __future__ import annotations
 
 import os
-import subprocess
-import tempfile
 from pathlib import Path
 
-DEBIAN = Path(__file__).resolve().parents[2] / "findings/debian.bash"
-FOLDER = Path(os.environ.get("XDG_CACHE_HOME", str(Path.home() / ".cache"))) / "flotilla/docker-compose-trixie"
+from support import debian
 
 
 def folder() -> Path:
     """The folder of the program C(docker-compose). Raises OSError when it cannot be had."""
     if other := os.environ.get("DOCKER_COMPOSE"):
         return Path(other)
-    program = FOLDER / "docker-compose"
-    if not program.exists():
-        FOLDER.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=FOLDER.parent) as place:
-            command = ["bash", "-ec", f". {DEBIAN}; debian13 docker-compose"]
-            done = subprocess.run(command, cwd=place, capture_output=True, text=True, timeout=600, check=False)
-            if done.returncode:
-                raise OSError(f"docker compose for tests cannot be had: {done.stderr.strip()[-300:]}")
-            Path(place, "programs/usr/bin/docker-compose").resolve().rename(program)
-    return FOLDER
+    return (debian.unpack("docker-compose", suite="trixie") / "usr/bin/docker-compose").resolve().parent

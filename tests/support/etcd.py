@@ -5,47 +5,17 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
 import random
-import shutil
 import socket
 import subprocess
-import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-CACHE = Path(os.environ.get("XDG_CACHE_HOME", str(Path.home() / ".cache"))) / "flotilla" / "debs"
-
-
-def unpack_package(name: str) -> Path | None:
-    """The root of a Debian package unpacked into the cache, or None where apt cannot give it."""
-    root = CACHE / name
-    if not (root / ".done").exists():
-        shutil.rmtree(root, ignore_errors=True)
-        root.mkdir(parents=True)
-        try:
-            subprocess.run(["apt-get", "download", "-q", name], cwd=root, check=True, capture_output=True, timeout=120)
-            archive = next(root.glob("*.deb"))
-            subprocess.run(["dpkg", "-x", archive, root], check=True, capture_output=True, timeout=120)
-        except (OSError, subprocess.SubprocessError, StopIteration):
-            return None
-        (root / ".done").touch()
-    return root
-
-
-def binary(program: str, package: str) -> Path | None:
-    """A program from PATH, else out of its Debian package, else None."""
-    found = shutil.which(program)
-    if found:
-        return Path(found)
-    root = unpack_package(package)
-    path = root / "usr/bin" / program if root else None
-    return path if path and path.exists() else None
-
+from support import debian
+from support.wait import wait
 
 # Held until this process ends, so that no other test process is given the same port.
 _claims: list[socket.socket] = []
@@ -96,18 +66,13 @@ class EtcdProcess:
         self.directory.mkdir(parents=True, exist_ok=True)
         with (self.directory / "log").open("ab") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
-        self.wait()
+        wait(f"etcd is healthy (see {log.name})", 60, self._is_healthy, 0.05)
 
-    def wait(self, seconds: float = 20.0) -> None:
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
-            if self.process is None or self.process.poll() is not None:
-                break
-            with contextlib.suppress(OSError), urllib.request.urlopen(self.url + "/health", timeout=1) as answer:
-                if b'"true"' in answer.read():
-                    return
-            time.sleep(0.05)
-        raise RuntimeError(f"etcd did not become healthy: {(self.directory / 'log').read_text()[-2000:]}")
+    def _is_healthy(self) -> bool:
+        if self.process is None or self.process.poll() is not None:
+            pytest.fail(f"etcd has ended: {(self.directory / 'log').read_text()[-2000:]}")
+        with urllib.request.urlopen(self.url + "/health", timeout=1) as answer:
+            return b'"true"' in answer.read()
 
     def kill(self) -> None:
         """As power loss; the data directory stays."""
@@ -123,12 +88,9 @@ class EtcdProcess:
             self.process = None
 
 
-def etcd_or_skip(directory: Path, *flags: str) -> Iterator[EtcdProcess]:
-    """A running etcd for a fixture; skips where there is no etcd to be had."""
-    program = binary("etcd", "etcd-server")
-    if program is None:
-        pytest.skip("no etcd in PATH and none from the distribution's packages")
-    server = EtcdProcess(program, directory, *flags)
+def running_etcd(directory: Path, *flags: str) -> Iterator[EtcdProcess]:
+    """A running etcd for a fixture."""
+    server = EtcdProcess(debian.program("etcd", "etcd-server"), directory, *flags)
     server.start()
     try:
         yield server

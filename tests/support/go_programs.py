@@ -9,24 +9,23 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
-from support.etcd_builds import CACHE, find_go, run_go
+from support.debian import CACHE
+from support.go import go
 
 
 def build(module: str, version: str, programs: Sequence[str]) -> Path:
     """The folder of the programs; OSError says why they cannot be had. Takes a minute the first time."""
     name = programs[0]
-    folder = CACHE.with_name(f"{name}-builds") / version
+    folder = CACHE / f"{name}-builds" / version
     if all((folder / program).exists() for program in programs):
         return folder
-    go, source = find_go(), folder.with_name(f"{version}.src")
-    if go is None:
-        raise OSError(f"there is no Go to build {name} with")
+    source = folder.with_name(f"{version}.src")
     shutil.rmtree(source, ignore_errors=True)
     source.mkdir(parents=True)
-    run_go(source, go, "mod", "init", f"flotilla.example/{name}")
-    run_go(source, go, "get", f"{module}@v{version}")
+    go(source, "mod", "init", f"flotilla.example/{name}")
+    go(source, "get", f"{module}@v{version}")
     for program in programs:
         target, package = f"{folder}/{program}", f"{module}/cmd/{program}"
-        run_go(source, go, "build", "-trimpath", "-ldflags=-s -w", "-o", target, package)
+        go(source, "build", "-trimpath", "-ldflags=-s -w", "-o", target, package)
     shutil.rmtree(source)
     return folder

@@ -15,30 +15,22 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from support.upstream import go, recipe
+from support import debian
+from support.go import go
+from support.upstream import recipe
 
 SOURCE = Path(__file__).with_name("original_cloudinit")
-CACHE = Path(os.environ.get("XDG_CACHE_HOME", str(Path.home() / ".cache"))) / "flotilla" / "original-cloudinit"
-_SECONDS = 600
+CACHE = debian.CACHE / "original-cloudinit"
 
 
-def program() -> Path | str:
-    """The program, built now if it was not before, or why it cannot be had."""
+def program() -> Path:
+    """The program, built now if it was not before."""
     made = CACHE / recipe(SOURCE, "") / "original"
     if made.exists():
         return made
-    compiler = go()
-    if compiler is None:
-        return "there is no Go to build CoreOS's agent with"
     made.parent.mkdir(parents=True, exist_ok=True)
-    settings = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly -buildvcs=false", "GOTOOLCHAIN": "local"}
     draft = made.with_name(f"original.{os.getpid()}")
-    done = subprocess.run(
-        ["nice", compiler, "build", "-trimpath", "-o", str(draft), "."],
-        cwd=SOURCE, env=settings, capture_output=True, text=True, timeout=_SECONDS, check=False,
-    )  # fmt: skip
-    if done.returncode:
-        return f"CoreOS's agent cannot be built: {done.stderr.strip()[-500:]}"
+    go(SOURCE, "build", "-trimpath", "-o", str(draft), ".", modules="readonly")
     draft.replace(made)
     return made
 

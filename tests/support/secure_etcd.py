@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import os
 import subprocess
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,7 +16,9 @@ from typing import Any
 import pytest
 import requests
 
-from .etcd import binary, free_port, unpack_package
+from support import debian
+from support.etcd import free_port
+from support.wait import wait
 
 _CURVE = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
 
@@ -179,35 +180,30 @@ class SecureCluster:
         for member in self.members:
             member.start()
         for member in self.members:
-            self.wait(member)
+            self.wait_for(member)
 
-    def wait(self, member: Member, seconds: float = 30.0) -> None:
+    def wait_for(self, member: Member, seconds: float = 60.0) -> None:
         """Waits until a member is healthy."""
-        end = time.monotonic() + seconds
         certificate = (str(self.client.cert), str(self.client.key))
-        while time.monotonic() < end and member.process is not None and member.process.poll() is None:
-            with contextlib.suppress(requests.RequestException):
-                answer = requests.get(
-                    f"{member.url}/health", cert=certificate, verify=str(self.authority.cert), timeout=2
-                )
-                if '"true"' in answer.text:
-                    return
-            time.sleep(0.05)
-        raise RuntimeError(f"{member.name} did not become healthy: {member.log.read_text()[-2000:]}")
+
+        def is_healthy() -> bool:
+            if member.process is None or member.process.poll() is not None:
+                pytest.fail(f"{member.name} has ended: {member.log.read_text()[-2000:]}")
+            answer = requests.get(f"{member.url}/health", cert=certificate, verify=str(self.authority.cert), timeout=2)
+            return '"true"' in answer.text
+
+        wait(f"{member.name} is healthy (see {member.log})", seconds, is_healthy, 0.05)
 
     def stop(self) -> None:
         for member in self.members:
             member.kill()
 
 
-def secure_cluster_or_skip(
+def running_secure_cluster(
     directory: Path, size: int, *, server_usages: str = "serverAuth,clientAuth"
 ) -> Iterator[SecureCluster]:
-    """A running cluster for a fixture; skips where there is no etcd to be had."""
-    program = binary("etcd", "etcd-server")
-    if program is None:
-        pytest.skip("no etcd in PATH and none from the distribution's packages")
-    cluster = SecureCluster(program, directory, size, server_usages=server_usages)
+    """A running cluster for a fixture."""
+    cluster = SecureCluster(debian.program("etcd", "etcd-server"), directory, size, server_usages=server_usages)
     try:
         cluster.start()
         yield cluster
@@ -237,13 +233,8 @@ class DiscoveryService:
     def start(self) -> None:
         with self._log.open("ab") as log:
             self._process = subprocess.Popen(self._command, stdout=log, stderr=log)
-        end = time.monotonic() + 20
-        while time.monotonic() < end and self._process.poll() is None:
-            with contextlib.suppress(requests.RequestException):
-                if requests.get(f"{self.url}/robots.txt", timeout=2).status_code == 200:
-                    return
-            time.sleep(0.05)
-        raise RuntimeError(f"the discovery service did not answer: {self._log.read_text()[-2000:]}")
+        page = f"{self.url}/robots.txt"
+        wait(f"the discovery service (see {self._log})", 20, lambda: requests.get(page, timeout=2).ok, 0.05)
 
     def stop(self) -> None:
         if self._process is not None:
@@ -252,14 +243,10 @@ class DiscoveryService:
             self._process = None
 
 
-def discovery_or_skip(directory: Path, etcd: str) -> Iterator[DiscoveryService]:
-    """A running discovery service for a fixture; skips where there is none to be had."""
-    root = unpack_package("etcd-discovery")
-    if root is None:
-        pytest.skip("the distribution's packages have no etcd-discovery")
-    if os.geteuid() != 0:
-        pytest.skip("the discovery service needs root to be given its configuration")
-    service = DiscoveryService(root, directory, etcd)
+def running_discovery(directory: Path, etcd: str) -> Iterator[DiscoveryService]:
+    """A running discovery service for a fixture."""
+    assert os.geteuid() == 0, "the discovery service needs a mount namespace: run this as root"
+    service = DiscoveryService(debian.unpack("etcd-discovery"), directory, etcd)
     try:
         service.start()
         yield service

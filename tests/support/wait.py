@@ -18,7 +18,8 @@ def wait(what: str, seconds: float, ready: Callable[[], T], pause: float = 0.2) 
     """Call ``ready`` every ``pause`` seconds until it returns something true, and return that.
 
     An exception counts as "not yet", since what is waited for often refuses connections until it is there. After
-    ``seconds`` this raises an AssertionError that names ``what`` and the last answer or exception.
+    ``seconds`` this raises an AssertionError that names ``what`` and the last answer or exception. To end the wait
+    at once, ``ready`` calls ``pytest.fail``.
     """
     end = time.monotonic() + seconds
     while True:

@@ -15,10 +15,7 @@ from support.compose_files import Files
 
 @pytest.fixture(scope="session")
 def program() -> Path:
-    try:
-        return docker_compose.folder()
-    except OSError as error:
-        pytest.skip(str(error))
+    return docker_compose.folder()
 
 
 @pytest.fixture

@@ -20,7 +20,7 @@ import yaml
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.cluster import STEPS
 from support.commands import ROOT, done
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="the roles give files to root")
+pytestmark = pytest.mark.root
 
 
 def play(folder: Path, role: str, entry_point: str, hosts: str = "one", **options: Any) -> None:

@@ -230,7 +230,7 @@ def test_a_volume_is_looked_for_beside_a_lost_machine(fleet: Fleet) -> None:
     assert "db@1.service is on none of two: a-lost did not answer, so run this again when it is back" in output
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="the play is root on the machine, which is this one")
+@pytest.mark.root
 def test_what_a_killed_run_has_left_is_not_deployed(fleet: Fleet, monkeypatch: pytest.MonkeyPatch) -> None:
     program, shop = fleet.folder / "bin" / "fleetctl", fleet.folder / "shop"
     left = Path("/run/fleet/deploy/shop")
@@ -259,10 +259,7 @@ def test_the_report_asks_a_machine_that_has_fleet(fleet: Fleet) -> None:
 
 
 def test_a_compose_file_is_deployed_and_removed(fleet: Fleet, monkeypatch: pytest.MonkeyPatch) -> None:
-    try:
-        monkeypatch.setenv("PATH", f"{docker_compose.folder()}:{os.environ['PATH']}")
-    except OSError as error:
-        pytest.skip(str(error))
+    monkeypatch.setenv("PATH", f"{docker_compose.folder()}:{os.environ['PATH']}")
     (fleet.folder / "compose.yaml").write_text(
         "name: shop\nnetworks: {a: , b: }\n"
         "services: {web: {image: x, networks: [a]}, job: {image: x, environment: {A: 1.10}, networks: [b]}}"

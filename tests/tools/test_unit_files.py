@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from pathlib import Path
 
 import jinja2
 import pytest
+from support import debian
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 # where it is said in a drop-in, so that a change restarts nothing
@@ -69,12 +69,12 @@ def test_every_service_that_stays_is_rated() -> None:
     assert staying - {"rootless-user.service.j2", "rootless-system.service.j2"} == set(MOST)
 
 
-@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="there is no systemd-analyze")
 @pytest.mark.parametrize(("name", "most"), MOST.items())
 def test_services_have_no_more_rights_than_they_had(name: str, most: int, tmp_path: Path) -> None:
     (template,) = ROOT.glob(f"roles/*/templates/{name}")
     unit = tmp_path / template.stem.replace("@", "@1")
     unit.write_text(rendered(template))
+    debian.install("systemd")
     command = ["systemd-analyze", "security", "--offline=true", "--no-pager", f"--threshold={most}", str(unit)]
     rated = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     held = [line for line in rated.stdout.splitlines() if "✓" not in line]

@@ -10,7 +10,6 @@ test-vagrant-libvirt. Installs Debian's packages that are missing, and takes mac
 from __future__ import annotations
 
 import json
-import os
 import shutil
 import ssl
 import subprocess
@@ -22,12 +21,16 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from localhosts import packages, system
+from localhosts import packages
+from support import debian
 from support.commands import ROOT, done
+from support.wait import wait
 
 CACHE = Path("/var/cache/flotilla/vagrant")
 NAMES = ("core-01", "core-02", "core-03")
 DOCKER_PORT = 23750
+
+pytestmark = pytest.mark.root
 
 
 def run(*argv: str, cwd: Path = ROOT, timeout: float = 600, check: bool = True, **environment: str) -> str:
@@ -87,10 +90,7 @@ class Libvirt:
         for daemon in self._daemons:
             self._running.append(subprocess.Popen([f"/usr/sbin/{daemon}"], stderr=subprocess.DEVNULL))
             time.sleep(1)
-        deadline = time.monotonic() + 30
-        while not self._virsh("uri").startswith("qemu:"):
-            assert time.monotonic() < deadline, "libvirtd does not answer"
-            time.sleep(0.2)
+        wait("libvirtd", 30, lambda: self._virsh("uri").startswith("qemu:"))
         self._networks = set(self._virsh("net-list", "--all", "--name").split())
 
     def _virsh(self, *arguments: str) -> str:
@@ -113,8 +113,6 @@ class Libvirt:
 
 @pytest.fixture(scope="module", params=[Lxc, Libvirt], ids=["lxc", "libvirt"])
 def provider(request: pytest.FixtureRequest) -> Lxc | Libvirt:
-    if os.geteuid() != 0:
-        pytest.skip("machines are made by root")
     made: Lxc | Libvirt = request.param()
     return made
 
@@ -122,7 +120,7 @@ def provider(request: pytest.FixtureRequest) -> Lxc | Libvirt:
 @pytest.fixture(scope="module")
 def folder(provider: Lxc | Libvirt, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """A copy of vagrant/ with settings, a box, and documents of three machines."""
-    system.install(*provider.packages)
+    debian.install(*provider.packages)
     box = CACHE / f"flotilla-debian-{provider.name}.box"
     run(sys.executable, "tools/vagrant_box.py", str(box), "--provider", provider.name, timeout=1800)
     made = tmp_path_factory.mktemp("walkthrough") / "vagrant"
@@ -260,3 +258,17 @@ def test_flatcar_gets_its_document_where_it_looks(up: Up) -> None:
     assert "ended with 0" in handed_over(up, "flatcar", {"user-data": "#cloud-config\\ncoreos: {}\\n"})
     found = up.ssh("core-02", "sudo cat /var/lib/flatcar-vagrant/vagrantfile-user-data")
     assert found == "#cloud-config\ncoreos: {}\n"
+
+
+def test_the_provider_knows_every_setting(provider: Lxc | Libvirt, tmp_path: Path) -> None:
+    """Only a provider's own plugin can say that, and it says it of one that is wrong."""
+    debian.install(*provider.packages)
+    ignored = shutil.ignore_patterns("config.rb", "user-data", "seeds", "boxes", ".vagrant")
+    copy, name = Path(shutil.copytree(ROOT / "vagrant", tmp_path / "vagrant", ignore=ignored)), provider.name
+    settings = {"VAGRANT_HOME": str(copy / ".home"), "VAGRANT_DEFAULT_PROVIDER": name, "LANG": "C.UTF-8"}
+    done("vagrant", "validate", cwd=copy, timeout=120, **settings)
+    text, block = (copy / "Vagrantfile").read_text(), f"provider :{name} do |{name}, override|\n"
+    assert block in text
+    (copy / "Vagrantfile").write_text(text.replace(block, f"{block}        {name}.no_such_setting = 1\n"))
+    with pytest.raises(AssertionError, match="no_such_setting"):
+        done("vagrant", "validate", cwd=copy, timeout=120, **settings)

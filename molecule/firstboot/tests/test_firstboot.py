@@ -7,30 +7,23 @@ from __future__ import annotations
 
 import json
 import re
-import time
 
 import pytest
+from support.wait import wait
 from testinfra.host import Host
 
 UNIT = "[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nGlobal=true\n"
 SECONDS = 60.0
 
 
-def poll(host: Host, command: str, wanted: str) -> str:
-    """What a command says once it says what is wanted; the last that it said when it never does."""
-    deadline = time.monotonic() + SECONDS
-    while True:
-        done = host.run(command)
-        if re.search(wanted, done.stdout) or time.monotonic() > deadline:
-            return done.stdout
-        time.sleep(0.3)
-
-
 @pytest.fixture
 def joined(host: Host) -> Host:
     """A host once its first boot is over and it sees the others."""
-    seen = poll(host, "fleetctl list-machines --no-legend | grep -c .", "^3$")
-    assert seen.strip() == "3", host.run("journalctl -b -u etcd -u fleet -n 30 --no-pager").stdout
+    wait(
+        "three machines",
+        SECONDS,
+        lambda: len(host.check_output("fleetctl list-machines --no-legend").splitlines()) == 3,
+    )
     return host
 
 
@@ -60,11 +53,11 @@ def test_a_unit_runs_on_all_of_them(joined: Host) -> None:
     joined.check_output(
         f"printf '{UNIT}' > /run/everywhere.service && fleetctl start --no-block /run/everywhere.service"
     )
-    assert poll(joined, "systemctl is-active everywhere.service", "^active").strip() == "active"
+    wait("the unit", SECONDS, lambda: joined.check_output("systemctl is-active everywhere.service") == "active")
 
 
 def test_docker_runs(joined: Host) -> None:
-    assert poll(joined, "docker info --format '{{.ServerVersion}}'", r"^\d").strip()
+    wait("docker", SECONDS, lambda: joined.check_output("docker info --format '{{.ServerVersion}}'")[0].isdigit())
     assert json.loads(joined.file("/etc/docker/daemon.json").content_string)["live-restore"] is True
 
 
@@ -83,7 +76,7 @@ def test_keys_in_documents_are_for_root_alone(joined: Host) -> None:
 
 
 def test_cloud_init_finds_nothing_wrong(joined: Host) -> None:
-    assert "status: done" in poll(joined, "cloud-init status", "status: (done|error)")
+    wait("cloud-init is done", SECONDS, lambda: "status: done" in joined.run("cloud-init status").stdout)
     # as cloud-init 22 and 25 say it
     assert re.search("Valid (cloud-config|schema)", joined.run("cloud-init schema --system 2>&1").stdout)
     assert joined.check_output("systemctl is-system-running") == "running"

@@ -13,7 +13,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 from dbus_fast import Message
-from fakes import ME, SLEEP, Rig, until
+from fakes import ME, SLEEP, Rig
+from support.wait import wait_async
 
 from flotilla_fleet.agent import agent as agents
 from flotilla_fleet.agent import states
@@ -361,7 +362,7 @@ async def test_a_version_that_does_not_come_up_leaves_the_one_before(tmp_path: P
     rig.agent.assignments.take_listing(
         RangeResult(1, (KV(f"/t/assign/{ME}/u.service", encode_assignment(want(BAD)).encode(), 1, 1),))
     )
-    await until(lambda: bool(rig.agent.errors), "what is wrong")
+    await wait_async("what is wrong", 15, lambda: bool(rig.agent.errors))
     state = rig.agent.state_of("u.service")
     assert state is not None
     assert state.hash == one.hash
@@ -833,4 +834,4 @@ async def test_an_unexpected_error_is_reported_and_the_step_is_tried_again(
         patch.setattr(rig.etcd if call == "txn" else rig.systemd, call, AsyncMock(side_effect=KeyError()))
         await rig.list(want())
         assert "internal error (KeyError)" in rig.agent.errors["u.service"]
-    await until(lambda: "u.service" in rig.systemd.active and not rig.agent.errors, "another try")
+    await wait_async("another try", 15, lambda: "u.service" in rig.systemd.active and not rig.agent.errors)

@@ -9,7 +9,8 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
-from fakes import Rig, until
+from fakes import Rig
+from support.wait import wait_async
 
 from flotilla_fleet.agent import quadlets
 from flotilla_fleet.agent.fencing import fence
@@ -143,7 +144,7 @@ async def test_a_generator_that_hangs_is_killed(rig: Rig, monkeypatch: pytest.Mo
     monkeypatch.setattr(quadlets, "RUN_SECONDS", 0.05)
     rig.agent.quadlets.program.write_text("#!/bin/sh\nexec sleep 60\n")
     await rig.list(want("web.container", WEB))
-    await until(lambda: "did not end within" in rig.agent.errors.get("web.container", ""), "the error")
+    await wait_async("the error", 15, lambda: "did not end within" in rig.agent.errors.get("web.container", ""))
 
 
 async def test_a_machine_without_podman_says_so(rig: Rig, tmp_path: Path) -> None:

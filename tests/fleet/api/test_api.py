@@ -22,6 +22,7 @@ from api_server import MACHINE_ID, Answer, Server, UnixConnection
 from hypothesis import given
 from hypothesis import strategies as st
 from memory_store import MACHINES, MemoryStore
+from support.wait import wait
 
 from flotilla_fleet.api import answers, app, handlers, streams
 from flotilla_fleet.api.access import Role, client_of
@@ -288,12 +289,7 @@ def test_who_is_one_too_many_is_told_so_and_nobody_else_notices(tmp_path: Path, 
         kept.request("GET", "/fleet/v1/units")
         assert kept.getresponse().read() == b"{}"
         idle.close()
-        for _try in range(100):
-            if server.get("units").status == 200:
-                break
-            time.sleep(0.01)
-        else:
-            raise AssertionError("a connection that was closed still counts")
+        wait("the closed connection counts no more", 5, lambda: server.get("units").status == 200, 0.01)
         kept.close()
 
 
@@ -620,10 +616,7 @@ def test_the_stream_of_the_store_closes_with_the_last_listener(
     opened.line()
     assert server.run(lambda: len(store._queues)) == 1
     opened.close()
-    deadline = time.monotonic() + 5
-    while server.run(lambda: len(store._queues)) and time.monotonic() < deadline:
-        time.sleep(0.02)
-    assert server.run(lambda: len(store._queues)) == 0
+    wait("the stream is closed", 5, lambda: server.run(lambda: not store._queues), 0.02)
 
 
 def test_a_reader_that_is_too_slow_is_dropped_and_others_go_on(

@@ -6,13 +6,13 @@
 from __future__ import annotations
 
 import socket
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from api_server import Server
 from memory_store import MACHINES, MemoryStore
+from support.wait import wait
 
 from flotilla_fleet.api.access import Role, needed, role_of
 from flotilla_fleet.engine.rebalance import Move
@@ -88,10 +88,7 @@ def test_a_follower_that_is_gone_is_noticed_though_nothing_is_said(server: Serve
         sock.sendall(b"GET /fleet/v1/units/u.service/journal?follow=1 HTTP/1.1\r\nHost: x\r\n\r\n")
         assert sock.recv(100).startswith(b"HTTP/1.1 200")
         assert store.asking == 1
-    end = time.monotonic() + 5
-    while store.asking:
-        assert time.monotonic() < end, "the question was not given up"
-        time.sleep(0.02)
+    wait("the request is given up", 5, lambda: not store.asking, 0.02)
 
 
 def test_a_machine_that_does_not_answer_a_follower_is_an_error(server: Server, store: MemoryStore) -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from fakes import SLEEP
 from memory_etcd import MemoryEtcd, Server
+from support.wait import wait_async
 from world import A, B, C
 
 from flotilla_fleet.api.registry import Registry
@@ -161,10 +162,7 @@ async def test_an_engine_that_has_resigned_does_not_lead_again(tmp_path: Path) -
     server = Server()
     engine = lonely_engine(server, tmp_path)
     running = asyncio.create_task(engine.run())
-    for _look in range(500):
-        if engine.leading:
-            break
-        await asyncio.sleep(0.01)
+    await wait_async("the engine leads", 5, lambda: engine.leading)
     await engine.resign()
     async with asyncio.timeout(5):
         await running

@@ -10,8 +10,9 @@ from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
-from fakes import FakeMachine, active, until
-from support.etcd import EtcdProcess, etcd_or_skip
+from fakes import FakeMachine, active
+from support.etcd import EtcdProcess, running_etcd
+from support.wait import wait_async
 
 from flotilla_fleet.api.handlers import BODY_MAX
 from flotilla_fleet.engine.image import Image
@@ -32,7 +33,7 @@ def sized(size: int) -> tuple[UnitOption, ...]:
 
 @pytest.fixture
 def own_etcd(tmp_path: Path) -> Iterator[EtcdProcess]:
-    yield from etcd_or_skip(tmp_path / "etcd")
+    yield from running_etcd(tmp_path / "etcd")
 
 
 @pytest.fixture
@@ -53,9 +54,9 @@ async def test_units_that_are_too_large_together_are_placed_all_the_same(machine
     await store(machine, Unit("tiny.service", sized(0), "launched"))
     await machine.registry.set_drain(machine.id, True)
     await machine.start()
-    await until(lambda: machine.engine.leading and not machine.agent.fence.is_up, "a machine at work")
+    await wait_async("a machine at work", 15, lambda: machine.engine.leading and not machine.agent.fence.is_up)
     await machine.registry.set_drain(machine.id, False)
-    await until(lambda: len(active(machine)) == 51, "51 units running")
+    await wait_async("51 units running", 15, lambda: len(active(machine)) == 51)
 
 
 async def test_the_largest_unit_that_the_api_takes_can_be_started_stopped_and_destroyed(machine: FakeMachine) -> None:
@@ -65,14 +66,14 @@ async def test_the_largest_unit_that_the_api_takes_can_be_started_stopped_and_de
     await machine.start()
     for name in ("x.service", "y.service"):
         assert await machine.registry.put_unit(name, options, "launched", None)
-    await until(lambda: len(active(machine)) == 2, "running")
+    await wait_async("running", 15, lambda: len(active(machine)) == 2)
     for name in ("x.service", "y.service"):
         view = await machine.registry.unit_view(name)
         assert view is not None
         assert await machine.registry.put_unit(name, None, "loaded", view.unit)
-    await until(lambda: not active(machine), "stopped")
+    await wait_async("stopped", 15, lambda: not active(machine))
     await machine.registry.delete_unit("x.service")
-    await until(lambda: list(machine.agent.local) == ["y.service"], "removed")
+    await wait_async("removed", 15, lambda: list(machine.agent.local) == ["y.service"])
 
 
 async def test_a_unit_that_etcd_refuses_holds_up_no_other_and_says_why(
@@ -84,12 +85,12 @@ async def test_a_unit_that_etcd_refuses_holds_up_no_other_and_says_why(
     own_etcd.flags = ("--max-request-bytes", "100000")
     own_etcd.start()
     await machine.start()
-    await until(lambda: active(machine) == ["small.service"], "the small one running")
+    await wait_async("the small one running", 15, lambda: active(machine) == ["small.service"])
     view = await machine.registry.unit_view("a-large.service")
     assert view is not None
     assert "request is too large" in view.target.reason
     assert await machine.registry.put_unit("a-large.service", sized(0), "launched", view.unit)
-    await until(lambda: len(active(machine)) == 2, "running since it is smaller")
+    await wait_async("running since it is smaller", 15, lambda: len(active(machine)) == 2)
 
 
 @pytest.mark.parametrize("size", [10, 12_000, 300_000])

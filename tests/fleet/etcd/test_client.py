@@ -16,9 +16,10 @@ from types import SimpleNamespace
 import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
-from fakes import TTL, FakeMachine, active, put, until
+from fakes import TTL, FakeMachine, active, put
 from proxy import Proxy
 from support.etcd import EtcdProcess
+from support.wait import wait_async
 
 from flotilla_fleet.etcd import (
     Etcd,
@@ -263,7 +264,7 @@ async def test_without_space_nothing_stops_and_the_api_names_the_cure(
     try:
         await machine.start()
         await put(machine, "u.service")
-        await until(lambda: active(machine) == ["u.service"], "running")
+        await wait_async("running", 15, lambda: active(machine) == ["u.service"])
         lease = machine.presence.lease
         assert lease is not None
         with pytest.raises(Unreachable, match="etcdctl alarm disarm"):
@@ -273,7 +274,7 @@ async def test_without_space_nothing_stops_and_the_api_names_the_cure(
         await asyncio.sleep(TTL * 1.5)
         for _ in range(2):
             await machine.restart()
-            await until(lambda: machine.presence.lease is not None, "present")
+            await wait_async("present", 15, lambda: machine.presence.lease is not None)
             assert machine.presence.lease is not None
             assert machine.presence.lease.id == lease.id, "the lease was not taken up"
         await asyncio.sleep(TTL * 1.5)

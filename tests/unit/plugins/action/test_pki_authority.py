@@ -13,10 +13,9 @@ import pytest
 from ansible.errors import AnsibleActionFail
 from ansible_collections.flotilla.cluster.plugins.action import pki_authority, pki_request
 from ansible_collections.flotilla.cluster.plugins.action.pki_authority import ActionModule
-
-x509 = pytest.importorskip("cryptography.x509")
-from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as _pki  # noqa: E402
-from cryptography.hazmat.primitives import hashes, serialization  # noqa: E402
+from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as _pki
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 
 LONG_AGO = "2020-01-01T00:00:00Z"
 NAMES = ["etcd-peer-ca", "etcd-client-ca"]

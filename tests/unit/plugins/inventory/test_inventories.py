@@ -12,9 +12,6 @@ import os
 import stat
 
 import pytest
-
-pytest.importorskip("requests")
-
 import yaml
 from ansible import constants
 from ansible.errors import AnsibleParserError

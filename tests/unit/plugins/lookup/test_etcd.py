@@ -9,9 +9,6 @@ from __future__ import annotations
 import base64
 
 import pytest
-
-pytest.importorskip("requests")
-
 from ansible.errors import AnsibleLookupError
 from ansible_collections.flotilla.cluster.plugins.lookup import etcd, etcd_prefix
 from ansible_collections.flotilla.cluster.plugins.module_utils import _http

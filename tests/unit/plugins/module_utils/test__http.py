@@ -11,9 +11,6 @@ import threading
 import time
 
 import pytest
-
-pytest.importorskip("requests")
-
 import requests
 from ansible_collections.flotilla.cluster.plugins.module_utils import _http
 from ansible_collections.flotilla.cluster.plugins.module_utils._http import Deadline, HttpClient, Reply, Tls, base_url

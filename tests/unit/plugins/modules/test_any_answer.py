@@ -14,10 +14,6 @@ import typing as t
 from unittest import mock
 
 import pytest
-
-pytest.importorskip("requests")
-pytest.importorskip("hypothesis")
-
 from ansible.module_utils.testing import patch_module_args
 from ansible_collections.flotilla.cluster.plugins.module_utils import _http
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import client as _fleet

@@ -10,8 +10,6 @@ import json
 
 import pytest
 
-pytest.importorskip("yaml")
-
 CONFIG = {"hostname": "core-01", "write_files": [{"path": "/etc/motd", "content": "on $private_ipv4\n"}]}
 ADDRESSES = {"private_ipv4": "10.0.0.11"}
 SEED = {"config": CONFIG, "addresses": ADDRESSES, "format": "cloud-init", "target": "nocloud"}

@@ -6,10 +6,6 @@
 
 from __future__ import annotations
 
-import pytest
-
-pytest.importorskip("requests")
-
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import Exchange
 
 

@@ -11,9 +11,6 @@ import re
 import typing as t
 
 import pytest
-
-pytest.importorskip("requests")
-
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import ANY, Exchange
 
 DIGITS = "0123456789abcdef" * 2

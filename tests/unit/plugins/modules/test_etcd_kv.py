@@ -10,9 +10,6 @@ import base64
 import typing as t
 
 import pytest
-
-pytest.importorskip("requests")
-
 from ansible.module_utils.common.parameters import PASS_VARS
 from ansible_collections.flotilla.cluster.plugins.modules import etcd_kv
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import ANY, Exchange

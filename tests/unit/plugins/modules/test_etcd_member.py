@@ -7,9 +7,6 @@
 from __future__ import annotations
 
 import pytest
-
-pytest.importorskip("requests")
-
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import Member, Status, View
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.member import (
     Wanted,

@@ -15,9 +15,6 @@ import struct
 import threading
 
 import pytest
-
-pytest.importorskip("requests")
-
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import Member, Status, View
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.maintenance import Wanted, due, in_order, patience
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import ANY, Exchange

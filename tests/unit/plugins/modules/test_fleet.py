@@ -13,9 +13,6 @@ import typing as t
 from pathlib import Path
 
 import pytest
-
-pytest.importorskip("requests")
-
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import client as _fleet
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import units as _fleet_unit
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import events as _events
@@ -673,9 +670,6 @@ def test_info_of_named_units_leaves_out_those_that_are_not_there(run_module, api
     assert found["states"][0]["sub"] == "running"
 
 
-played_back = pytest.mark.skipif(not RECORDED.exists(), reason="tests/fleet is not here; plain pytest runs this")
-
-
 def recorded(*cases: str) -> list[Exchange]:
     """Exchanges recorded with upstream 1.0.0."""
     found = {exchange["case"]: exchange for exchange in json.loads(RECORDED.read_text(encoding="utf-8"))}
@@ -691,7 +685,6 @@ def recorded(*cases: str) -> list[Exchange]:
     ]
 
 
-@played_back
 def test_info_reads_what_upstream_answers(run_module, api):
     server = api(*recorded("units-list", "state-a-launched"))
     units = {unit["name"]: unit for unit in run_module("fleet_unit_info", endpoint=server.url)["units"]}
@@ -701,7 +694,6 @@ def test_info_reads_what_upstream_answers(run_module, api):
     assert units["nostate.service"]["states"] == []
 
 
-@played_back
 def test_info_reads_no_more_than_it_is_asked_for(run_module, api):
     # a request for the states would be one too many
     server = api(*recorded("units-list"))
@@ -710,7 +702,6 @@ def test_info_reads_no_more_than_it_is_asked_for(run_module, api):
     assert found[0]["content"] == "[Unit]\nDescription=v2\n\n[Service]\nExecStart=/bin/sleep 100000\n"
 
 
-@played_back
 def test_machines_of_upstream(run_module, api):
     server = api(*recorded("machines"))
     found = run_module("fleet_machine_info", endpoint=server.url)["machines"]
@@ -718,7 +709,6 @@ def test_machines_of_upstream(run_module, api):
     assert found[0]["metadata"] == {"az": "az1", "role": "lab"}
 
 
-@played_back
 def test_the_hash_is_the_one_that_upstream_names_the_content_by(run_module, api):
     server = api(*recorded("get-a-launched", "get-a-launched", "state-filter-unit"))
     result = run_module("fleet_unit", endpoint=server.url, name="a.service", content=TEXT)

@@ -935,7 +935,6 @@ ACCESS = {
 @pytest.fixture
 def access(monkeypatch: pytest.MonkeyPatch) -> t.Any:
     """What `_host_service/access` does, played: it notes each call, and returns or raises what it is told to."""
-    pytest.importorskip("requests")
     from ansible_collections.flotilla.cluster.plugins.module_utils._host_service import access as _host_access
     from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import ClusterError
 

@@ -11,17 +11,16 @@ import pwd
 import stat
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._host import seal as _seal
+from ansible_collections.flotilla.cluster.plugins.module_utils._host import system
+from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as _pki
+from ansible_collections.flotilla.cluster.tests.unit.plugins.modules import test_host_service as services
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from cryptography.x509.oid import NameOID
 
-x509 = pytest.importorskip("cryptography.x509")
-from ansible_collections.flotilla.cluster.plugins.module_utils._host import seal as _seal  # noqa: E402
-from ansible_collections.flotilla.cluster.plugins.module_utils._host import system  # noqa: E402
-from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as _pki  # noqa: E402
-from ansible_collections.flotilla.cluster.tests.unit.plugins.modules import test_host_service as services  # noqa: E402
-from cryptography.hazmat.primitives import hashes, serialization  # noqa: E402
-from cryptography.hazmat.primitives.asymmetric import ec, rsa  # noqa: E402
-from cryptography.x509.oid import NameOID  # noqa: E402
-
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="the module gives files to root")
+pytestmark = pytest.mark.root
 
 NOW = datetime.datetime.now(datetime.timezone.utc)
 DAY = datetime.timedelta(days=1)

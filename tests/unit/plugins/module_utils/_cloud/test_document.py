@@ -14,9 +14,6 @@ import string
 import time
 
 import pytest
-
-pytest.importorskip("yaml")
-
 import yaml
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import document as cloud
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import model as models

@@ -11,9 +11,6 @@ import gzip
 import json
 
 import pytest
-
-pytest.importorskip("yaml")
-
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import lint
 from hypothesis import given
 from hypothesis import strategies as st

@@ -14,9 +14,6 @@ import random
 import time
 
 import pytest
-
-pytest.importorskip("yaml")
-
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import netboot
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import address_of
 from hypothesis import given

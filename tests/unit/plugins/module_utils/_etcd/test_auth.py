@@ -9,10 +9,6 @@ from __future__ import annotations
 import base64
 
 import pytest
-
-pytest.importorskip("requests")
-pytest.importorskip("hypothesis")
-
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import auth
 from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import OptionError

@@ -10,9 +10,6 @@ import dataclasses
 import datetime
 
 import pytest
-
-pytest.importorskip("requests")
-
 from ansible_collections.flotilla.cluster.plugins.module_utils import _limits as limits
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import check
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import Member, Status, View

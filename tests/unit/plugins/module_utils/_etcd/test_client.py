@@ -10,9 +10,6 @@ import base64
 import typing as t
 
 import pytest
-
-pytest.importorskip("requests")
-
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import client as _etcd
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.client import EtcdClient, Fields, prefix_end
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import EtcdClusterClient

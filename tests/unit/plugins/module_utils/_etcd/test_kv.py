@@ -9,12 +9,8 @@ from __future__ import annotations
 import base64
 import typing as t
 
-import pytest
-
-pytest.importorskip("requests")
-pytest.importorskip("hypothesis")
-
 import hypothesis
+import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import kv as _etcd_kv
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.client import EtcdClient, Fields, cut, prefix_end
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.kv_entries import Condition, Wanted

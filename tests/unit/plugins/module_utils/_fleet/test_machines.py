@@ -7,9 +7,6 @@
 from __future__ import annotations
 
 import pytest
-
-pytest.importorskip("requests")
-
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import machines as fleet_machine
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet.client import Machine
 from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import OptionError

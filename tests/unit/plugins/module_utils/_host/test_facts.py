@@ -46,7 +46,6 @@ def test_os_release(text: str, expected: tuple[str, ...]) -> None:
     assert tuple(facts.parse_os_release(text).values()) == expected
 
 
-@pytest.mark.skipif(sys.byteorder != "little", reason="the recorded tables are from little-endian machines")
 def test_tables_of_sockets() -> None:
     head = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"
     rest = " 00:00000000 00000000     0        0 "

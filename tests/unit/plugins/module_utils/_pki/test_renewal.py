@@ -10,10 +10,9 @@ import datetime
 import json
 
 import pytest
-
-x509 = pytest.importorskip("cryptography.x509")
-from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki  # noqa: E402
-from ansible_collections.flotilla.cluster.plugins.module_utils._pki import renewal  # noqa: E402
+from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki
+from ansible_collections.flotilla.cluster.plugins.module_utils._pki import renewal
+from cryptography import x509
 
 NOW = datetime.datetime.now(datetime.timezone.utc)
 DAY = datetime.timedelta(days=1)

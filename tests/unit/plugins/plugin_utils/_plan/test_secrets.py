@@ -34,8 +34,6 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts impor
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._vault import Vault
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import host
 
-pytest.importorskip("cryptography.x509")
-
 NAMES = ("core-01", "core-02", "core-03")
 # The first host is a member of etcd and no machine.
 GROUPS = {"all": NAMES, "etcd": NAMES, "machines": NAMES[1:]}

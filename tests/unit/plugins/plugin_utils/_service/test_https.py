@@ -11,10 +11,8 @@ import re
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
-
-pytest.importorskip("cryptography")
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
