@@ -17,7 +17,6 @@
   vars:
     __demo_units: "{{ playbook_dir }}/../examples/units"
     __demo_local: "{{ flotilla_local_cluster | default('') }}"
-    __demo_hosts_py: [python3, "{{ playbook_dir }}/../tools/hosts.py"]
     __demo_fleet:
       - name: hello.service
         content: "{{ lookup('ansible.builtin.file', __demo_units ~ '/hello.service') }}"

@@ -13,13 +13,12 @@ ansible:
   env:
     # Speed and safety as in daily use, instead of settings made by Molecule.
     ANSIBLE_CONFIG: ${MOLECULE_PROJECT_DIRECTORY}/ansible.cfg
-  executor:
-    args:
-      ansible_playbook:
-        - --inventory=${MOLECULE_SCENARIO_DIRECTORY}/inventory/
+  # as in a user's scenario: docs/molecule.md
+  playbooks:
+    create: ${MOLECULE_PROJECT_DIRECTORY}/playbooks/molecule/create.yml
+    destroy: ${MOLECULE_PROJECT_DIRECTORY}/playbooks/molecule/destroy.yml
 
 verifier:
   name: testinfra
   options:
-    ansible-inventory: ${MOLECULE_SCENARIO_DIRECTORY}/inventory/
     hosts: ansible://machines

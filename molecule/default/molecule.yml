@@ -1,12 +1,19 @@
 ---
 # A cluster of three fresh hosts: made by the same play and program as `make up`, looked at from outside, hurt, removed.
+platforms:
+  - {name: mol-01, packages: cached}
+  - {name: mol-02, packages: cached}
+  - {name: mol-03, packages: cached}
+provisioner:
+  inventory:
+    group_vars:
+      all:
+        fleet_notify_command: logger --tag notified
+        # The key is of no worth, but it is encrypted like one that is.
+        pki_ca_passphrase: not a secret
 ansible:
   playbooks:
-    create: create.yml
-    prepare: prepare.yml
     converge: ../../playbooks/site.yml
-    side_effect: side_effect.yml
-    destroy: destroy.yml
 scenario:
   test_sequence:
     - destroy

@@ -2,8 +2,6 @@
 - name: Lose the machine that runs a unit
   hosts: localhost
   gather_facts: false
-  vars:
-    hosts_py: ["python3", "{{ playbook_dir }}/../../tools/hosts.py"]
   tasks:
     - name: Run a container somewhere in the cluster
       flotilla.cluster.fleet_unit:
@@ -32,9 +30,9 @@
         name_of: "{{ dict(groups['machines'] | map('extract', hostvars, 'ansible_host') | zip(groups['machines'])) }}"
 
     - name: Cut its power
-      ansible.builtin.command:
-        argv: "{{ hosts_py + ['kill', '--cluster=mol', victim] }}"
-      changed_when: true
+      flotilla.cluster.machine_power:
+        name: "{{ victim }}"
+        state: killed
 
     - name: Wait until the unit is active elsewhere
       flotilla.cluster.fleet_unit_info:
@@ -48,9 +46,9 @@
       delegate_to: "{{ survivor }}"
 
     - name: Switch the machine on again
-      ansible.builtin.command:
-        argv: "{{ hosts_py + ['start', '--cluster=mol', victim] }}"
-      changed_when: true
+      flotilla.cluster.machine_power:
+        name: "{{ victim }}"
+        state: started
 
     - name: Wait until fleet has all machines again
       flotilla.cluster.fleet_machine_info:

@@ -1,11 +1,36 @@
 ---
 # A cluster with all that role docker, role firewall and image_load have beside the defaults, and a fourth host with podman,
 # which is a stranger to the other three.
-ansible:
-  playbooks:
-    create: create.yml
-    converge: converge.yml
-    destroy: destroy.yml
+platforms:
+  - {name: md-01, packages: cached, groups: [machines, cluster]}
+  - {name: md-02, packages: cached, groups: [machines, cluster]}
+  - {name: md-03, packages: cached, groups: [machines, cluster]}
+  - {name: md-04, packages: cached, groups: [machines, stranger]}
+provisioner:
+  inventory:
+    group_vars:
+      all:
+        etcd_group: cluster
+        fleet_group: cluster
+        firewall_ports: [2376, 2379, 2380, 2382]
+        # tests/test_docker.py looks for it in all that was printed
+        registry_password: canary-0f3b6a1e
+      cluster:
+        docker_listen: "{{ ansible_host }}:2376"
+        docker_bridge_address: 10.201.0.1/24
+        docker_address_pools: [{base: 10.200.0.0/16, size: 24}]
+        docker_storage_driver: overlay2
+        docker_daemon_file: "${MOLECULE_SCENARIO_DIRECTORY}/own-daemon.json"
+        # who is to use the port has one of these
+        pki_extra_certificates: >-
+          {{ [{'name': 'docker-client', 'authority': 'docker-ca', 'common_name': 'docker-client', 'usages': ['clientAuth']}]
+          if inventory_hostname == 'md-01' else [] }}
+      stranger:
+        docker_engine: podman
+        docker_packages: [podman, podman-docker, iptables, busybox-static, runc]
+        # what a container without CAP_SYS_RESOURCE, on an overlay, needs
+        docker_podman_settings: {containers: {pids_limit: 0}, engine: {runtime: runc}}
+        docker_podman_storage: {driver: overlay, graphroot: /var/lib/docker/podman, runroot: /run/containers/storage}
 scenario:
   test_sequence:
     - destroy

@@ -1,12 +1,24 @@
 ---
 # Three hosts that get user-data and nothing else become a cluster at their first boot. No play ever runs on them.
-ansible:
-  playbooks:
-    create: create.yml
-    prepare: prepare.yml
-    converge: converge.yml
-    side_effect: side_effect.yml
-    destroy: destroy.yml
+platforms:
+  - {name: fb-01, packages: cloud, groups: [firstboot, etcd], started: false}
+  - {name: fb-02, packages: cloud, groups: [firstboot, etcd], started: false}
+  - {name: fb-03, packages: cloud, groups: [firstboot, etcd], started: false}
+  - {name: fb-04, packages: cloud, groups: [discovery]} # where the others find each other
+provisioner:
+  inventory:
+    group_vars:
+      all:
+        fleet_group: firstboot
+        cloud_config_member: true
+        cloud_config_directory: "${MOLECULE_EPHEMERAL_DIRECTORY}/seeds"
+        cloud_config_discovery_url: "http://{{ hostvars['fb-04'].ansible_host }}:8087"
+        # The seed is a folder of the machine's own disk, which root alone can read.
+        cloud_config_allow_secrets: true
+        # The image brings them, as an image of CoreOS did.
+        cloud_config_packages: []
+        # where a disk has them
+        cloud_config_folder: "{{ cloud_config_directory }}/{{ inventory_hostname }}/var/lib/cloud/seed/nocloud"
 verifier:
   options:
     hosts: ansible://firstboot

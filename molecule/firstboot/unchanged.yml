@@ -12,7 +12,7 @@
           - --diff
           - --limit=firstboot
           - --extra-vars=fleet_etcd_auth=false
-          - --inventory={{ playbook_dir }}/inventory
+          - --inventory={{ molecule_ephemeral_directory }}/inventory
           - "{{ playbook_dir }}/../../playbooks/site.yml"
       environment:
         ANSIBLE_NOCOLOR: "1"
@@ -30,7 +30,7 @@
         argv:
           - ansible-playbook
           - --limit=firstboot
-          - --inventory={{ playbook_dir }}/inventory
+          - --inventory={{ molecule_ephemeral_directory }}/inventory
           - "{{ playbook_dir }}/../../playbooks/site.yml"
       environment:
         ANSIBLE_NOCOLOR: "1"

@@ -1,13 +1,20 @@
 ---
 # A host that somebody has used for years becomes a cluster, and what it was again: docker with containers and its own
 # settings, a proxy for all services, /tmp without programs, a firewall, and a repository that is no more.
+platforms:
+  - {name: mu-01, packages: cached}
+provisioner:
+  inventory:
+    group_vars:
+      all:
+        # the lists of packages are too old, so that the dead repository is asked
+        bootstrap_apt_cache_valid: 0
+        # reset.yml wants to be sure
+        reset_confirm: flotilla
 ansible:
   playbooks:
-    create: create.yml
-    prepare: prepare.yml
     converge: ../../playbooks/site.yml
     side_effect: ../../playbooks/reset.yml
-    destroy: destroy.yml
 scenario:
   test_sequence:
     - destroy

@@ -1,10 +1,18 @@
 ---
 # A cluster of three that each example of examples/services is deployed to, by tests/: looked at, hurt, and removed again.
+platforms:
+  - name: app-01
+  - name: app-02
+  - name: app-03
+provisioner:
+  inventory:
+    group_vars:
+      all:
+        # The key is of no worth, but it is encrypted like one that is.
+        pki_ca_passphrase: not a secret
 ansible:
   playbooks:
-    create: create.yml
     converge: ../../playbooks/site.yml
-    destroy: destroy.yml
 scenario:
   test_sequence:
     - destroy

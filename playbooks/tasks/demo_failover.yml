@@ -1,11 +1,8 @@
 ---
 - name: demo_failover | Cut the power of {{ __demo.host }}
-  ansible.builtin.command:
-    argv: "{{ __demo_hosts_py + ['kill', '--cluster', __demo_local, __demo.host] }}"
-  changed_when: true
-  delegate_to: localhost
-  vars:
-    ansible_connection: flotilla.cluster.controller
+  flotilla.cluster.machine_power:
+    name: "{{ __demo.host }}"
+    state: killed
   when: __demo_local != ''
 
 - name: demo_failover | Switch off {{ __demo.host }}
@@ -65,12 +62,9 @@
         {{ (now().timestamp() - __demo_lost_at | float) | round(1) }} s after {{ __demo.host }} was lost.
 
 - name: demo_failover | Switch on {{ __demo.host }}
-  ansible.builtin.command:
-    argv: "{{ __demo_hosts_py + ['start', '--cluster', __demo_local, __demo.host] }}"
-  changed_when: true
-  delegate_to: localhost
-  vars:
-    ansible_connection: flotilla.cluster.controller
+  flotilla.cluster.machine_power:
+    name: "{{ __demo.host }}"
+    state: started
   when: __demo_local != ''
 
 - name: demo_failover | Wait until all machines are back, including {{ __demo.host }}

@@ -7,26 +7,15 @@ from __future__ import annotations
 
 import http.client
 import json
-import os
 import ssl
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import testinfra
-from testinfra.host import Host
+from ansible_collections.flotilla.cluster.extensions.fixtures import Machine, group
 
 PKI = "/etc/flotilla/pki"
 SECONDS = 10
-
-
-@dataclass(frozen=True)
-class Machine:
-    """A host of the inventory: its name, its address, and the way to it."""
-
-    name: str
-    address: str
-    host: Host
 
 
 @dataclass(frozen=True)
@@ -38,14 +27,9 @@ class Files:
     key: Path | None = None
 
 
-def machines_of(group: str) -> list[Machine]:
+def machines_of(name: str) -> list[Machine]:
     """The hosts of a group of the scenario's inventory, in its order."""
-    inventory = os.path.join(os.environ["MOLECULE_SCENARIO_DIRECTORY"], "inventory")
-    machines = []
-    for host in testinfra.get_hosts([f"ansible://{group}"], ansible_inventory=inventory):
-        variables = host.ansible.get_variables()
-        machines.append(Machine(variables["inventory_hostname"], variables["ansible_host"], host))
-    return machines
+    return list(group(name))
 
 
 def fetch(machine: Machine, names: list[str], folder: Path) -> list[Path]:

@@ -19,11 +19,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._molecule.scenario import Scenario
+
 from support.cluster_access import Machine
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "examples/services"
-CLUSTER = os.environ.get("SERVICES_CLUSTER", "molsvc")
 T = TypeVar("T")
 
 
@@ -67,7 +68,7 @@ class Cluster:
         path = EXAMPLES / f"{name}.yml"
         if not path.exists():
             path = ROOT / "playbooks" / f"{name}.yml"
-        inventory = os.path.join(os.environ["MOLECULE_SCENARIO_DIRECTORY"], "inventory")
+        inventory = os.path.join(os.environ["MOLECULE_EPHEMERAL_DIRECTORY"], "inventory")
         program = Path(sys.executable).parent / "ansible-playbook"
         may_fail = "fails" in arguments
         words = [word for word in arguments if word != "fails"]
@@ -111,7 +112,13 @@ class Cluster:
         """What tools/hosts.py does: kill or start a machine."""
         command, *rest = words
         subprocess.run(
-            [sys.executable, str(ROOT / "tools/hosts.py"), command, f"--cluster={CLUSTER}", *rest],
+            [
+                sys.executable,
+                str(ROOT / "tools/hosts.py"),
+                command,
+                f"--cluster={Scenario.of(os.environ).cluster}",
+                *rest,
+            ],
             check=True,
             timeout=120,
         )

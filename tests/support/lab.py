@@ -18,13 +18,13 @@ import re
 import subprocess
 import sys
 import time
-import urllib.error
-import urllib.request
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Self
 
+from ansible_collections.flotilla.cluster.extensions.fixtures import get
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._molecule.scenario import Scenario
 from localhosts import cluster as clusters
 from localhosts import guest
 from localhosts.system import Progress
@@ -92,11 +92,11 @@ class Lab:
         self._machine_ids: dict[str, str] = {}
 
     @classmethod
-    def of_scenario(cls, cluster: str) -> Self:
+    def of_scenario(cls) -> Self:
         """The hosts that the running Molecule scenario has made. Use it without ``with``: Molecule removes them."""
-        known = clusters.load(cluster)
-        lab = cls(Path(os.environ["MOLECULE_EPHEMERAL_DIRECTORY"]), cluster, known.prefix, len(known.hosts))
-        lab.inventory = Path(os.environ["MOLECULE_SCENARIO_DIRECTORY"], "inventory")
+        scenario = Scenario.of(os.environ)
+        lab = cls(scenario.ephemeral, scenario.cluster, "", 0)
+        lab.inventory = scenario.inventory
         lab.environment["ANSIBLE_CONFIG"] = str(ROOT / "ansible.cfg")
         lab._read_hosts()
         return lab
@@ -315,16 +315,6 @@ class Lab:
         states = json.loads(self.fleetctl("list-units --format=json --fields=unit,machine,active", asked))
         ids = [state["machine"] for state in states if (state["unit"], state["active"]) == (unit, "active")]
         return [host for host in self.hosts if self.machine_id(host) in ids]
-
-
-def get(address: str, port: int, path: str = "/", seconds: float = 5) -> str:
-    """A page by HTTP. Raises OSError when it cannot be had within ``seconds``."""
-    try:
-        with urllib.request.urlopen(f"http://{address}:{port}{path}", timeout=seconds) as answer:
-            return str(answer.read().decode())
-    except urllib.error.HTTPError as refusal:
-        refusal.close()
-        raise
 
 
 def changes(said: str) -> int:

@@ -9,28 +9,11 @@ import asyncio
 import inspect
 import time
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
+from ansible_collections.flotilla.cluster.extensions.fixtures import give_up_after, wait
 
-
-def wait(what: str, seconds: float, ready: Callable[[], T], pause: float = 0.2) -> T:
-    """Call ``ready`` every ``pause`` seconds until it returns something true, and return that.
-
-    An exception counts as "not yet", since what is waited for often refuses connections until it is there. After
-    ``seconds`` this raises an AssertionError that names ``what`` and the last answer or exception. To end the wait
-    at once, ``ready`` calls ``pytest.fail``.
-    """
-    end = time.monotonic() + seconds
-    while True:
-        last: object
-        try:
-            if last := ready():
-                return last
-        except Exception as error:
-            last = error
-        _give_up_after(end, what, seconds, last)
-        time.sleep(pause)
+__all__ = ["wait", "wait_async"]
 
 
 async def wait_async(what: str, seconds: float, ready: Callable[[], Any], pause: float = 0.01) -> Any:
@@ -45,13 +28,5 @@ async def wait_async(what: str, seconds: float, ready: Callable[[], Any], pause:
                 return last
         except Exception as error:
             last = error
-        _give_up_after(end, what, seconds, last)
+        give_up_after(end, what, seconds, last)
         await asyncio.sleep(pause)
-
-
-def _give_up_after(end: float, what: str, seconds: float, last: object) -> None:
-    if time.monotonic() <= end:
-        return
-    if isinstance(last, Exception):
-        raise AssertionError(f"not within {seconds:g} s: {what}: {type(last).__name__}: {last}") from last
-    raise AssertionError(f"not within {seconds:g} s: {what}; the last answer was {last!r}")

@@ -72,7 +72,7 @@ def test_a_failing_command_is_told_with_what_it_said() -> None:
 
 
 def test_a_missing_program_is_told_with_the_fix() -> None:
-    with pytest.raises(HostsError, match=r"program no-such-program is missing: run 'tools/hosts\.py base'"):
+    with pytest.raises(HostsError, match=r"program no-such-program is missing: put /usr/sbin"):
         system.run("no-such-program")
 
 

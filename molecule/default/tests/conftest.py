@@ -64,7 +64,7 @@ def replayed(passwords: dict[str, str]) -> str:
         "--check",
         "--diff",
         "-vvv",
-        f"--inventory={scenario / 'inventory'}",
+        f"--inventory={os.environ['MOLECULE_EPHEMERAL_DIRECTORY']}/inventory",
         "--limit=machines",
     ]
     done = subprocess.run(

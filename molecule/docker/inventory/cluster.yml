@@ -1,9 +1,0 @@
----
-cluster:
-  hosts:
-    md-01:
-    md-02:
-    md-03:
-stranger:
-  hosts:
-    md-04:
