@@ -15,10 +15,11 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from pathlib import Path
 
 import figures
-from lab import OUTPUT, ROOT, BenchError, Done, Lab, Order, Progress, main
+from meter import OUTPUT, ROOT, BenchError, Done, Lab, main, measured_play, metered_lab
 
 BEFORE = os.environ.get("BEFORE", "064c224")
 MANY = int(os.environ.get("HOSTS") or 3)
@@ -40,9 +41,8 @@ def checked_out(tree: Path) -> dict[str, str]:
     return {"ANSIBLE_CONFIG": str(tree / "ansible.cfg")}
 
 
-def hosts(name: str, progress: Progress, count: int = 3) -> Lab:
-    order = Order(cluster=f"b{name}", hosts=count, prefix=f"{name}-", packages="installed")
-    return Lab(order, Path("/run") / f"flotilla-{order.cluster}", progress)
+def hosts(name: str, count: int = 3) -> AbstractContextManager[Lab]:
+    return metered_lab(f"b{name}", f"{name}-", count, packages="installed")
 
 
 def report(runs: dict[str, list[figures.Spent]]) -> str:
@@ -79,22 +79,22 @@ def in_turns(plays: dict[str, Callable[[], Done]], log: Path) -> dict[str, list[
 
 def bench() -> None:
     """Measure and print."""
-    progress, log = Progress(), OUTPUT / "logs/again.log"
+    log = OUTPUT / "logs/again.log"
     log.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory() as tree, hosts("old", progress) as old, hosts("new", progress) as new:
+    with tempfile.TemporaryDirectory() as tree, hosts("old") as old, hosts("new") as new:
         settings = checked_out(Path(tree))
         plays: dict[str, Callable[[], Done]] = {
-            BEFORE: lambda: old.play(log, _TIMEOUT, None, f"{tree}/playbooks/site.yml", **settings),
-            "now": lambda: new.play(log, _TIMEOUT),
-            "two pings": lambda: new.play(log, _TIMEOUT, playbook=pings_in(tree)),
+            BEFORE: lambda: measured_play(old, log, _TIMEOUT, None, f"{tree}/playbooks/site.yml", **settings),
+            "now": lambda: measured_play(new, log, _TIMEOUT),
+            "two pings": lambda: measured_play(new, log, _TIMEOUT, playbook=pings_in(tree)),
         }
         runs = in_turns(plays, log)
     # afterwards, as so many hosts keep this machine busy when nothing is asked of them
     if MANY > 3:
-        with tempfile.TemporaryDirectory() as tree, hosts("many", progress, MANY) as many:
+        with tempfile.TemporaryDirectory() as tree, hosts("many", MANY) as many:
             plays = {
-                f"now, {MANY} hosts": lambda: many.play(log, _TIMEOUT),
-                f"two pings, {MANY} hosts": lambda: many.play(log, _TIMEOUT, playbook=pings_in(tree)),
+                f"now, {MANY} hosts": lambda: measured_play(many, log, _TIMEOUT),
+                f"two pings, {MANY} hosts": lambda: measured_play(many, log, _TIMEOUT, playbook=pings_in(tree)),
             }
             runs |= in_turns(plays, log)
     print(report(runs), flush=True)

@@ -21,8 +21,20 @@ from pathlib import Path
 from typing import Any
 
 import figures
-from bench_failover import _IMAGE, fleet_of, wait
-from lab import OUTPUT, BenchError, Done, Lab, Order, Progress, main, write_results
+from bench_failover import _IMAGE, fleet_of
+from meter import (
+    OUTPUT,
+    BenchError,
+    Done,
+    Lab,
+    Progress,
+    main,
+    measured,
+    measured_play,
+    metered_lab,
+    wait,
+    write_results,
+)
 
 CLUSTER = "bdep"
 TTL = 5  # seconds: fleet_agent_ttl; Swarm's managers count a worker out after three heartbeats of five seconds
@@ -99,18 +111,18 @@ def deploy(lab: Lab, log: Path, wanted: list[dict[str, Any]]) -> Done:
         "roles": [{"role": "flotilla.cluster.service", "vars": variables}],
     }
     playbook.write_text(json.dumps([play], indent=1))
-    return lab.play(log, _PLAY_TIMEOUT, playbook=str(playbook))
+    return measured_play(lab, log, _PLAY_TIMEOUT, playbook=str(playbook))
 
 
 def fail_over(lab: Lab, victim: str, copies: int, progress: Progress) -> float:
     """Seconds from the death of a machine until all copies run on the others."""
-    others = [name for name in lab.names if name != victim]
+    others = [name for name in lab.hosts if name != victim]
     if running(lab) != copies or not running(lab, [victim]):
         raise BenchError(f"{victim} runs none of the {copies} copies, or there are not as many")
     progress.say(f"killing {victim}")
     begun = time.monotonic()
     lab.kill(victim)
-    wait(f"{copies} copies on {' and '.join(others)}", _WAIT, lambda: running(lab, others) >= copies)
+    wait(f"{copies} copies on {' and '.join(others)}", _WAIT, lambda: running(lab, others) >= copies, 0.1)
     return time.monotonic() - begun
 
 
@@ -150,13 +162,13 @@ def measure_ours(lab: Lab, options: argparse.Namespace, logs: Path, progress: Pr
 
 def machine_that_leads_nothing(lab: Lab) -> str:
     """A machine that leads neither etcd nor fleet's engine, and is not the one that is asked."""
-    with fleet_of(lab, lab.names[0]) as fleet:
+    with fleet_of(lab, lab.hosts[0]) as fleet:
         for _ in range(20):
             wait("a whole cluster", 120, fleet.whole)
             engine = fleet.engine_leader()
-            leaders = {engine, fleet.etcd_leader(), lab.names[0]}
-            if len(leaders) < len(lab.names):
-                return figures.choose_victim(lab.names, leaders, set(lab.names))
+            leaders = {engine, fleet.etcd_leader(), lab.hosts[0]}
+            if len(leaders) < len(lab.hosts):
+                return figures.choose_victim(lab.hosts, leaders, set(lab.hosts))
             # each of the three is one: the engine goes to another, and no unit notices
             lab.on(engine, "systemctl restart fleet.service")
     raise BenchError("fleet's engine stays on the one machine that is neither etcd's leader nor asked")
@@ -164,26 +176,26 @@ def machine_that_leads_nothing(lab: Lab) -> str:
 
 def revive(lab: Lab, victim: str) -> None:
     lab.start(victim)
-    with fleet_of(lab, lab.names[0]) as fleet:
+    with fleet_of(lab, lab.hosts[0]) as fleet:
         wait(f"{victim} to be back", 180, fleet.whole)
     lab.on(victim, "until docker info >/dev/null 2>&1; do sleep 0.2; done", timeout=60)
 
 
 def measure_floor(lab: Lab, copies: int) -> float:
     """Seconds that docker itself takes for so many containers, two at a time on each host."""
-    each = -(-copies // len(lab.names))
+    each = -(-copies // len(lab.hosts))
     run = "docker run --detach flotilla-bench:1 /bin/busybox sleep 1000000"
     begun = time.monotonic()
     lab.on_all(f"seq {each} | xargs --max-procs=2 --replace {run}", timeout=_WAIT)
     seconds = time.monotonic() - begun
     lab.on_all("docker ps --quiet | xargs docker rm --force", timeout=_WAIT)
-    return seconds * copies / (each * len(lab.names))
+    return seconds * copies / (each * len(lab.hosts))
 
 
 def measure_starts(lab: Lab, count: int) -> tuple[list[float], list[float]]:
-    host = lab.names[0]
-    lab.on(host, "cat >/run/systemd/system/bench-unit.service && systemctl daemon-reload", _UNIT)
-    return figures.turns(lab.on(host, f"bash -s {count}", _STARTS, timeout=300))
+    host = lab.hosts[0]
+    lab.on(host, "cat >/run/systemd/system/bench-unit.service && systemctl daemon-reload", stdin=_UNIT)
+    return figures.turns(lab.on(host, f"bash -s {count}", stdin=_STARTS, timeout=300))
 
 
 # -- Swarm -----------------------------------------------------------------------------------
@@ -191,7 +203,7 @@ def measure_starts(lab: Lab, count: int) -> tuple[list[float], list[float]]:
 
 def make_swarm(lab: Lab) -> None:
     lab.on_all(_NO_LIVE_RESTORE)
-    first, *others = lab.names
+    first, *others = lab.hosts
     lab.on(first, f"docker swarm init --advertise-addr {lab.address(first)}")
     token = lab.on(first, "docker swarm join-token --quiet manager").strip()
     for name in others:
@@ -203,14 +215,14 @@ def create(lab: Lab, copies: int, log: Path) -> figures.Spent:
     words = f"--detach --name bench --replicas {copies} --no-resolve-image flotilla-bench:1 /bin/busybox sleep 1000000"
     there = f"docker service ls --filter name=bench --format '{{{{.Replicas}}}}' | grep -q '^{copies}/{copies}'"
     command = f"docker service create {words} && until {there}; do sleep 0.5; done"
-    spent = lab.measured([*lab.ssh(lab.names[0]), command], log, _WAIT).spent
+    spent = measured(lab, [*lab.ssh(lab.hosts[0]), command], log, _WAIT).spent
     if (count := running(lab)) != copies:
         raise BenchError(f"{count} copies run and not {copies}, though Swarm says that all do")
     return spent
 
 
 def remove(lab: Lab) -> None:
-    lab.on(lab.names[0], "docker service rm bench")
+    lab.on(lab.hosts[0], "docker service rm bench")
     wait("Swarm's copies to be gone", _WAIT, lambda: running(lab) == 0)
 
 
@@ -226,10 +238,10 @@ def measure_swarm(lab: Lab, options: argparse.Namespace, logs: Path, progress: P
     for _ in range(options.tries):
         create(lab, _SPARE_COPIES, log)
         leader = lab.on(
-            lab.names[0], "docker node ls --filter role=manager --format '{{.Hostname}} {{.ManagerStatus}}'"
+            lab.hosts[0], "docker node ls --filter role=manager --format '{{.Hostname}} {{.ManagerStatus}}'"
         )
         leaders = {line.split()[0] for line in leader.splitlines() if "Leader" in line}
-        victim = figures.choose_victim(lab.names, leaders | {lab.names[0]}, set(lab.names))
+        victim = figures.choose_victim(lab.hosts, leaders | {lab.hosts[0]}, set(lab.hosts))
         found["failover"].append(fail_over(lab, victim, _SPARE_COPIES, progress))
         progress.say(f"Swarm: all copies run again after {found['failover'][-1]:.1f} s")
         lab.start(victim)
@@ -239,7 +251,7 @@ def measure_swarm(lab: Lab, options: argparse.Namespace, logs: Path, progress: P
 
 
 def ready(lab: Lab, name: str) -> Callable[[], bool]:
-    return lambda: "Ready" in lab.on(lab.names[0], f"docker node ls --filter name={name} --format '{{{{.Status}}}}'")
+    return lambda: "Ready" in lab.on(lab.hosts[0], f"docker node ls --filter name={name} --format '{{{{.Status}}}}'")
 
 
 # -- all of it ---------------------------------------------------------------------------------
@@ -267,17 +279,10 @@ def bench(options: argparse.Namespace) -> None:
     progress = Progress()
     logs = OUTPUT / "logs"
     logs.mkdir(parents=True, exist_ok=True)
-    order = Order(
-        cluster=options.cluster,
-        hosts=3,
-        prefix="bd-",
-        packages="installed",
-        variables={"fleet_agent_ttl": f"{TTL}s"},
-    )
     results: dict[str, Any] = {"copies": options.copies}
-    with Lab(order, Path("/run") / f"flotilla-{options.cluster}", progress) as lab:
+    with metered_lab(options.cluster, "bd-", packages="installed", variables={"fleet_agent_ttl": f"{TTL}s"}) as lab:
         progress.say("running playbooks/site.yml")
-        lab.play(logs / "deploy-site.log", _PLAY_TIMEOUT)
+        measured_play(lab, logs / "deploy-site.log", _PLAY_TIMEOUT)
         lab.on_all(_IMAGE)
         units, bare = measure_starts(lab, options.starts)
         ours = results["ours"] = {**measure_ours(lab, options, logs, progress), "unit": units}

@@ -21,7 +21,19 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import figures
-from lab import OUTPUT, ROOT, BenchError, Lab, Order, Progress, main, write_results
+from meter import (
+    OUTPUT,
+    ROOT,
+    BenchError,
+    Lab,
+    Progress,
+    main,
+    measured,
+    measured_play,
+    metered_lab,
+    wait,
+    write_results,
+)
 
 COUNTS = (1, 100, 1000)
 #: The most that our play may take for so many keys, in times of the loop.
@@ -67,7 +79,7 @@ class Keys:
         self.logs = logs
         self.folder = lab.folder / "keys"
         self.folder.mkdir()
-        self.host = lab.names[0]
+        self.host = lab.hosts[0]
         self.address = lab.address(self.host)
         self.files: dict[str, str] = {}
         for option, name in _FILES.items():
@@ -75,7 +87,7 @@ class Keys:
             path.touch(0o600)
             path.write_text(lab.on(self.host, f"cat {_PKI}/{name}"))
             self.files[option] = str(path)
-        password = lab.etcd_password()
+        password = lab.root_password()
         self.login = {"username": "root", "password": password} if password else {}
         self.round = 0
         self.python = Path(sys.executable)
@@ -142,11 +154,12 @@ class Keys:
         path.write_text(json.dumps([play]))
         program = Path(sys.executable).with_name("ansible-playbook")
         settings = {"ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"), "ANSIBLE_DISPLAY_OK_HOSTS": "false", **PURE}
-        done = self.lab.measured(
-            [str(program), "-i", "localhost,", str(path)], self.logs / f"{label}.log", _TIMEOUT, settings
+        done = measured(
+            self.lab, [str(program), "-i", "localhost,", str(path)], self.logs / f"{label}.log", _TIMEOUT, settings
         )
         shown = self.lab.on(
-            self.host, self.lab.etcdctl() + f"get --prefix --print-value-only /bench/{kind}/ | grep -cx '{stamp}'"
+            self.host,
+            self.lab.etcdctl_command() + f"get --prefix --print-value-only /bench/{kind}/ | grep -cx '{stamp}'",
         )
         if int(shown) != count:
             raise BenchError(f"{label} put {shown.strip()} keys, and it should put {count}")
@@ -178,10 +191,9 @@ def switch(lab: Lab, side: str) -> None:
     else:
         # stopped everywhere first: a member that is left of the other side would hold the port
         lab.on_all(_STOP)
-        for name in lab.names:
-            lab.on(name, f"sh -s {name} {lab.address(name)}", _BY_HAND)
-    wait = f"for i in $(seq 60); do {lab.etcdctl()}endpoint health >/dev/null 2>&1 && exit 0; sleep 0.5; done; exit 1"
-    lab.on(lab.names[0], wait)
+        for name in lab.hosts:
+            lab.on(name, f"sh -s {name} {lab.address(name)}", stdin=_BY_HAND)
+    wait("healthy members", 60, lambda: lab.etcdctl("endpoint health 2>&1"), 0.5)
     level(lab)
 
 
@@ -192,8 +204,8 @@ def keep_start(lab: Lab) -> None:
 
 def level(lab: Lab) -> None:
     """Take away what makes one run's work more than another's: old revisions, and a leader that is further away."""
-    first, address = lab.names[0], lab.address(lab.names[0])
-    etcdctl = lab.etcdctl()
+    first, address = lab.hosts[0], lab.address(lab.hosts[0])
+    etcdctl = lab.etcdctl_command()
     statuses = json.loads(lab.on(first, etcdctl + "endpoint status --cluster --write-out=json"))
     headers = {urlsplit(one["Endpoint"]).hostname: one["Status"]["header"] for one in statuses}
     revision = max(header["revision"] for header in headers.values())
@@ -203,7 +215,7 @@ def level(lab: Lab) -> None:
     leader = figures.etcd_leader(statuses)
     if leader != address:
         # only the leader gives its part away
-        lab.on(first, f"{lab.etcdctl(f'https://{leader}:2379')}move-leader {headers[address]['member_id']:x}")
+        lab.on(first, f"{lab.etcdctl_command(f'https://{leader}:2379')}move-leader {headers[address]['member_id']:x}")
 
 
 def measure_writes(
@@ -216,8 +228,8 @@ def measure_writes(
             keep_start(lab)
             for side in sides:
                 switch(lab, side)
-                command = [*lab.ssh(lab.names[0]), lab.etcdctl() + f"check perf --load={load} 2>&1 || :"]
-                done = lab.measured(command, logs / f"etcd-perf-{load}-{side}-{number + 1}.log", 240)
+                command = [*lab.ssh(lab.hosts[0]), lab.etcdctl_command() + f"check perf --load={load} 2>&1 || :"]
+                done = measured(lab, command, logs / f"etcd-perf-{load}-{side}-{number + 1}.log", 240)
                 seen = figures.check_perf(done.output)
                 spent = {"cpu": done.spent.hosts, "others": done.spent.others, "load_average": done.spent.load}
                 found.append({"try": number + 1, "load": load, "side": side, **seen, **spent})
@@ -313,13 +325,11 @@ def bench(options: argparse.Namespace) -> None:
     logs = OUTPUT / "logs"
     logs.mkdir(parents=True, exist_ok=True)
     results: dict[str, Any] = {"hosts": 3, "keys": None, "writes": []}
-    folder = Path("/run") / f"flotilla-{options.cluster}"
-    order = Order(cluster=options.cluster, hosts=3, prefix="be-", variables={"pki_directory": str(folder / "pki")})
     try:
-        with Lab(order, folder, progress) as lab:
-            lab.play(logs / "etcd-up.log", _TIMEOUT, playbook="tests/daytwo/cluster.yml")
-            results["version"] = lab.on(lab.names[0], "etcd --version | head -n 1").strip()
-            progress.say(f"{results['version']} on {', '.join(lab.names)}")
+        with metered_lab(options.cluster, "be-") as lab:
+            measured_play(lab, logs / "etcd-up.log", _TIMEOUT, playbook="tests/daytwo/cluster.yml")
+            results["version"] = lab.on(lab.hosts[0], "etcd --version | head -n 1").strip()
+            progress.say(f"{results['version']} on {', '.join(lab.hosts)}")
             if "keys" in options.parts:
                 results["keys"] = measure_keys(lab, logs, options.tries, progress)
             if "writes" in options.parts:

@@ -17,11 +17,21 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import figures
-from lab import OUTPUT, ROOT, BenchError, Lab, Order, Progress, main, write_results
+from meter import (
+    OUTPUT,
+    ROOT,
+    BenchError,
+    Lab,
+    Progress,
+    main,
+    measured_play,
+    metered_lab,
+    wait,
+    write_results,
+)
 
 sys.path.insert(0, str(ROOT / "fleet"))
 
@@ -80,24 +90,6 @@ done
 """
 
 
-def wait(what: str, timeout: float, ready: Callable[[], bool]) -> float:
-    """Seconds until ``ready``; an API that cannot answer just then is asked again.
-
-    Raises BenchError when it takes longer than ``timeout``.
-    """
-    begun = time.monotonic()
-    problem = ""
-    while True:
-        try:
-            if ready():
-                return time.monotonic() - begun
-        except CtlError as error:
-            problem = f" ({error})"
-        if time.monotonic() - begun > timeout:
-            raise BenchError(f"waited {timeout:.0f} s in vain for {what}{problem}")
-        time.sleep(0.1)
-
-
 class Fleet:
     """The cluster of a lab, seen through the API of one of its machines."""
 
@@ -142,20 +134,22 @@ class Fleet:
         if {machine.id for machine in self.api.machines()} != set(self.names):
             return False
         healthy = self.lab.on(
-            self.lab.names[0], f"{self.lab.etcdctl()}endpoint health 2>&1 | grep -c 'is healthy' || :"
+            self.lab.hosts[0], f"{self.lab.etcdctl_command()}endpoint health 2>&1 | grep -c 'is healthy' || :"
         )
         return int(healthy) == len(self.names)
 
     def engine_leader(self) -> str:
         """The host whose engine leads."""
-        text = self.lab.on(self.lab.names[0], f"{self.lab.etcdctl()}get --print-value-only /_coreos.com/fleet/leader")
+        text = self.lab.on(
+            self.lab.hosts[0], f"{self.lab.etcdctl_command()}get --print-value-only /_coreos.com/fleet/leader"
+        )
         return self.names[json.loads(text)["id"]]
 
     def etcd_leader(self) -> str:
         """The host whose member of etcd leads."""
-        text = self.lab.on(self.lab.names[0], f"{self.lab.etcdctl()}endpoint status --write-out json")
+        text = self.lab.on(self.lab.hosts[0], f"{self.lab.etcdctl_command()}endpoint status --write-out json")
         address = figures.etcd_leader(json.loads(text))
-        return next(name for name in self.lab.names if self.lab.address(name) == address)
+        return next(name for name in self.lab.hosts if self.lab.address(name) == address)
 
 
 @contextmanager
@@ -182,7 +176,7 @@ def fleet_of(lab: Lab, host: str) -> Iterator[Fleet]:
 def units_of_a_try(lab: Lab) -> Iterator[dict[str, str]]:
     """As many units of each kind as there are hosts: the scheduler, which counts units, gives every host one."""
     for kind, text in (("sleep", _SLEEP), ("docker", _DOCKER)):
-        yield {f"bench-{kind}-{number}.service": text for number in range(1, len(lab.names) + 1)}
+        yield {f"bench-{kind}-{number}.service": text for number in range(1, len(lab.hosts) + 1)}
 
 
 def entered(lab: Lab, host: str, unit: str) -> float:
@@ -210,15 +204,15 @@ def choose(fleet: Fleet, avoid: str) -> str:
     active = fleet.active()
     busy = {
         name
-        for name in fleet.lab.names
+        for name in fleet.lab.hosts
         if all(any(kind in unit and name in hosts for unit, hosts in active.items()) for kind in ("sleep", "docker"))
     }
-    return figures.choose_victim(fleet.lab.names, {fleet.engine_leader(), fleet.etcd_leader(), avoid}, busy)
+    return figures.choose_victim(fleet.lab.hosts, {fleet.engine_leader(), fleet.etcd_leader(), avoid}, busy)
 
 
 def one_try(lab: Lab, ttl: float, progress: Progress) -> dict[str, Any]:
     """Kill one machine, see its units move, and start it again; the seconds of ``_TIMES`` and of the ways there."""
-    with fleet_of(lab, lab.names[0]) as fleet:
+    with fleet_of(lab, lab.hosts[0]) as fleet:
         wait("a whole cluster", 60, fleet.whole)
         watcher = fleet.engine_leader()
     with fleet_of(lab, watcher) as fleet:
@@ -240,7 +234,7 @@ def one_try(lab: Lab, ttl: float, progress: Progress) -> dict[str, Any]:
             active = fleet.active()
             return all(set(active.get(unit, [victim])) - {victim} for unit in moving)
 
-        wait(f"the units of {victim} to be active elsewhere", 3 * ttl + 60, moved)
+        wait(f"the units of {victim} to be active elsewhere", 3 * ttl + 60, moved, 0.1)
         shown = time.monotonic()
         after = {unit: next(host for host in hosts if host != victim) for unit, hosts in fleet.active().items()}
         sleeps = [entered(lab, after[unit], unit) for unit in moving if "sleep" in unit]
@@ -272,17 +266,17 @@ def at_rest(lab: Lab, seconds: float) -> dict[str, dict[str, dict[str, float]]]:
     command = f"bash -s {' '.join(_SERVICES)}"
     time.sleep(_SETTLE)
     begun = time.monotonic()
-    first = lab.on_all(command, _REST)
+    first = lab.on_all(command, stdin=_REST)
     time.sleep(seconds)
     passed = time.monotonic() - begun
-    second = lab.on_all(command, _REST)
+    second = lab.on_all(command, stdin=_REST)
     return figures.services_at_rest(first, second, passed)
 
 
 def footprint(lab: Lab, counts: Sequence[int], seconds: float, progress: Progress) -> list[dict[str, Any]]:
     """What fleetd uses with so many units, and how long they take to start and to go."""
     results = []
-    with fleet_of(lab, lab.names[0]) as fleet:
+    with fleet_of(lab, lab.hosts[0]) as fleet:
         for count in counts:
             units = {f"bench-rest-{number}.service": _SLEEP for number in range(count)}
             launch = fleet.launch(units)
@@ -333,20 +327,14 @@ def bench(options: argparse.Namespace) -> None:
     progress = Progress()
     logs = OUTPUT / "logs"
     logs.mkdir(parents=True, exist_ok=True)
-    folder = Path("/run") / f"flotilla-{CLUSTER}"
     results: dict[str, Any] = {"hosts": options.hosts, "failover": {}, "rest": []}
     try:
         for number, ttl in enumerate(options.ttl):
-            order = Order(
-                cluster=CLUSTER,
-                hosts=options.hosts,
-                prefix="f-",
-                packages="installed",
-                variables={"fleet_agent_ttl": f"{ttl:g}s"},
-            )
-            with Lab(order, folder, progress) as lab:
+            with metered_lab(
+                CLUSTER, "f-", options.hosts, packages="installed", variables={"fleet_agent_ttl": f"{ttl:g}s"}
+            ) as lab:
                 progress.say(f"running playbooks/site.yml with fleet_agent_ttl={ttl:g}s")
-                lab.play(logs / f"failover-{ttl:g}.log", _PLAY_TIMEOUT)
+                measured_play(lab, logs / f"failover-{ttl:g}.log", _PLAY_TIMEOUT)
                 lab.on_all(_IMAGE)
                 if number == 0 and options.units:
                     results["rest"] = footprint(lab, options.units, options.seconds, progress)

@@ -15,11 +15,10 @@ import statistics
 import sys
 import time
 from collections.abc import Mapping
-from pathlib import Path
 
 import figures
-from bench_failover import _SLEEP, Fleet, at_rest, fleet_of, wait
-from lab import OUTPUT, ROOT, Lab, Order, Progress, main, write_results
+from bench_failover import _SLEEP, Fleet, at_rest, fleet_of
+from meter import OUTPUT, ROOT, Lab, Progress, main, measured_play, metered_lab, wait, write_results
 
 sys.path.insert(0, str(ROOT / "tests"))
 sys.path.insert(0, str(ROOT / "fleet"))
@@ -57,18 +56,19 @@ def one_unit(fleet: Fleet, number: int) -> float:
     options = [option._asdict() for option in parse_unit(_SLEEP)]
     begun = time.monotonic()
     fleet.api.put_unit(name, {"name": name, "desiredState": "launched", "options": options})
-    while not any(state.get("systemdActiveState") == "active" for state in fleet.api.states(unit=name)):
-        if time.monotonic() - begun > _WAIT:
-            raise CtlError(f"{name} did not become active in {_WAIT:.0f} s")
-        time.sleep(0.02)
+
+    def is_active() -> bool:
+        return any(state.get("systemdActiveState") == "active" for state in fleet.api.states(unit=name))
+
+    wait(f"{name} is active", _WAIT, is_active, 0.02)
     return time.monotonic() - begun
 
 
 def measure(lab: Lab, tries: int, seconds: float, progress: Progress) -> dict[str, list[float]]:
     """What ``GOALS`` names, once for each try; what is at rest once."""
     found: dict[str, list[float]] = {key: [] for key in GOALS}
-    with fleet_of(lab, lab.names[0]) as fleet:
-        wait("all machines", 60, lambda: len(fleet.api.machines()) == len(lab.names))
+    with fleet_of(lab, lab.hosts[0]) as fleet:
+        wait("all machines", 60, lambda: len(fleet.api.machines()) == len(lab.hosts))
         for number in range(tries):
             found["one"] += [one_unit(fleet, 3 * number + part) for part in range(3)]
             found["put100"].append(fleet.launch(units(100), _WAIT))
@@ -100,20 +100,19 @@ def bench(options: argparse.Namespace) -> None:
     progress = Progress()
     logs = OUTPUT / "logs"
     logs.mkdir(parents=True, exist_ok=True)
-    order = Order(cluster=options.cluster, hosts=3, prefix="bf-", packages="installed")
     theirs = None if options.ours else upstream.archive()
     results: dict[str, dict[str, list[float]]] = {}
-    with Lab(order, Path("/run") / f"flotilla-{options.cluster}", progress) as lab:
+    with metered_lab(options.cluster, "bf-", packages="installed") as lab:
         progress.say("running playbooks/site.yml")
-        lab.play(logs / "fleet-ours.log", _PLAY_TIMEOUT)
+        measured_play(lab, logs / "fleet-ours.log", _PLAY_TIMEOUT)
         results[OURS] = measure(lab, options.tries, options.seconds, progress)
         if theirs is not None:
-            with fleet_of(lab, lab.names[0]) as fleet:
+            with fleet_of(lab, lab.hosts[0]) as fleet:
                 fleet.destroy([unit["name"] for unit in fleet.api.units()], _WAIT)
             progress.say("putting upstream's fleet in the place of ours")
-            lab.play(logs / "fleet-etcd-v2.log", _PLAY_TIMEOUT, upstream.VARIABLES)
+            measured_play(lab, logs / "fleet-etcd-v2.log", _PLAY_TIMEOUT, upstream.VARIABLES)
             given = {"upstream_archive": str(theirs.path)}
-            lab.play(logs / "fleet-upstream.log", _PLAY_TIMEOUT, given, str(upstream.PLAYBOOK))
+            measured_play(lab, logs / "fleet-upstream.log", _PLAY_TIMEOUT, given, str(upstream.PLAYBOOK))
             results[UPSTREAM] = measure(lab, options.tries, options.seconds, progress)
     path = write_results("fleet", results)
     print(f"\n{report(results)}\n\nresults: {path}", flush=True)

@@ -13,12 +13,11 @@ import os
 import sys
 import time
 from collections.abc import Sequence
-from pathlib import Path
 
 import figures
 from bench_deploy import deploy, services
-from bench_failover import _IMAGE, wait
-from lab import OUTPUT, Lab, Order, Progress, main
+from bench_failover import _IMAGE
+from meter import OUTPUT, Lab, main, measured_play, metered_lab, wait
 
 CLUSTER = "bpow"
 COUNT = int(os.environ.get("UNITS", "30"))
@@ -54,13 +53,12 @@ def power_cut(lab: Lab, hosts: Sequence[str]) -> float:
 
 def bench() -> None:
     LOG.parent.mkdir(parents=True, exist_ok=True)
-    order = Order(cluster=CLUSTER, hosts=3, prefix="bp-", packages="installed")
-    with Lab(order, Path("/run") / f"flotilla-{CLUSTER}", Progress()) as lab:
-        lab.play(LOG, 900)
+    with metered_lab(CLUSTER, "bp-", packages="installed") as lab:
+        measured_play(lab, LOG, 900)
         lab.on_all(_IMAGE)
         deploy(lab, LOG, services(copies=COUNT))
-        ours = [power_cut(lab, lab.names) for _ in range(TRIES)]
-        first, *others = lab.names
+        ours = [power_cut(lab, lab.hosts) for _ in range(TRIES)]
+        first, *others = lab.hosts
         lab.on(first, _PLAIN)
         for host in others:
             lab.kill(host)

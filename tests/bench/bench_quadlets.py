@@ -12,13 +12,12 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 import figures
 from bench_deploy import deploy, running, services, told
 from bench_failover import _IMAGE
-from lab import OUTPUT, ROOT, BenchError, Done, Lab, Order, Progress, main
+from meter import OUTPUT, ROOT, BenchError, Done, Lab, Progress, main, measured_play, metered_lab
 
 sys.path.insert(0, str(ROOT / "tests"))
 
@@ -37,7 +36,7 @@ def by_quadlets(lab: Lab, wanted: bool) -> Done:
     for number in range(COUNT):
         (folder / f"many-{number:03}.container").write_text(QUADLET)
     variables = {"quadlets": str(folder), "quadlets_state": "present" if wanted else "absent"}
-    return lab.play(LOG, 900, variables, "playbooks/quadlets.yml")
+    return measured_play(lab, LOG, 900, variables, "playbooks/quadlets.yml")
 
 
 def by_services(lab: Lab, wanted: bool) -> Done:
@@ -47,9 +46,8 @@ def by_services(lab: Lab, wanted: bool) -> Done:
 def measure(bring: Callable[[Lab, bool], Done], variables: dict[str, Any], progress: Progress) -> list[float]:
     """Seconds of each try."""
     seconds = []
-    order = Order(cluster=CLUSTER, hosts=3, prefix="bq-", packages="cached", variables=variables)
-    with Lab(order, Path("/run") / f"flotilla-{CLUSTER}", progress) as lab:
-        lab.play(LOG, 900)
+    with metered_lab(CLUSTER, "bq-", packages="cached", variables=variables) as lab:
+        measured_play(lab, LOG, 900)
         lab.on_all(_IMAGE)
         for _ in range(TRIES):
             bring(lab, False)

@@ -20,11 +20,21 @@ from pathlib import Path
 from typing import Any
 
 import figures
-from lab import OUTPUT, ROOT, BenchError, Lab, Order, Progress, main, write_results
+from meter import (
+    OUTPUT,
+    ROOT,
+    BenchError,
+    Lab,
+    Progress,
+    main,
+    measured_play,
+    metered_lab,
+    write_results,
+)
 
 sys.path.insert(0, str(ROOT / "tests"))
 
-from support.deployed import Client
+from support.http_client import Client
 
 CLUSTER = "bsvc"
 PORT = 8000
@@ -126,15 +136,15 @@ def deploy(lab: Lab, log: Path, *wanted: dict[str, Any]) -> float:
     }
     playbook = lab.folder / "services.yml"
     playbook.write_text(json.dumps([play]))
-    return lab.play(log, _PLAY_TIMEOUT, playbook=str(playbook)).spent.wall
+    return measured_play(lab, log, _PLAY_TIMEOUT, playbook=str(playbook)).spent.wall
 
 
 def update(lab: Lab, log: Path) -> dict[str, list[float]]:
     """One replica gets an image that takes long to pull."""
-    lab.on_all("cat >/run/registry.py", _REGISTRY)
+    lab.on_all("cat >/run/registry.py", stdin=_REGISTRY)
     lab.on_all(f"systemd-run --quiet --unit=slow-registry python3 /run/registry.py {_IMAGE} {PULL}")
     deploy(lab, log, service("page"))
-    with Client(lab.address(lab.names[0]), PORT) as client:
+    with Client(lab.address(lab.hosts[0]), PORT) as client:
         seconds = deploy(lab, log, service("page", "127.0.0.1:5000/page:2"))
     if seconds < PULL:
         raise BenchError(f"the update took {seconds:.1f} s, so nothing was pulled")
@@ -159,7 +169,7 @@ def passwords(lab: Lab, log: Path, tries: int) -> tuple[list[float], list[float]
 
 def by_name(lab: Lab) -> str:
     """Where containers reach the page."""
-    return lab.on(lab.names[0], "fleetctl cat bench-names.service").split("{ dst ")[1].split()[0] + ":8080"
+    return lab.on(lab.hosts[0], "fleetctl cat bench-names.service").split("{ dst ")[1].split()[0] + ":8080"
 
 
 def moved(lab: Lab, log: Path, tries: int) -> list[float]:
@@ -168,14 +178,14 @@ def moved(lab: Lab, log: Path, tries: int) -> list[float]:
     deploy(lab, log, page, service("user", uses=["page"]))
 
     def place() -> str:
-        return lab.on(lab.names[0], "fleetctl list-units --no-legend --fields=unit,host | grep '^page@1'").split()[1]
+        return lab.on(lab.hosts[0], "fleetctl list-units --no-legend --fields=unit,host | grep '^page@1'").split()[1]
 
     seconds = []
     for _ in range(tries):
         before = place()
-        asker = next(name for name in lab.names if name != before)
+        asker = next(name for name in lab.hosts if name != before)
         with ThreadPoolExecutor() as pool:
-            back = pool.submit(lab.on, asker, f"python3 - {by_name(lab)}", _BACK, timeout=150)
+            back = pool.submit(lab.on, asker, f"python3 - {by_name(lab)}", stdin=_BACK, timeout=150)
             lab.on(before, f"sleep 3 && fleetctl drain {before}", timeout=150)
         up = int(lab.on(place(), "systemctl show -P ActiveEnterTimestampMonotonic page@1.service")) / 1e6
         seconds.append(float(back.result()) - up)
@@ -186,10 +196,10 @@ def moved(lab: Lab, log: Path, tries: int) -> list[float]:
 def latency(lab: Lab, log: Path, requests: int) -> list[float]:
     """How much longer each request takes through the proxy on the same machine, in milliseconds."""
     deploy(lab, log, service("page"), service("user", uses=["page"]))
-    where = json.loads(lab.on(lab.names[0], "fleetctl list-announced --format=json"))
+    where = json.loads(lab.on(lab.hosts[0], "fleetctl list-announced --format=json"))
     direct = next(str(one["address"]) for one in where if one["service"] == "page")
-    host = next(name for name in lab.names if lab.address(name) == direct.partition(":")[0])
-    told = lab.on(host, f"python3 - {direct} {by_name(lab)} {requests}", _LATENCY, timeout=300)
+    host = next(name for name in lab.hosts if lab.address(name) == direct.partition(":")[0])
+    told = lab.on(host, f"python3 - {direct} {by_name(lab)} {requests}", stdin=_LATENCY, timeout=300)
     pairs = [list(map(float, line.split())) for line in told.splitlines()]
     return [statistics.median(through for _direct, through in pairs) - statistics.median(d for d, _through in pairs)]
 
@@ -208,10 +218,9 @@ def bench(options: argparse.Namespace) -> None:
     progress = Progress()
     (OUTPUT / "logs").mkdir(parents=True, exist_ok=True)
     log = OUTPUT / "logs/services.log"
-    order = Order(cluster=CLUSTER, hosts=3, prefix="bs-", packages="installed")
-    with Lab(order, Path("/run") / f"flotilla-{CLUSTER}", progress) as lab:
+    with metered_lab(CLUSTER, "bs-", packages="installed") as lab:
         progress.say("running playbooks/site.yml")
-        lab.play(log, _PLAY_TIMEOUT)
+        measured_play(lab, log, _PLAY_TIMEOUT)
         found = update(lab, log)
         progress.say(f"{found['failed'][0]} of {found['failed'][0] + found['answers'][0]} requests failed")
         found["secret"], tags = passwords(lab, log, options.tries)

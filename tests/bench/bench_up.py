@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import figures
-from lab import OUTPUT, BenchError, Lab, Order, Progress, main, write_results
+from meter import OUTPUT, BenchError, Lab, Progress, main, measured, measured_play, metered_lab, write_results
 
 HERE = Path(__file__).resolve().parent
 CLUSTER = "bench"
@@ -54,18 +54,18 @@ END
 
 def check(lab: Lab, certificate: tuple[str, str]) -> None:
     """Raise BenchError unless every host sees a whole cluster."""
-    count = len(lab.names)
+    count = len(lab.hosts)
     whole = f"{count} healthy members of etcd, {count} machines in fleet"
-    for host, seen in lab.on_all(f"sh -s {' '.join(certificate)}", _LOOK).items():
+    for host, seen in lab.on_all(f"sh -s {' '.join(certificate)}", stdin=_LOOK).items():
         if seen.strip() != whole:
             raise BenchError(f"{host} sees {seen.strip()}, and it should be {whole}")
 
 
 def by_hand(lab: Lab, logs: Path, label: str) -> dict[str, Any]:
     """What the script cost on fresh hosts."""
-    hosts = [f"{name}={lab.address(name)}" for name in lab.names]
+    hosts = [f"{name}={lab.address(name)}" for name in lab.hosts]
     argv = [str(HERE / "by_hand.sh"), str(lab.ssh_config), str(lab.folder / "by-hand"), *hosts]
-    done = lab.measured(argv, logs / f"{label}.log", _TIMEOUT)
+    done = measured(lab, argv, logs / f"{label}.log", _TIMEOUT)
     check(lab, _BY_HAND)
     return {"first": asdict(done.spent), "steps": done.output.splitlines()}
 
@@ -73,9 +73,9 @@ def by_hand(lab: Lab, logs: Path, label: str) -> dict[str, Any]:
 def by_play(lab: Lab, logs: Path, label: str) -> dict[str, Any]:
     """What the play cost on fresh hosts, and a second time."""
     settings = {"ANSIBLE_CALLBACKS_ENABLED": "ansible.posix.profile_tasks", "PROFILE_TASKS_TASK_OUTPUT_LIMIT": "all"}
-    first = lab.play(logs / f"{label}.log", _TIMEOUT, **settings)
+    first = measured_play(lab, logs / f"{label}.log", _TIMEOUT, **settings)
     check(lab, _BY_PLAY)
-    second = lab.play(logs / f"{label}-second.log", _TIMEOUT, **settings)
+    second = measured_play(lab, logs / f"{label}-second.log", _TIMEOUT, **settings)
     return {
         "first": asdict(first.spent),
         "profile": figures.profile(first.output),
@@ -90,9 +90,7 @@ def one_try(variant: str, number: int, hosts: int, logs: Path, progress: Progres
     sides = [("script", by_hand), ("play", by_play)]
     result: dict[str, Any] = {"variant": variant, "try": number}
     for side, run in sides if number % 2 else reversed(sides):
-        folder = Path("/run") / f"flotilla-{CLUSTER}"
-        order = Order(cluster=CLUSTER, hosts=hosts, prefix="b-", packages=variant)
-        with Lab(order, folder, progress) as lab:
+        with metered_lab(CLUSTER, "b-", hosts, packages=variant) as lab:
             result[side] = run(lab, logs, f"{variant}-{number}-{side}")
         spent = figures.Spent(**result[side]["first"])
         progress.say(

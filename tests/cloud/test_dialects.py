@@ -34,11 +34,11 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.module_utils._cloud
 from localhosts import image
 from localhosts.system import Progress, mounts_below
 from support import debian
-
-from .conftest import ROOT, Lab
+from support.commands import ROOT
+from support.lab import Lab
 
 IGNITABLE = {key: value for key, value in EVERYTHING.items() if key != "packages"}
-HOST = "live-02"
+HOST = "ign-01"
 
 
 pytestmark = pytest.mark.root
@@ -206,7 +206,7 @@ BOOTED: dict[str, Any] = {
 }
 
 
-def test_a_system_filled_by_ignition_boots_as_described(lab: Lab, root: Path, tmp_path: Path) -> None:
+def test_a_system_filled_by_ignition_boots_as_described(root: Path, tmp_path: Path) -> None:
     config = tmp_path / "config.ign"
     config.write_text(render(BOOTED, "ignition")["config.ign"])
     ignite(root, config, tmp_path)
@@ -217,16 +217,16 @@ def test_a_system_filled_by_ignition_boots_as_described(lab: Lab, root: Path, tm
     # only at a first boot are units enabled by presets, and that is one without a machine-id
     (files / "etc/machine-id").unlink(missing_ok=True)
     (files / "etc/machine-id").write_text("uninitialized\n")
-    lab.up("--hosts", "2", "--prefix", "live-", "--files", str(tmp_path / "files"))
-    assert lab.run(HOST, "systemctl is-active plain etcd2").split() == ["active", "active"]
-    assert lab.run(HOST, "systemctl is-enabled fstrim.timer", check=False).strip() == "masked"
-    environment = lab.run(HOST, "tr '\\0' '\\n' < /proc/$(systemctl show -P MainPID etcd2)/environ")
-    assert 'ETCD_NAME=a "b" 50%' in environment.splitlines()
-    assert lab.run(HOST, "cat /etc/issue.d/y").splitlines()[0] == f"on {ADDRESSES['private_ipv4']}"
-    assert lab.run(HOST, "stat -c '%a %U' /etc/issue.d/x /srv/data").split() == ["640", "root", "750", "elroy"]
-    assert "staff" in lab.run(HOST, "id -nG elroy")
-    assert KEY in lab.run(HOST, "cat ~core/.ssh/authorized_keys.d/ignition")
-    assert lab.run(HOST, "cat /etc/hostname").strip() == "ignited-01"
+    with Lab(tmp_path, "ignited", "ign-", 1, first_boot=files.parent) as lab:
+        assert lab.on(HOST, "systemctl is-active plain etcd2").split() == ["active", "active"]
+        assert lab.on(HOST, "systemctl is-enabled fstrim.timer", check=False).strip() == "masked"
+        environment = lab.on(HOST, "tr '\\0' '\\n' < /proc/$(systemctl show -P MainPID etcd2)/environ")
+        assert 'ETCD_NAME=a "b" 50%' in environment.splitlines()
+        assert lab.on(HOST, "cat /etc/issue.d/y").splitlines()[0] == f"on {ADDRESSES['private_ipv4']}"
+        assert lab.on(HOST, "stat -c '%a %U' /etc/issue.d/x /srv/data").split() == ["640", "root", "750", "elroy"]
+        assert "staff" in lab.on(HOST, "id -nG elroy")
+        assert KEY in lab.on(HOST, "cat ~core/.ssh/authorized_keys.d/ignition")
+        assert lab.on(HOST, "cat /etc/hostname").strip() == "ignited-01"
 
 
 @pytest.mark.parametrize(("target", "label"), [("iso", "cidata"), ("config-drive", "config-2")])

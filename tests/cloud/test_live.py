@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import copy
 import json
-import re
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
-
-from .conftest import Lab
+from support.lab import Lab, changes
 
 HOST = "live-01"
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGuVkSl8 you@example.org"
@@ -47,35 +46,33 @@ CONFIG: dict[str, Any] = {
 }
 
 
-def play(config: dict[str, Any], **variables: Any) -> str:
-    tasks = [{"hosts": "machines", "gather_facts": False, "roles": [{"role": "flotilla.cluster.cloud_config"}],
-              "vars": {"cloud_config_media": "live", "cloud_config_description": config, **variables}}]  # fmt: skip
-    return json.dumps(tasks)
-
-
-def changed(output: str) -> int:
-    found = re.search(r"changed=(\d+)", output)
-    assert found, output
-    return int(found.group(1))
+def apply(lab: Lab, config: dict[str, Any], **options: Any) -> str:
+    """Bring the host to a description; returns what the play said."""
+    play = {"hosts": "machines", "gather_facts": False, "roles": [{"role": "flotilla.cluster.cloud_config"}]}
+    variables = {"cloud_config_media": "live", "cloud_config_description": config}
+    (lab.folder / "play.yml").write_text(json.dumps([{**play, "vars": variables}]))
+    return lab.play(lab.folder / "play.yml", **options)
 
 
 @pytest.fixture(scope="module")
-def address(lab: Lab) -> str:
-    lab.up("--hosts", "1", "--prefix", "live-")
-    found = re.search(r'ansible_host: "(.*)"', lab.inventory.read_text())
-    assert found
-    return found.group(1)
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    """The host after the first call."""
+    with Lab(tmp_path_factory.mktemp("live"), "cloudtest", "live-", 1) as made:
+        seen = apply(made, CONFIG, more=["--check", "--diff"])
+        assert changes(seen) == 1
+        assert "+on " + made.addresses[0] in seen
+        assert made.on(HOST, "test -e /etc/motd.d || ls /srv; id elroy 2>&1", check=False).count("no such user") == 1
+        assert changes(apply(made, CONFIG)) == 1
+        yield made
 
 
-@pytest.fixture(scope="module")
-def applied(lab: Lab, address: str) -> str:
-    """The host after the first call; its address."""
-    seen = lab.play(play(CONFIG), "--check", "--diff")
-    assert changed(seen) == 1
-    assert "+on " + address in seen
-    assert lab.run(HOST, "test -e /etc/motd.d || ls /srv; id elroy 2>&1", check=False).count("no such user") == 1
-    assert changed(lab.play(play(CONFIG))) == 1
-    return address
+@pytest.fixture
+def applied(lab: Lab) -> str:
+    """The address of the host, to which CONFIG was the last description applied."""
+    (play,) = json.loads((lab.folder / "play.yml").read_text())
+    if play["vars"]["cloud_config_description"] != CONFIG:
+        apply(lab, CONFIG)
+    return lab.addresses[0]
 
 
 def test_the_files_are_those_of_the_original(lab: Lab, applied: str) -> None:
@@ -96,84 +93,82 @@ def test_the_files_are_those_of_the_original(lab: Lab, applied: str) -> None:
         "/etc/systemd/system/other.service.d/10-a.conf": "[Service]\nNice=5\n",
     }
     for path, text in expected.items():
-        assert lab.run(HOST, f"cat {path}") == text, path
-    assert f"COREOS_PRIVATE_IPV4={applied}" in lab.run(HOST, "cat /etc/environment")
-    assert lab.run(HOST, "readlink /etc/systemd/system/old.service /srv/now").split() == ["/dev/null", "data"]
-    assert lab.run(HOST, "stat -c '%a %U:%G' /etc/motd /srv/data").split("\n")[:2] == [
+        assert lab.on(HOST, f"cat {path}") == text, path
+    assert f"COREOS_PRIVATE_IPV4={applied}" in lab.on(HOST, "cat /etc/environment")
+    assert lab.on(HOST, "readlink /etc/systemd/system/old.service /srv/now").split() == ["/dev/null", "data"]
+    assert lab.on(HOST, "stat -c '%a %U:%G' /etc/motd /srv/data").split("\n")[:2] == [
         "640 root:elroy",
         "750 elroy:elroy",
     ]
 
 
 def test_systemd_reads_settings_as_they_were_meant(lab: Lab, applied: str) -> None:
-    shown = lab.run(HOST, "xargs -0n1 < /proc/$(systemctl show -P MainPID etcd2.service)/environ | grep ETCD_NAME")
+    shown = lab.on(HOST, "xargs -0n1 < /proc/$(systemctl show -P MainPID etcd2.service)/environ | grep ETCD_NAME")
     # xargs -n1 prints each variable with echo, which keeps quotes and backslashes
     assert shown.strip() == 'ETCD_NAME=a "b" 50% \\'
 
 
 def test_units_and_users_are_there(lab: Lab, applied: str) -> None:
-    assert lab.run(HOST, "systemctl is-active hello etcd2").split() == ["active", "active"]
-    assert lab.run(HOST, "systemctl is-enabled other").strip() == "enabled"
-    assert lab.run(HOST, "cat ~elroy/.ssh/authorized_keys").strip() == KEY
-    assert "elroy:$6$x$y:" in lab.run(HOST, "cat /etc/shadow")
-    assert lab.run(HOST, "hostname").strip() == "renamed-01"
+    assert lab.on(HOST, "systemctl is-active hello etcd2").split() == ["active", "active"]
+    assert lab.on(HOST, "systemctl is-enabled other").strip() == "enabled"
+    assert lab.on(HOST, "cat ~elroy/.ssh/authorized_keys").strip() == KEY
+    assert "elroy:$6$x$y:" in lab.on(HOST, "cat /etc/shadow")
+    assert lab.on(HOST, "hostname").strip() == "renamed-01"
 
 
 def test_a_second_call_changes_nothing(lab: Lab, applied: str) -> None:
-    before = lab.run(HOST, "systemctl show -P InvocationID hello etcd2")
-    assert changed(lab.play(play(CONFIG))) == 0
-    assert lab.run(HOST, "systemctl show -P InvocationID hello etcd2") == before
+    before = lab.on(HOST, "systemctl show -P InvocationID hello etcd2")
+    assert changes(apply(lab, CONFIG)) == 0
+    assert lab.on(HOST, "systemctl show -P InvocationID hello etcd2") == before
 
 
 def test_it_outlives_a_boot(lab: Lab, applied: str) -> None:
-    lab.reboot(HOST)
-    assert lab.run(HOST, "systemctl is-active hello etcd2 other").split() == ["active"] * 3
-    assert changed(lab.play(play(CONFIG))) == 0
+    lab.stop(HOST)
+    lab.start(HOST)
+    assert lab.on(HOST, "systemctl is-active hello etcd2 other").split() == ["active"] * 3
+    assert changes(apply(lab, CONFIG)) == 0
 
 
 def test_only_the_unit_whose_settings_change_is_restarted(lab: Lab, applied: str) -> None:
-    before = lab.run(HOST, "systemctl show -P InvocationID hello etcd2").split()
+    before = lab.on(HOST, "systemctl show -P InvocationID hello etcd2").split()
     config = copy.deepcopy(CONFIG)
     config["coreos"]["etcd2"]["name"] = "renamed"
-    assert changed(lab.play(play(config))) == 1
-    after = lab.run(HOST, "systemctl show -P InvocationID hello etcd2").split()
+    assert changes(apply(lab, config)) == 1
+    after = lab.on(HOST, "systemctl show -P InvocationID hello etcd2").split()
     assert after[0] == before[0]
     assert after[1] != before[1]
 
 
 def test_a_call_that_was_killed_is_made_up_for(lab: Lab, applied: str) -> None:
     manifest = "/var/lib/flotilla/cloud-config.json"
-    lab.play(play(CONFIG))
-    before = lab.run(HOST, "systemctl show -P InvocationID hello")
+    before = lab.on(HOST, "systemctl show -P InvocationID hello")
     # what is left of a call that had written hello.service and died before it told systemd
-    lab.run(
-        HOST, f'sed -i \'s/"pending": \\[\\]/"pending": ["hello.service"]/\' {manifest}; grep -c pending {manifest}'
-    )
-    assert changed(lab.play(play(CONFIG))) == 1
-    assert lab.run(HOST, "systemctl show -P InvocationID hello") != before
-    assert changed(lab.play(play(CONFIG))) == 0
+    lab.on(HOST, f'sed -i \'s/"pending": \\[\\]/"pending": ["hello.service"]/\' {manifest}; grep -c pending {manifest}')
+    assert changes(apply(lab, CONFIG)) == 1
+    assert lab.on(HOST, "systemctl show -P InvocationID hello") != before
+    assert changes(apply(lab, CONFIG)) == 0
 
 
 def test_what_is_dropped_is_removed(lab: Lab, applied: str) -> None:
     config = {"users": [{"name": "elroy"}], "write_files": [{"path": "/etc/other", "content": "x"}]}
-    assert changed(lab.play(play(config))) == 1
+    assert changes(apply(lab, config)) == 1
     units = "/etc/systemd/system"
     gone = ["/srv/now", f"{units}/hello.service", f"{units}/old.service", f"{units}/etcd2.service.d"]
     gone.append(f"{units}/multi-user.target.wants/hello.service")
     for path in gone:
-        assert lab.run(HOST, f"test -e {path} -o -L {path} || echo gone").strip() == "gone", path
+        assert lab.on(HOST, f"test -e {path} -o -L {path} || echo gone").strip() == "gone", path
     # the distribution's own, where it has one
-    assert f"on {applied}" not in lab.run(HOST, "cat /etc/motd", check=False)
-    assert lab.run(HOST, "systemctl is-active hello etcd2", check=False).split() == ["inactive", "inactive"]
-    assert lab.run(HOST, "cat ~elroy/.ssh/authorized_keys").strip() == ""
+    assert f"on {applied}" not in lab.on(HOST, "cat /etc/motd", check=False)
+    assert lab.on(HOST, "systemctl is-active hello etcd2", check=False).split() == ["inactive", "inactive"]
+    assert lab.on(HOST, "cat ~elroy/.ssh/authorized_keys").strip() == ""
     # what the user's own data is stays
-    assert lab.run(HOST, "stat -c %a /srv/data").strip() == "750"
-    assert changed(lab.play(play(config))) == 0
+    assert lab.on(HOST, "stat -c %a /srv/data").strip() == "750"
+    assert changes(apply(lab, config)) == 0
 
 
-def test_what_cannot_be_is_told_before_anything_is_changed(lab: Lab, applied: str) -> None:
+def test_what_cannot_be_is_told_before_anything_is_changed(lab: Lab) -> None:
     config = {"packages": ["jq"], "write_files": [{"path": "/etc/motd2", "content": "$public_ipv6"}]}
-    output = lab.play(play(config), check=False)
+    output = apply(lab, config, fails=True)
     assert "packages: is for a first boot" in output
     assert "contains $public_ipv6, but that address is unknown" in output
-    assert lab.run(HOST, "ls /etc/motd2 2>&1 || true").count("No such file") == 1
+    assert lab.on(HOST, "ls /etc/motd2 2>&1 || true").count("No such file") == 1

@@ -7,13 +7,11 @@ from __future__ import annotations
 
 import json
 import resource
-import sys
 import time
 from pathlib import Path
 
 import pytest
-
-from .conftest import ROOT, run
+from support.commands import ansible_playbook
 
 COUNT = 1000
 UNIT = "[Service]\nExecStart=/bin/echo $private_ipv4\n"
@@ -55,12 +53,10 @@ def test_a_thousand_machines_are_rendered_by_one_play(tmp_path: Path, format_: s
     machines = {"hosts": hosts, "vars": {"cloud_config_description": DESCRIPTION}}
     inventory.write_text(json.dumps({"machines": machines, "all": {"vars": variables}}))
     play.write_text(json.dumps(PLAY))
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
-    settings = {"ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"), "ANSIBLE_NOCOLOR": "1"}
     print()
     for changed in (1, 0):
         before, began = processor(), time.monotonic()
-        said = run(program, "-i", str(inventory), str(play), **settings)
+        said = ansible_playbook("-i", str(inventory), str(play))
         used, took = processor() - before, time.monotonic() - began
         what = "written" if changed else "compared"
         print(f"{format_}: {COUNT} machines {what} in {took:.1f} s, {used:.1f} s of processor time")

@@ -22,8 +22,8 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import doc
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import model as models
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import netboot
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import render as renderers
+from support.commands import ROOT
 
-from .conftest import ROOT
 from .test_dialects import cloud_init_path, unpacked
 
 SERVERS = ["192.0.2.53", "192.0.2.54"]

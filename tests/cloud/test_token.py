@@ -7,18 +7,16 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import requests
-from daytwo.lab import words
 from support import debian
+from support.commands import ansible_playbook, done
 from support.etcd import EtcdProcess, free_port, running_etcd
+from support.lab import words
 from support.secure_etcd import DiscoveryService, running_discovery
-
-from .conftest import ROOT, run
 
 UNCHANGED = "changed=0 unreachable=0 failed=0"
 PLAY = [{"hosts": "all", "gather_facts": False, "roles": [{"role": "flotilla.cluster.cloud_config"}]}]
@@ -37,9 +35,9 @@ def service(backend: EtcdProcess, tmp_path_factory: pytest.TempPathFactory) -> I
 @pytest.fixture(scope="module", autouse=True)
 def address() -> Iterator[None]:
     """The first member's address on this machine; a loopback one is refused, as other hosts cannot reach it."""
-    run("ip", "address", "replace", "192.0.2.1/32", "dev", "lo")
+    done("ip", "address", "replace", "192.0.2.1/32", "dev", "lo", timeout=30)
     yield
-    run("ip", "address", "delete", "192.0.2.1/32", "dev", "lo")
+    done("ip", "address", "delete", "192.0.2.1/32", "dev", "lo", timeout=30)
 
 
 class Documents:
@@ -69,10 +67,8 @@ class Documents:
         inventory = {"all": {"vars": self.variables}, "etcd": {"hosts": hosts}, "machines": {"hosts": hosts}}
         (self.folder / "inventory.json").write_text(json.dumps(inventory))
         (self.folder / "play.json").write_text(json.dumps(PLAY))
-        program = str(Path(sys.executable).with_name("ansible-playbook"))
-        settings = {"ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"), "ANSIBLE_NOCOLOR": "1"}
         files = [str(self.folder / name) for name in ("inventory.json", "play.json")]
-        return words(run(program, "-i", *files, *arguments, check=False, **settings))
+        return words(ansible_playbook("-i", *files, *arguments, check=False))
 
 
 def test_a_token_is_judged_while_the_cluster_is_not_there(service: DiscoveryService, tmp_path: Path) -> None:

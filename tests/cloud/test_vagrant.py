@@ -6,35 +6,29 @@
 from __future__ import annotations
 
 import json
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-
-from .conftest import ROOT, Lab, run
+from support.commands import ROOT, ansible_playbook
+from support.lab import Lab
 
 
 @pytest.fixture
 def box(tmp_path: Path) -> Iterator[Lab]:
-    made = Lab("vagrantbox", tmp_path)
-    try:
-        made.up("--hosts", "1")
+    with Lab(tmp_path, "vagrantbox", "core-", 1) as made:
         yield made
-    finally:
-        made.down()
 
 
 def test_a_member_does_not_wait_for_others_that_are_made_after_it(box: Lab, tmp_path: Path) -> None:
-    address = box.run("core-01", "hostname -I").split()[0]
+    address = box.addresses[0]
     # VirtualBox brings up one machine after the other
     hosts = {"core-01": {"ansible_host": address}, "core-02": {"ansible_host": "192.0.2.2"}}
     hosts["core-03"] = {"ansible_host": "192.0.2.3"}
     inventory, play = tmp_path / "machines.json", tmp_path / "documents.yml"
     inventory.write_text(json.dumps({"machines": {"hosts": hosts}, "etcd": {"hosts": dict.fromkeys(hosts)}}))
     play.write_text((ROOT / "vagrant/documents.yml").read_text())
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
-    run(program, "-i", str(inventory), str(play), ANSIBLE_CONFIG=str(ROOT / "ansible.cfg"))
+    ansible_playbook("-i", str(inventory), str(play))
 
     hand_over = {
         "hosts": "core-01",
@@ -44,6 +38,7 @@ def test_a_member_does_not_wait_for_others_that_are_made_after_it(box: Lab, tmp_
             {"script": {"cmd": f"{ROOT}/vagrant/lib/documents.sh"}},
         ],
     }
-    box.play(json.dumps([hand_over]))
-    assert box.run("core-01", "systemctl is-active docker etcd", check=False).split() == ["active", "activating"]
-    assert box.run("core-01", "ls /usr/sbin/policy-rc.d 2>&1", check=False).endswith("No such file or directory\n")
+    play.write_text(json.dumps([hand_over]))
+    box.play(play)
+    assert box.on("core-01", "systemctl is-active docker etcd", check=False).split() == ["active", "activating"]
+    assert box.on("core-01", "ls /usr/sbin/policy-rc.d 2>&1", check=False).endswith("No such file or directory\n")

@@ -4,7 +4,7 @@
 """Ten well-known applications, by their compose files alone, on three machines.
 
 Each comes up, is not touched by a second run, and is updated with its data; then all of them lose a machine together,
-get it back, and are removed. A test continues with what the one before has left.
+get it back, and are removed.
 """
 
 from __future__ import annotations
@@ -19,9 +19,10 @@ from pathlib import Path
 
 import pytest
 from compose import images
-from daytwo.lab import Lab, words
 from support import docker_compose
-from support.deployed import Client, wait
+from support.http_client import Client
+from support.lab import Lab, changes, words
+from support.wait import wait
 
 HERE = Path(__file__).resolve().parent
 CLUSTER = os.environ.get("COMPOSE_CLUSTER", "compose")
@@ -69,47 +70,63 @@ APPLICATIONS = {
 each = pytest.mark.parametrize("name", APPLICATIONS)
 
 
-class Machines(Lab):
-    """Three machines with all images, and copies of the applications' folders, which tests may change."""
+class Deployments:
+    """The applications on a cluster, deployed from copies of their folders, which tests may change."""
 
-    packages = "installed"
-
-    def __init__(self, folder: Path) -> None:
-        super().__init__(folder, CLUSTER, "c-")
+    def __init__(self, lab: Lab) -> None:
+        self.lab = lab
+        self.versions: dict[str, str] = {}
+        """The version of each application that is deployed."""
         self.visits: dict[str, int] = {}
         for name, application in APPLICATIONS.items():
-            shutil.copytree(application.home / name, folder / name)
+            shutil.copytree(application.home / name, lab.folder / name)
 
-    def deploy(self, name: str, **variables: str) -> int:
-        """The number of changed tasks."""
-        said = self.play("compose.yml", compose=str(self.folder / name), **variables)
-        return sum(int(number) for number in re.findall(r"changed=(\d+)", said))
+    def deploy(self, name: str, version: str) -> int:
+        """Deploy its ``old`` or its ``new`` version; returns the number of changed tasks."""
+        application = APPLICATIONS[name]
+        text = (application.home / name / application.file).read_text()
+        (self.lab.folder / name / application.file).write_text(text.replace(application.old, version))
+        self.versions[name] = version
+        return changes(self.lab.play("compose.yml", compose=str(self.lab.folder / name)))
 
-    def works(self, name: str, version: str) -> None:
+    def ensure(self, name: str) -> None:
+        if name not in self.versions:
+            self.deploy(name, APPLICATIONS[name].old)
+            self.works(name)
+
+    def remove(self, name: str) -> int:
+        """Returns the number of changed tasks."""
+        del self.versions[name]
+        self.visits.pop(name, None)
+        return changes(self.lab.play("compose.yml", compose=str(self.lab.folder / name), service_state="absent"))
+
+    def works(self, name: str) -> None:
         """Its page shows the version, and its counts go on from where they were."""
         application = APPLICATIONS[name]
-        page = wait(f"a page of {name}", 60, lambda: json.loads(self.get(application.port, application.path)))
-        assert page["version"] in version
+        page = wait(f"a page of {name}", 60, lambda: json.loads(self.lab.get(application.port, application.path)))
+        assert page["version"] in self.versions[name]
         assert page["visits"] > self.visits.get(name, 0)
         self.visits[name] = page["visits"]
         if "done" in page and name in ("documents", "workflows"):
             wait(f"the worker of {name}", 30, lambda: self.done(name) > page["done"])
         for port, path, text in application.also:
             wait(
-                f"{text} at {path} of {name}", 30, lambda port=port, path=path, text=text: text in self.get(port, path)
+                f"{text} at {path} of {name}",
+                30,
+                lambda port=port, path=path, text=text: text in self.lab.get(port, path),
             )
 
     def done(self, name: str) -> int:
         """Jobs that the application's worker has done."""
         application = APPLICATIONS[name]
-        page = json.loads(self.get(application.port, application.path))
+        page = json.loads(self.lab.get(application.port, application.path))
         self.visits[name] = page["visits"]
         return int(page["done"])
 
     def containers(self, *hosts: str) -> dict[str, bool]:
         """Running containers by their names, with whether they keep data on their machine."""
         listed = "docker ps --quiet | xargs --no-run-if-empty docker inspect"
-        inspected = [json.loads(self.on(host, listed) or "[]") for host in hosts]
+        inspected = [json.loads(self.lab.on(host, listed) or "[]") for host in hosts]
         return {
             container["Name"].lstrip("/"): any(map(_is_data, container["Mounts"]))
             for containers in inspected
@@ -124,94 +141,96 @@ def _is_data(mount: dict[str, str]) -> bool:
 
 
 @pytest.fixture(scope="module")
-def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
-    """The cluster of site.yml."""
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    """The cluster of site.yml, with all images."""
     archive = images.archive()
-    cluster = Machines(tmp_path_factory.mktemp("compose"))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PATH", str(docker_compose.folder()), prepend=os.pathsep)
-        patch.setenv("COUNTER_PASSWORD", "of-the-example")
-        cluster.up()
-        cluster.play("site.yml")
-        cluster.play(str(HERE / "images.yml"), archive=str(archive))
-        yield cluster
-    cluster.down()
+    with Lab(tmp_path_factory.mktemp("compose"), CLUSTER, "c-", packages="installed") as made:
+        made.environment = {"PATH": docker_compose.path(), "COUNTER_PASSWORD": "of-the-example"}
+        made.play("site.yml")
+        made.play(HERE / "images.yml", archive=str(archive))
+        yield made
+
+
+@pytest.fixture(scope="module")
+def apps(lab: Lab) -> Deployments:
+    return Deployments(lab)
 
 
 @each
-def test_it_comes_up_and_is_updated(machines: Machines, name: str) -> None:
+def test_it_comes_up_and_is_updated(lab: Lab, apps: Deployments, name: str) -> None:
     application = APPLICATIONS[name]
-    assert machines.deploy(name) > 0
-    machines.works(name, application.old)
-    assert machines.deploy(name) == 0
-    file = machines.folder / name / application.file
-    file.write_text(file.read_text().replace(application.old, application.new))
+    if name in apps.versions:
+        apps.remove(name)
+    assert apps.deploy(name, application.old) > 0
+    apps.works(name)
+    assert apps.deploy(name, application.old) == 0
     # Each question connects to the database, which takes its time on small machines that are being updated.
-    with Client(machines.addresses[0], application.port, application.path[1:], pause=0.5, patience=10) as client:
-        assert machines.deploy(name) > 0
+    with Client(lab.addresses[0], application.port, application.path, pause=0.5, patience=10) as client:
+        assert apps.deploy(name, application.new) > 0
     times = [begun for begun, _reason in client.failures]
     print(f"{name} answered nobody for {max(times, default=0) - min(times, default=0):.1f} s of its update")
     assert application.keeps_data or not client.failures
-    machines.works(name, application.new)
+    apps.works(name)
 
 
-def test_they_survive_the_loss_of_a_machine(machines: Machines) -> None:
-    by_host = {host: machines.containers(host) for host in machines.hosts}
+def test_they_survive_the_loss_of_a_machine(lab: Lab, apps: Deployments) -> None:
+    for name in APPLICATIONS:
+        apps.ensure(name)
+    by_host = {host: apps.containers(host) for host in lab.hosts}
     # one that has many containers of both kinds
-    lost = max(machines.hosts, key=lambda host: min(map(list(by_host[host].values()).count, (True, False))))
-    others = [host for host in machines.hosts if host != lost]
+    lost = max(lab.hosts, key=lambda host: min(map(list(by_host[host].values()).count, (True, False))))
+    others = lab.others(lost)
     everywhere = set.intersection(*(set(names) for names in by_host.values()))
     waiting = {name for name, has_data in by_host[lost].items() if has_data}
     moving = by_host[lost].keys() - waiting - everywhere
     assert waiting
     assert moving
-    machines.tool("kill", "--cluster", CLUSTER, lost)
-    wait("what has no data is elsewhere", 90, lambda: moving <= machines.containers(*others).keys())
-    assert not waiting & machines.containers(*others).keys()
+    lab.kill(lost)
+    wait("what has no data is elsewhere", 90, lambda: moving <= apps.containers(*others).keys())
+    assert not waiting & apps.containers(*others).keys()
     whole = [
-        name
-        for name in machines.visits
-        if not any(one.startswith(APPLICATIONS[name].project or name) for one in waiting)
+        name for name in APPLICATIONS if not any(one.startswith(APPLICATIONS[name].project or name) for one in waiting)
     ]
     assert whole, "all of them have data on the machine that is lost"
     print(f"without {lost} these answer: {', '.join(whole)}; the others wait for their data")
     for name in whole:
-        machines.works(name, APPLICATIONS[name].new)
-    machines.tool("start", "--cluster", CLUSTER, lost)
-    wait("what has data is back", 90, lambda: waiting <= machines.containers(lost).keys())
-    for name in machines.visits:
-        machines.works(name, APPLICATIONS[name].new)
+        apps.works(name)
+    lab.start(lost)
+    wait("what has data is back", 90, lambda: waiting <= apps.containers(lost).keys())
+    for name in APPLICATIONS:
+        apps.works(name)
 
 
-def test_what_docker_refuses_leaves_all_as_it_is(machines: Machines) -> None:
+def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) -> None:
     """The play ends with docker's own sentence, and not after the ten seconds in which a program may fail."""
     service = "image: python:3.13-slim, command: [sleep, infinity]"
-    file = machines.folder / "refused/compose.yaml"
+    file = lab.folder / "refused/compose.yaml"
     file.parent.mkdir()
 
     def deploy(more: str = "", **options: bool) -> str:
         file.write_text(f"services: {{web: {{{service}{more}}}}}")
-        return words(machines.play("compose.yml", compose=str(file.parent), **options))
+        return words(lab.play("compose.yml", compose=str(file.parent), **options))
 
     said = deploy(", ports: ['22:80']", fails=True)
-    assert f"services.web.ports: port 22 is taken on {machines.hosts[0]} by sshd: free it, or" in said
+    assert f"services.web.ports: port 22 is taken on {lab.hosts[0]} by sshd: free it, or" in said
     said = deploy(", ports: [{target: 80, published: 22, mode: host}]", fails=True)
-    assert f"service refused-web needs port 22, which is taken on {machines.hosts[0]} by sshd" in said
+    assert f"service refused-web needs port 22, which is taken on {lab.hosts[0]} by sshd" in said
     # the preflight leaves a port at one address to docker
     said = deploy(", ports: [{target: 80, published: 22, mode: host, host_ip: 127.0.0.1}]", fails=True)
     assert re.search("refused-web@1.service was not started on machine c-0.: docker: .* address already in use", said)
-    assert "refused" not in machines.on(machines.hosts[0], "fleetctl list-unit-files")
+    assert "refused" not in lab.on(lab.hosts[0], "fleetctl list-unit-files")
     deploy()
-    before = machines.containers(*machines.hosts)
+    before = apps.containers(*lab.hosts)
     said = deploy(", devices: [/dev/nothing]", fails=True)
     assert "its new version did not come up, and the old one still runs" in said
     assert 'error gathering device information while adding custom device "/dev/nothing"' in said
-    assert machines.containers(*machines.hosts) == before
+    assert apps.containers(*lab.hosts) == before
     deploy(service_state="absent")
 
 
 @each
-def test_it_is_removed(machines: Machines, name: str) -> None:
+def test_it_is_removed(lab: Lab, apps: Deployments, name: str) -> None:
+    apps.ensure(name)
     project = APPLICATIONS[name].project or name
-    assert machines.deploy(name, service_state="absent") > 0
-    assert not [container for container in machines.containers(*machines.hosts) if container.startswith(project)]
+    assert apps.remove(name) > 0
+    assert not [container for container in apps.containers(*lab.hosts) if container.startswith(project)]

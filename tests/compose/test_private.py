@@ -5,17 +5,16 @@
 
 from __future__ import annotations
 
-import os
 import socket
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
-from daytwo.lab import Lab, unchanged, words
 from support import docker_compose
-from support.deployed import wait
+from support.lab import Lab, unchanged, words
+from support.shared import shared
 from support.stranger import HOST4, HOST6, beside
-
-pytestmark = pytest.mark.root
+from support.wait import wait
 
 FILE = """
 name: own
@@ -48,20 +47,20 @@ secrets:
 EVEN = {"etcd_allow_even": True}
 
 
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("private"), "private", "pr-", 2)
-    made.packages = "installed"
-    (made.folder / "compose.yaml").write_text(FILE)
-    (made.folder / ".env").write_text("WELL=/tmp/canary\n")
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PATH", str(docker_compose.folder()), prepend=os.pathsep)
-        try:
-            made.up()
-            made.play("site.yml", **EVEN)
-            yield made
-        finally:
-            made.down()
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    (folder / "compose.yaml").write_text(FILE)
+    (folder / ".env").write_text("WELL=/tmp/canary\n")
+    with Lab(folder, "private", "pr-", 2, packages="installed") as made:
+        made.environment["PATH"] = docker_compose.path()
+        made.play("site.yml", **EVEN)
+        yield made
+
+
+@pytest.fixture
+def deployed(lab: Lab) -> None:
+    if "own-db" not in lab.fleetctl("list-unit-files"):
+        lab.play("compose.yml", compose=str(lab.folder))
 
 
 def database(lab: Lab) -> tuple[str, int]:
@@ -73,7 +72,7 @@ def database(lab: Lab) -> tuple[str, int]:
 def test_only_the_cluster_reaches_it_until_the_firewall_is_switched_off(lab: Lab) -> None:
     assert "can be reached by anyone who" not in words(lab.play("compose.yml", compose=str(lab.folder)))
     host, port = database(lab)
-    outside = (lab.addresses[lab.hosts.index(host)], port)
+    outside = (lab.address(host), port)
     with pytest.raises(ConnectionRefusedError):
         socket.create_connection(outside, 5)
     assert "nobody" in lab.get(8080, "/passwd")
@@ -92,6 +91,7 @@ def test_only_the_cluster_reaches_it_until_the_firewall_is_switched_off(lab: Lab
     lab.play("site.yml", **EVEN)
 
 
+@pytest.mark.usefixtures("deployed")
 def test_a_password_in_a_health_check_is_in_no_unit(lab: Lab) -> None:
     for host in lab.hosts:
         assert not lab.on(host, "fleetctl cat own-db@1.service | cat - /run/fleet/units/* | grep canary || :")
@@ -126,6 +126,7 @@ def test_a_service_finds_its_external_volume_and_itself(lab: Lab) -> None:
     assert unchanged(lab.play("compose.yml", compose=str(file)))
 
 
+@pytest.mark.usefixtures("deployed")
 def test_people_hear_of_a_container_that_stays_unhealthy(lab: Lab) -> None:
     host, _port = database(lab)
 
@@ -139,6 +140,7 @@ def test_people_hear_of_a_container_that_stays_unhealthy(lab: Lab) -> None:
     wait("no notice", 240, lambda: not is_told())
 
 
+@pytest.mark.destructive
 def test_a_machine_that_joins_later_gets_secrets_and_names(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     """By site.yml alone: nothing is deployed after it has joined."""
     monkeypatch.setenv("WORD", "open-sesame-7")

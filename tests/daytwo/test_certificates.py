@@ -9,7 +9,6 @@ Part of make test-etcd, as root: three hosts with etcd, docker and fleet, as sit
 from __future__ import annotations
 
 import http.client
-import json
 import os
 import re
 import socket
@@ -17,14 +16,15 @@ import ssl
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
-from daytwo.lab import OUTPUT, Lab, unchanged, words
-
-pytestmark = pytest.mark.root
+from daytwo.etcd import kept_figures, under_load
+from support.lab import Lab, unchanged, words
+from support.shared import shared
 
 HOSTS = ["dc-01", "dc-02", "dc-03"]
 YEAR = timedelta(days=365)
@@ -54,70 +54,69 @@ END
 CHANGED = "find /etc/flotilla/pki -name '*.crt' -printf '%f %T@\\n'"
 
 
-class Certificates(Lab):
-    """A whole cluster, and what its members show to a client."""
+def shown_serials(lab: Lab, port: int) -> list[int]:
+    found = []
+    for address in lab.addresses:
+        context = ssl.create_default_context()
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        with socket.create_connection((address, port), 10) as plain, context.wrap_socket(plain) as secure:
+            shown = secure.getpeercert(binary_form=True)
+        found.append(x509.load_der_x509_certificate(shown or b"").serial_number)
+    return found
 
-    def serials(self, port: int) -> list[int]:
-        found = []
-        for address in self.addresses:
-            context = ssl.create_default_context()
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-            with socket.create_connection((address, port), 10) as plain, context.wrap_socket(plain) as secure:
-                shown = secure.getpeercert(binary_form=True)
-            found.append(x509.load_der_x509_certificate(shown or b"").serial_number)
-        return found
 
-    def answer(self, files: tuple[str, str, str]) -> str:
-        """What the first member says about its health to the holder of a certificate, "" when it is refused."""
-        context = ssl.create_default_context(cafile=files[0])
-        context.load_cert_chain(files[1], files[2])
-        client = http.client.HTTPSConnection(self.addresses[0], 2379, timeout=10, context=context)
-        try:
-            client.request("GET", "/health")
-            with client.getresponse() as answer:
-                return answer.read().decode()[:16]
-        except OSError:
-            return ""
-        finally:
-            client.close()
+def answer(lab: Lab, files: tuple[str, str, str]) -> str:
+    """What the first member says about its health to the holder of a certificate, "" when it is refused."""
+    context = ssl.create_default_context(cafile=files[0])
+    context.load_cert_chain(files[1], files[2])
+    client = http.client.HTTPSConnection(lab.addresses[0], 2379, timeout=10, context=context)
+    try:
+        client.request("GET", "/health")
+        with client.getresponse() as answer:
+            return answer.read().decode()[:16]
+    except OSError:
+        return ""
+    finally:
+        client.close()
 
-    def invocations(self) -> list[str]:
-        return [self.on(host, INVOCATIONS) for host in HOSTS]
 
-    def trusted(self, name: str) -> list[int]:
-        return [int(self.on(host, f"grep -c BEGIN /etc/flotilla/pki/{name}.crt")) for host in HOSTS]
+def invocations(lab: Lab) -> list[str]:
+    return [lab.on(host, INVOCATIONS) for host in HOSTS]
+
+
+def trusted(lab: Lab, name: str) -> list[int]:
+    return [int(lab.on(host, f"grep -c BEGIN /etc/flotilla/pki/{name}.crt")) for host in HOSTS]
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Certificates]:
-    made = Certificates(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "etcdcert"), "dc-")
-    try:
-        made.up()
+def measured() -> Iterator[dict[str, Any]]:
+    with kept_figures("certificates") as figures:
+        yield figures
+
+
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcdcert"), "dc-") as made:
         made.play("site.yml")
         made.on(
             HOSTS[0],
             f"cat >/root/wait.service <<'END'\n{UNIT}END\nfleetctl start --block-attempts 60 /root/wait.service",
         )
         yield made
-    finally:
-        made.down()
-        OUTPUT.mkdir(exist_ok=True)
-        (OUTPUT / "certificates.json").write_text(json.dumps(made.measured, indent=1) + "\n")
-        print(json.dumps(made.measured, indent=1))
 
 
-def test_new_certificates_restart_nothing(lab: Certificates) -> None:
-    units, clients, peers = lab.invocations(), lab.serials(2379), lab.serials(2380)
-    with lab.written("new certificates"):
+def test_new_certificates_restart_nothing(lab: Lab, measured: dict[str, Any]) -> None:
+    units, clients, peers = invocations(lab), shown_serials(lab, 2379), shown_serials(lab, 2380)
+    with under_load(lab) as measured["new certificates"]:
         lab.play("rotate_certs.yml")
-    assert not set(lab.serials(2379)) & set(clients)
-    assert not set(lab.serials(2380)) & set(peers)
-    assert lab.invocations() == units
+    assert not set(shown_serials(lab, 2379)) & set(clients)
+    assert not set(shown_serials(lab, 2380)) & set(peers)
+    assert invocations(lab) == units
     assert not (lab.folder / "pki/.rotation").exists()
     assert unchanged(lab.play("site.yml"))
 
 
-def test_a_rotation_up_to_a_time_is_done_once(lab: Certificates) -> None:
+def test_a_rotation_up_to_a_time_is_done_once(lab: Lab) -> None:
     files = lab.on(HOSTS[0], CHANGED)
     before = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
     lab.play("rotate_certs.yml", rotate_certs_before=before)
@@ -125,7 +124,7 @@ def test_a_rotation_up_to_a_time_is_done_once(lab: Certificates) -> None:
     assert unchanged(lab.play("rotate_certs.yml", rotate_certs_before=before))
 
 
-def test_certificates_that_end_soon_are_told(lab: Certificates) -> None:
+def test_certificates_that_end_soon_are_told(lab: Lab) -> None:
     for host in HOSTS:
         lab.on(host, AGE)
     said = words(lab.play("etcd_check.yml", fails=True))
@@ -138,8 +137,8 @@ def test_certificates_that_end_soon_are_told(lab: Certificates) -> None:
     lab.play("etcd_check.yml")
 
 
-def test_a_rotation_needs_all_hosts_and_a_healthy_cluster(lab: Certificates) -> None:
-    serials = lab.serials(2379)
+def test_a_rotation_needs_all_hosts_and_a_healthy_cluster(lab: Lab) -> None:
+    serials = shown_serials(lab, 2379)
     said = lab.play("rotate_certs.yml", fails=True, more=("--limit", HOSTS[0]))
     assert "dc-02, dc-03 of the groups etcd and machines are not in this play" in words(said)
     lab.on(HOSTS[2], "systemctl stop etcd")
@@ -148,32 +147,32 @@ def test_a_rotation_needs_all_hosts_and_a_healthy_cluster(lab: Certificates) -> 
         assert "the etcd cluster is not healthy" in words(said)
     finally:
         lab.on(HOSTS[2], "systemctl start etcd")
-    assert lab.serials(2379) == serials
+    assert shown_serials(lab, 2379) == serials
 
 
-def test_new_authorities_come_in_three_passes(lab: Certificates) -> None:
+def test_new_authorities_come_in_three_passes(lab: Lab, measured: dict[str, Any]) -> None:
     old = [str(Path(path).rename(f"{path}.old")) for path in lab.files()]
-    units = lab.invocations()
-    with lab.written("new authorities, up to the last pass"):
+    units = invocations(lab)
+    with under_load(lab) as measured["new authorities, up to the last pass"]:
         lab.play("rotate_certs.yml", rotate_certs_authorities=True, rotate_certs_keep_old=True)
-    assert lab.trusted("etcd-peer-ca") == lab.trusted("etcd-client-ca") == [2, 2, 2]
-    with lab.written("the old authorities dropped"):
+    assert trusted(lab, "etcd-peer-ca") == trusted(lab, "etcd-client-ca") == [2, 2, 2]
+    with under_load(lab) as measured["the old authorities dropped"]:
         lab.play("rotate_certs.yml", rotate_certs_authorities=True)
-    assert lab.trusted("etcd-peer-ca") == lab.trusted("etcd-client-ca") == [1, 1, 1]
+    assert trusted(lab, "etcd-peer-ca") == trusted(lab, "etcd-client-ca") == [1, 1, 1]
     # fleet's units went on running while members restarted
-    assert [shown.split()[1:] for shown in lab.invocations()] == [shown.split()[1:] for shown in units]
+    assert [shown.split()[1:] for shown in invocations(lab)] == [shown.split()[1:] for shown in units]
     assert unchanged(lab.play("site.yml"))
     # a certificate of the old authority opens no door any more
-    answers = {name: lab.answer(files) for name, files in (("old", (lab.files()[0], *old[1:])), ("new", lab.files()))}
+    answers = {name: answer(lab, files) for name, files in (("old", (lab.files()[0], *old[1:])), ("new", lab.files()))}
     assert answers == {"old": "", "new": '{"health":"true"'}
 
 
-def test_an_authority_that_changed_restarts_members_one_at_a_time(lab: Certificates) -> None:
+def an_authority_that_changed_restarts_members_one_at_a_time(lab: Lab, measured: dict[str, Any]) -> None:
     """Whoever changed it: what a member was started with decides."""
     peers, clients = (lab.folder / f"pki/etcd-{name}-ca.crt" for name in ("peer", "client"))
     peers.write_text(peers.read_text() + clients.read_text())
     leader = re.search(r"https://(\S+):2379(, [^,]+){3}, true", lab.etcdctl("endpoint status --cluster"))
-    with lab.written("a changed authority"):
+    with under_load(lab) as measured["a changed authority"]:
         said = lab.play("site.yml")
     restarted = re.findall(r"roll_member \| Restart] \**\nchanged: \[(\S+)]", said)
     assert sorted(restarted) == lab.hosts
@@ -182,23 +181,29 @@ def test_an_authority_that_changed_restarts_members_one_at_a_time(lab: Certifica
     assert unchanged(lab.play("site.yml"))
 
 
-def test_authorities_are_renewed_in_the_last_third_of_their_lives(lab: Certificates) -> None:
+def authorities_are_renewed_in_the_last_third_of_their_lives(lab: Lab, measured: dict[str, Any]) -> None:
     """Their keys and names stay, so that one pass is enough, in which each member restarts once."""
-    files, units = lab.files(), lab.invocations()
+    files, units = lab.files(), invocations(lab)
     old = [str(Path(path).rename(f"{path}.old")) for path in files]
     for name in ("peer", "client"):
         age(lab.folder / f"pki/etcd-{name}-ca.crt")
-    with lab.written("renewed authorities"):
+    with under_load(lab) as measured["renewed authorities"]:
         said = lab.play("site.yml")
     assert said.count("roll_member | Restart]") == len(HOSTS)
-    assert [shown.split()[1:] for shown in lab.invocations()] == [shown.split()[1:] for shown in units]
+    assert [shown.split()[1:] for shown in invocations(lab)] == [shown.split()[1:] for shown in units]
     for host in HOSTS:
         for name in ("etcd-peer-ca", "etcd-client-ca", "etcd-peer-ca-issuer", "etcd-client-ca-issuer"):
             file = f"/etc/flotilla/pki/{name}.crt"
             lab.on(host, f"openssl x509 -noout -checkend {29 * YEAR.total_seconds():.0f} -in {file}")
     # whoever has only the old one goes on
-    assert lab.answer((old[0], old[1], old[2])) == '{"health":"true"'
+    assert answer(lab, (old[0], old[1], old[2])) == '{"health":"true"'
     assert unchanged(lab.play("site.yml"))
+
+
+def test_authorities_that_were_changed_and_then_grew_old(lab: Lab, measured: dict[str, Any]) -> None:
+    """The renewal also takes the second certificate out of the peers' file again."""
+    an_authority_that_changed_restarts_members_one_at_a_time(lab, measured)
+    authorities_are_renewed_in_the_last_third_of_their_lives(lab, measured)
 
 
 def age(path: Path) -> None:
@@ -222,14 +227,15 @@ true
 """
 
 
-def test_a_reset_has_to_be_meant(lab: Certificates) -> None:
+def test_a_reset_has_to_be_meant(lab: Lab) -> None:
     for wrong in ({}, {"reset_confirm": "another"}):
         said = lab.play("reset.yml", fails=True, **wrong)
         assert "set reset_confirm to flotilla if that is what you want" in words(said)
     assert lab.etcdctl("member list").count("started") == 3
 
 
-def test_a_reset_leaves_nothing_and_can_be_undone(lab: Certificates) -> None:
+@pytest.mark.destructive
+def test_a_reset_leaves_nothing_and_can_be_undone(lab: Lab) -> None:
     lab.play("reset.yml", reset_confirm="flotilla")
     for host in HOSTS:
         assert lab.on(host, LEFT) == ""

@@ -14,9 +14,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from daytwo.lab import Lab, unchanged, words
-
-pytestmark = pytest.mark.root
+from support.lab import Lab, unchanged, words
 
 NAMES = {"etcd-server": ["etcd"], "etcd-client": ["etcd"], "docker.io": ["moby-engine"], "iptables": ["iptables-nft"]}
 SAME = ["ca-certificates", "busybox-static", *(f"python3-{name}" for name in ("requests", "aiohttp", "cryptography"))]
@@ -43,14 +41,9 @@ rm /usr/bin/apt-get /usr/bin/dpkg-query
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("dnf"), "dnf", "dnf-", 1)
-    made.packages = "installed"
-    try:
-        made.up()
+    with Lab(tmp_path_factory.mktemp("dnf"), "dnf", "dnf-", 1, packages="installed") as made:
         made.on(made.hosts[0], f"names='{' '.join(ARCHIVE)}'{DISGUISE}")
         yield made
-    finally:
-        made.down()
 
 
 def test_the_refusal_says_how_to_try_it(lab: Lab) -> None:

@@ -1,80 +1,85 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The playbooks of etcd's day two on three local hosts, one after the other, most of them under 50 writes a second.
+"""The playbooks of etcd's day two on three local hosts, most of them under 50 writes a second.
 
-make test-etcd, as root: about ten minutes. Releases are built from etcd's Go modules; where that cannot be done, all is
-skipped. What is measured is printed at the end (tests/output/etcd-daytwo.json).
+make test-etcd, as root: about ten minutes. Releases are built from etcd's Go modules.
+What is measured is printed at the end (tests/output/etcd-daytwo.json).
 """
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from daytwo.lab import OUTPUT, Lab, unchanged, words
+from daytwo.etcd import ETCD_ONLY, kept_figures, under_load, use_release
+from support.lab import Lab, unchanged, words
 
 HOSTS = ["ed-01", "ed-02", "ed-03"]
 # an inventory that never heard of the version that -e named
 UNNAMED = {"etcd_release_version": "", "etcd_release_url": "", "etcd_release_sha256": ""}
 
-pytestmark = pytest.mark.root
+
+@pytest.fixture(scope="module")
+def measured() -> Iterator[dict[str, Any]]:
+    with kept_figures("etcd-daytwo") as figures:
+        yield figures
 
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("lab"), "etcdday", "ed-")
-    made.use("3.5")
-    try:
-        made.up()
-        made.play("cluster.yml")
+    with Lab(tmp_path_factory.mktemp("lab"), "etcdday", "ed-") as made:
+        use_release(made, "3.5")
+        made.play(ETCD_ONLY)
+        made.etcdctl("put /marker before")
         yield made
-    finally:
-        made.down()
-        OUTPUT.mkdir(exist_ok=True)
-        (OUTPUT / "etcd-daytwo.json").write_text(json.dumps(made.measured, indent=1) + "\n")
-        print(json.dumps(made.measured, indent=1))
 
 
-def test_two_minor_versions_at_once_are_refused(lab: Lab) -> None:
-    lab.use("3.7")
-    for name in ("cluster.yml", "etcd_upgrade.yml"):
+def two_minor_versions_at_once_are_refused(lab: Lab) -> None:
+    use_release(lab, "3.7")
+    for name in (ETCD_ONLY, "etcd_upgrade.yml"):
         assert "one minor version at a time" in words(lab.play(name, fails=True))
-    lab.use("3.6")
+    use_release(lab, "3.6")
     # the ordinary play would not have members write what the next version needs
-    assert "use the playbook etcd_upgrade.yml" in words(lab.play("cluster.yml", fails=True))
+    assert "use the playbook etcd_upgrade.yml" in words(lab.play(ETCD_ONLY, fails=True))
     assert lab.versions() == ["3.5.35"] * 3
 
 
-def test_an_upgrade_that_was_killed_is_left_to_itself(lab: Lab) -> None:
+def an_upgrade_that_was_killed_is_left_to_itself(lab: Lab) -> None:
     """The version is on all hosts by then, and one member runs it."""
     lab.killed("roll_member | Wait for the whole cluster", "etcd_upgrade.yml")
     mixed = ["3.5.35", "3.5.35", "3.6.16"]
-    assert "use the playbook etcd_upgrade.yml" in words(lab.play("cluster.yml", fails=True))
+    assert "use the playbook etcd_upgrade.yml" in words(lab.play(ETCD_ONLY, fails=True))
     assert lab.versions() == mixed
-    assert unchanged(lab.play("cluster.yml", **UNNAMED))
+    assert unchanged(lab.play(ETCD_ONLY, **UNNAMED))
     assert lab.versions() == mixed
 
 
-@pytest.mark.parametrize("minor", ["3.6", "3.7"])
-def test_an_upgrade_under_load(lab: Lab, minor: str) -> None:
-    lab.use(minor)
-    with lab.written(f"upgrade to {minor}"):
+def an_upgrade_under_load(lab: Lab, minor: str, measured: dict[str, Any]) -> None:
+    use_release(lab, minor)
+    with under_load(lab) as measured[f"upgrade to {minor}"]:
         lab.play("etcd_upgrade.yml")
-    assert lab.versions() == [lab.release["etcd_release_version"]] * 3
+    assert lab.versions() == [lab.extra_vars["etcd_release_version"]] * 3
     assert [lab.on(host, "systemctl cat etcd | grep SNAPSHOT_COUNT= || :") for host in HOSTS] == [""] * 3
-    assert unchanged(lab.play("cluster.yml"))
+    assert unchanged(lab.play(ETCD_ONLY))
 
 
-def test_no_way_back(lab: Lab) -> None:
-    lab.use("3.6")
-    for name in ("etcd_upgrade.yml", "cluster.yml"):
+def no_way_back(lab: Lab) -> None:
+    use_release(lab, "3.6")
+    for name in ("etcd_upgrade.yml", ETCD_ONLY):
         assert "its data cannot be read" in words(lab.play(name, fails=True))
-    lab.use("3.7")
-    assert unchanged(lab.play("cluster.yml", **UNNAMED))
+    use_release(lab, "3.7")
+    assert unchanged(lab.play(ETCD_ONLY, **UNNAMED))
+
+
+def test_upgrades_from_35_to_37(lab: Lab, measured: dict[str, Any]) -> None:
+    two_minor_versions_at_once_are_refused(lab)
+    an_upgrade_that_was_killed_is_left_to_itself(lab)
+    for minor in ("3.6", "3.7"):
+        an_upgrade_under_load(lab, minor, measured)
+    no_way_back(lab)
 
 
 def test_the_check_tells_what_runs_out_and_who_is_down(lab: Lab) -> None:
@@ -94,14 +99,14 @@ def test_the_check_tells_what_runs_out_and_who_is_down(lab: Lab) -> None:
     lab.on(HOSTS[2], "systemctl start etcd")
 
 
-def test_a_member_that_lost_its_disk_is_replaced_under_load(lab: Lab) -> None:
+def test_a_member_that_lost_its_disk_is_replaced_under_load(lab: Lab, measured: dict[str, Any]) -> None:
     lab.on(HOSTS[1], "systemctl kill --signal KILL etcd; systemctl stop etcd; rm -rf /var/lib/etcd/member")
     assert 'etcd_replace_host is "": give' in words(lab.play("etcd_replace.yml", fails=True)).replace("\\", "")
     lab.play("etcd_replace.yml", more=["--check"], etcd_replace_host=HOSTS[1])
-    with lab.written("replace"):
+    with under_load(lab) as measured["replace"]:
         lab.play("etcd_replace.yml", etcd_replace_host=HOSTS[1])
     assert "is a healthy member" in words(lab.play("etcd_replace.yml", fails=True, etcd_replace_host=HOSTS[1]))
-    assert unchanged(lab.play("cluster.yml"))
+    assert unchanged(lab.play(ETCD_ONLY))
 
 
 def test_old_snapshots_are_removed(lab: Lab) -> None:
@@ -118,7 +123,7 @@ def test_old_snapshots_are_removed(lab: Lab) -> None:
     assert sorted(path.name for path in copies.iterdir()) == ["another-1.snapshot", newest]
 
 
-def test_a_cluster_is_restored(lab: Lab) -> None:
+def test_a_cluster_is_restored(lab: Lab, measured: dict[str, Any]) -> None:
     copies = lab.folder / "copies"
     copies.mkdir()
     lab.etcdctl("put /marker before")
@@ -134,9 +139,9 @@ def test_a_cluster_is_restored(lab: Lab) -> None:
     assert ".new" not in lab.on(HOSTS[0], "ls -A /var/lib/etcd")
     begun = time.monotonic()
     lab.play("etcd_restore.yml", etcd_confirm="flotilla", **restore)
-    lab.measured["restore"] = {"seconds": round(time.monotonic() - begun, 1)}
+    measured["restore"] = {"seconds": round(time.monotonic() - begun, 1)}
     assert lab.etcdctl("get --print-value-only /marker").strip() == "before"
-    assert unchanged(lab.play("cluster.yml"))
+    assert unchanged(lab.play(ETCD_ONLY))
 
 
 def test_one_survivor_is_made_a_cluster_again(lab: Lab) -> None:
@@ -153,7 +158,7 @@ def test_one_survivor_is_made_a_cluster_again(lab: Lab) -> None:
     lab.play("etcd_recover.yml", **recover)
     assert lab.etcdctl("get --print-value-only /marker").strip() == "before"
     assert lab.etcdctl("member list").count("started") == 3
-    assert unchanged(lab.play("cluster.yml"))
+    assert unchanged(lab.play(ETCD_ONLY))
 
 
 def test_three_to_one_to_three_members(lab: Lab) -> None:

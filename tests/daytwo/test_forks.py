@@ -10,21 +10,14 @@ from pathlib import Path
 
 import pytest
 import yaml
-from daytwo.lab import Lab, unchanged
-from support.deployed import wait
-
-pytestmark = pytest.mark.root
+from support.lab import Lab, unchanged
+from support.wait import wait
 
 
 @pytest.fixture
 def lab(tmp_path: Path, members: int) -> Iterator[Lab]:
-    made = Lab(tmp_path, "forks", "fo-", members + 1)
-    made.packages = "installed"
-    try:
-        made.up()
+    with Lab(tmp_path, "forks", "fo-", members + 1, packages="installed") as made:
         yield made
-    finally:
-        made.down()
 
 
 @pytest.mark.parametrize(("members", "forks"), [(1, 1), (3, 2)], ids=["machines take turns", "members, too"])
@@ -32,7 +25,7 @@ def test_a_machine_that_left_loses_its_user(lab: Lab, members: int, forks: int) 
     first, last = lab.hosts[0], lab.hosts[-1]
     lab.inventory = lab.of_members(*lab.hosts[:members])
     lab.play("site.yml", more=[f"--forks={forks}"])
-    machine = lab.on(last, "cat /etc/machine-id").strip()
+    machine = lab.machine_id(last)
     assert machine in lab.etcdctl("user list")
     lab.on(last, "systemctl stop fleet.socket fleet.service")
     wait("the machine to be gone", 60, lambda: machine not in lab.on(first, "fleetctl list-machines --full"))

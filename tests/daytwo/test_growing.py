@@ -11,11 +11,12 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
-from daytwo.lab import Lab, unchanged, words
-
-pytestmark = pytest.mark.root
+from support.lab import Lab, unchanged, words
+from support.shared import shared
+from support.wait import wait
 
 HOSTS = ["dg-01", "dg-02", "dg-03"]
 # nobody answers there
@@ -25,18 +26,14 @@ printf '[Manager]\\nDefaultEnvironment={PROXIES}\\n' >/etc/systemd/system.conf.d
 systemctl daemon-reexec"""
 
 
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "etcdgrow"), "dg-")
-    try:
-        made.up()
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcdgrow"), "dg-") as made:
         for host in HOSTS:
             made.on(host, FOR_ALL_SERVICES)
         made.play("site.yml", inventory=made.of_members(HOSTS[0]))
         made.etcdctl("put /marker there")
         yield made
-    finally:
-        made.down()
 
 
 def voters(lab: Lab) -> int:
@@ -44,6 +41,13 @@ def voters(lab: Lab) -> int:
     return lab.etcdctl("member list").count(", started, ") - lab.etcdctl("member list").count(", true")
 
 
+@pytest.fixture
+def three_members(lab: Lab) -> None:
+    if voters(lab) < 3:
+        lab.play("site.yml")
+
+
+@pytest.mark.fresh
 def test_one_member_becomes_three(lab: Lab) -> None:
     """The first run is killed when the second member has no vote yet."""
     lab.killed("join | Promote the learner", "site.yml")
@@ -54,22 +58,23 @@ def test_one_member_becomes_three(lab: Lab) -> None:
     assert unchanged(lab.play("site.yml"))
 
 
+@pytest.mark.usefixtures("three_members")
 def test_an_administrator_behind_the_proxy(lab: Lab) -> None:
     shown = lab.on(HOSTS[0], f"export {PROXIES}; . /etc/profile.d/flotilla-etcdctl.sh; etcdctl endpoint health 2>&1")
     assert shown.count("is healthy") == 3
 
 
-def test_an_address_that_comes_late(lab: Lab) -> None:
+def an_address_that_comes_late(lab: Lab) -> None:
     """As after a power cut, when a switch needs longer than the machine."""
     address = f"{lab.addresses[2]}/24"
     late = f"ip addr del {address} dev host0; systemctl restart etcd; sleep 15; ip addr add {address} dev host0"
     lab.on(HOSTS[2], f"systemd-run --quiet sh -c '{late}'")
     time.sleep(20)
-    lab.on(HOSTS[2], "timeout 20 sh -c 'until systemctl is-active etcd; do sleep 1; done'")
+    wait("etcd", 20, lambda: lab.on(HOSTS[2], "systemctl is-active etcd"))
     assert int(lab.on(HOSTS[2], "systemctl show --property NRestarts --value etcd")) > 5
 
 
-def test_a_member_with_another_address(lab: Lab) -> None:
+def a_member_with_another_address(lab: Lab) -> None:
     before = lab.addresses[2]
     after = f"{before.rpartition('.')[0]}.77"
     lab.on(HOSTS[2], f"ip address add {after}/24 dev host0")
@@ -86,6 +91,13 @@ def test_a_member_with_another_address(lab: Lab) -> None:
     lab.inventory = moved
 
 
+@pytest.mark.usefixtures("three_members")
+def test_an_address_that_comes_late_and_then_changes(lab: Lab) -> None:
+    an_address_that_comes_late(lab)
+    a_member_with_another_address(lab)
+
+
+@pytest.mark.usefixtures("three_members")
 def test_a_reboot_that_was_killed(lab: Lab) -> None:
     """The machine is drained then. Who looks is told so, and the next run finishes it."""
     lab.killed("reboot_machine | Transfer etcd leadership", "reboot.yml", reboot_always=True)
@@ -95,13 +107,13 @@ def test_a_reboot_that_was_killed(lab: Lab) -> None:
     assert "draining" not in lab.play("status.yml")
 
 
+@pytest.mark.usefixtures("three_members")
 def test_fleet_follows_a_snapshot_that_is_far_behind(lab: Lab) -> None:
     """Debian's etcd cannot bump revisions, and the play accepts the registry before watches have noticed."""
 
     def nap_is(state: str) -> None:
-        reached = f'[ "$(systemctl is-active nap)" = {state} ]'
-        for host in HOSTS:
-            lab.on(host, f"for _ in $(seq 90); do {reached} && exit; sleep 1; done; exit 1")
+        asked = "systemctl is-active nap || :"
+        wait(f"nap is {state} everywhere", 180, lambda: set(lab.on_all(asked).values()) == {f"{state}\n"}, 1)
 
     lab.play("site.yml")
     lab.play("etcd_backup.yml", etcd_backup_fetch_to=str(lab.folder / "copies"))

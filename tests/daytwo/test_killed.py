@@ -13,12 +13,13 @@ import os
 import random
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
-from daytwo.lab import Lab, unchanged, words
-
-pytestmark = pytest.mark.root
+from daytwo.etcd import ETCD_ONLY
+from support.lab import Lab, unchanged, words
+from support.shared import shared
 
 HOSTS = ["dx-01", "dx-02", "dx-03"]
 SEED = int(os.environ.get("DAYTWO_SEED", time.time()))
@@ -26,16 +27,12 @@ KILLS = int(os.environ.get("DAYTWO_KILLS", "2"))
 WIPE = "systemctl kill --signal KILL etcd; systemctl stop etcd; rm -rf /var/lib/etcd/member"
 
 
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "etcdkill"), "dx-")
-    try:
-        made.up()
-        made.play("cluster.yml")
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcdkill"), "dx-") as made:
+        made.play(ETCD_ONLY)
         made.etcdctl("put /marker there")
         yield made
-    finally:
-        made.down()
 
 
 def again_and_again(lab: Lab, name: str, prepare: Callable[[], Any], **variables: Any) -> None:
@@ -55,7 +52,7 @@ def whole(lab: Lab) -> None:
     """All are members, nothing is lost, and nothing is left to do."""
     assert lab.etcdctl("member list").count("started") == len(HOSTS)
     assert lab.etcdctl("get --print-value-only /marker").strip() == "there"
-    assert unchanged(lab.play("cluster.yml"))
+    assert unchanged(lab.play(ETCD_ONLY))
 
 
 def test_new_certificates(lab: Lab) -> None:
@@ -82,7 +79,7 @@ def test_data_that_are_half_restored(lab: Lab) -> None:
     (snapshot,) = lab.folder.glob("*.snapshot")
     restore = {"etcd_restore_snapshot": str(snapshot), "etcd_confirm": "flotilla"}
     lab.killed("restore | Move the restored data into place", "etcd_restore.yml", **restore)
-    said = words(lab.play("cluster.yml", fails=True))
+    said = words(lab.play(ETCD_ONLY, fails=True))
     assert f"etcd_restore.yml was killed while it changed the data of etcd on {', '.join(HOSTS)}" in said
     lab.play("etcd_restore.yml", **restore)
     whole(lab)
@@ -95,20 +92,20 @@ def test_a_survivor_that_is_half_recovered(lab: Lab) -> None:
     # its data are all that there are; then it leads, and one of the others has been added
     for task in ("recover | Start the survivor as a cluster of one", "join | Start the learner"):
         lab.killed(task, "etcd_recover.yml", **recover)
-        said = words(lab.play("cluster.yml", fails=True))
+        said = words(lab.play(ETCD_ONLY, fails=True))
         assert f"etcd_recover.yml -e etcd_recover_survivor={HOSTS[0]} was killed while it changed the data" in said
     lab.play("etcd_recover.yml", **recover)
     whole(lab)
 
 
+@pytest.mark.destructive
 def test_hosts_that_are_half_reset(lab: Lab) -> None:
-    """The last test, as nothing is left."""
     lab.killed("Remove services and their files", "reset.yml", reset_confirm="flotilla")
     lab.play("reset.yml", reset_confirm="flotilla")
     for host in HOSTS:
         assert (
             lab.on(host, "ls -d /var/lib/etcd /etc/flotilla /etc/systemd/system/etcd.service 2>/dev/null || true") == ""
         )
-    lab.play("cluster.yml")
+    lab.play(ETCD_ONLY)
     assert lab.etcdctl("member list").count("started") == len(HOSTS)
     assert lab.etcdctl("get /marker") == ""

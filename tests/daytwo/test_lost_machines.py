@@ -9,26 +9,23 @@ Part of make test-etcd, as root.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
-from daytwo.lab import Lab, words
+from daytwo.etcd import ETCD_ONLY, use_release
+from support.lab import Lab, words
+from support.shared import shared
 
 HOSTS = ["dl-01", "dl-02", "dl-03", "dl-04"]
 
-pytestmark = pytest.mark.root
 
-
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("lab"), "etcdlost", "dl-", count=4)
-    made.use("3.6")
-    try:
-        made.up()
-        made.play("cluster.yml", inventory=made.of_members(*HOSTS[:3]))
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, "etcdlost", "dl-", count=4) as made:
+        use_release(made, "3.6")
+        made.play(ETCD_ONLY, inventory=made.of_members(*HOSTS[:3]))
         made.etcdctl("put /marker there")
         yield made
-    finally:
-        made.down()
 
 
 def members(lab: Lab) -> list[str]:
@@ -38,6 +35,7 @@ def members(lab: Lab) -> list[str]:
     return sorted(line.split(", ")[2] for line in lines if "started" in line)
 
 
+@pytest.mark.fresh(read_only=True)
 def test_no_recovery_while_a_majority_is_well(lab: Lab) -> None:
     """The group has more hosts than the cluster has members."""
     recover = {"etcd_recover_survivor": HOSTS[0], "etcd_confirm": "flotilla", "etcd_allow_even": True}
@@ -47,29 +45,31 @@ def test_no_recovery_while_a_majority_is_well(lab: Lab) -> None:
 
 
 def test_a_backup_while_the_first_host_is_down(lab: Lab) -> None:
-    lab.tool("kill", "--cluster", lab.cluster, HOSTS[0])
+    lab.kill(HOSTS[0])
     lab.play("etcd_backup.yml", inventory=lab.of_members(*HOSTS[:3]), etcd_backup_fetch_to=str(lab.folder))
     (snapshot,) = lab.folder.glob("*.snapshot")
     assert lab.on(HOSTS[1], "ls /var/backups/flotilla/etcd").split() == [snapshot.name]
 
 
 def test_the_check_names_the_host_that_is_down(lab: Lab) -> None:
+    lab.kill(HOSTS[0])
     said = lab.play("etcd_check.yml", fails=True, inventory=lab.of_members(*HOSTS[:3]))
     assert f"{HOSTS[0]}: it cannot be inspected" in words(said)
 
 
-def test_a_new_machine_in_the_place_of_one_that_is_gone(lab: Lab) -> None:
+def a_new_machine_in_the_place_of_one_that_is_gone(lab: Lab) -> None:
     """It has never had etcd; the other one is still in the inventory."""
+    lab.kill(HOSTS[0])
     now = lab.of_members(*HOSTS[1:])
     for _ in range(2):
         lab.play("etcd_scale.yml", inventory=now, etcd_scale_remove=[HOSTS[0]])
         assert members(lab) == HOSTS[1:]
 
 
-def test_a_new_machine_under_the_name_of_one_that_is_gone(lab: Lab) -> None:
+def a_new_machine_under_the_name_of_one_that_is_gone(lab: Lab) -> None:
     """It has another address, and what is left on its disk is of no use."""
-    lab.tool("kill", "--cluster", lab.cluster, HOSTS[3])
-    lab.tool("start", "--cluster", lab.cluster, HOSTS[0])
+    lab.kill(HOSTS[3])
+    lab.start(HOSTS[0])
     now = lab.of_members(*HOSTS[1:])
     text = now.read_text()
     first, last = (f'ansible_host: "{lab.addresses[number]}"' for number in (0, 3))
@@ -79,4 +79,10 @@ def test_a_new_machine_under_the_name_of_one_that_is_gone(lab: Lab) -> None:
     lab.play("etcd_replace.yml", inventory=now, etcd_replace_host=HOSTS[3])
     assert members(lab) == HOSTS[1:]
     assert lab.addresses[0] in lab.etcdctl("member list", HOSTS[1])
-    lab.play("cluster.yml", inventory=now)
+    lab.play(ETCD_ONLY, inventory=now)
+
+
+@pytest.mark.destructive
+def test_two_machines_are_replaced(lab: Lab) -> None:
+    a_new_machine_in_the_place_of_one_that_is_gone(lab)
+    a_new_machine_under_the_name_of_one_that_is_gone(lab)

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Members of etcd that are no machines look after themselves as machines do.
 
-Part of make test-etcd, as root: three members, of which the first is a machine. A test goes on from the one before.
+Part of make test-etcd, as root: three members, of which the first is a machine.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
-from daytwo.lab import Lab, unchanged
 from daytwo.test_reboots import REBOOT_SECONDS, have_rebooted, in_turn, upgrades
-from support.deployed import wait
-
-pytestmark = pytest.mark.root
+from support.lab import Lab, unchanged
+from support.shared import shared
+from support.wait import wait
 
 MACHINE, SECOND, THIRD = HOSTS = ["dm-01", "dm-02", "dm-03"]
 UPGRADE = """cat > /etc/systemd/system/apt-daily-upgrade.service.d/test.conf <<END
@@ -30,17 +30,13 @@ systemctl start --no-block apt-daily-upgrade.service"""
 HAS = "find /etc /usr/lib/flotilla -name 'flotilla-member*' -o -name member.conf -o -name member -o -name member-fleetd"
 
 
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "members"), "dm-")
-    try:
-        made.up()
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, os.environ.get("ETCD_CLUSTER", "members"), "dm-") as made:
         opens = made.on(MACHINE, "date +%H:%M").strip()
-        made.release = {"fleet_reboot_window": f"{opens}-{opens}"}
+        made.extra_vars = {"fleet_reboot_window": f"{opens}-{opens}"}
         made.play("site.yml", inventory=made.of_members(MACHINE, group="machines"))
         yield made
-    finally:
-        made.down()
 
 
 def test_a_play_with_a_member_alone_changes_nothing(lab: Lab) -> None:
@@ -54,7 +50,7 @@ def test_updates_take_turns(lab: Lab) -> None:
 
 def test_etcd_is_left_alone_while_another_member_is_down(lab: Lab) -> None:
     morning = "systemctl start apt-daily-upgrade; apt-config dump Unattended-Upgrade::Package-Blacklist"
-    lab.on(SECOND, "rm /etc/systemd/system/apt-daily-upgrade.service.d/test.conf; systemctl daemon-reload")
+    lab.on(SECOND, "rm -f /etc/systemd/system/apt-daily-upgrade.service.d/test.conf; systemctl daemon-reload")
     lab.on(THIRD, "systemctl stop etcd")
     assert '"etcd-"' in lab.on(SECOND, morning)
     lab.on(THIRD, "systemctl start etcd")
@@ -65,6 +61,7 @@ def test_notices_name_a_member(lab: Lab) -> None:
     lab.on(THIRD, "echo > /etc/flotilla/pki/broken.crt; systemctl restart flotilla-member")
     told = f"{THIRD}/{lab.addresses[2]}: the certificate /etc/flotilla/pki/broken.crt cannot be read"
     wait("the notice", 180, lambda: told in lab.on(MACHINE, "fleetctl notices || :"))
+    lab.on(THIRD, "rm /etc/flotilla/pki/broken.crt")
 
 
 def test_members_reboot_one_after_the_other(lab: Lab) -> None:
@@ -81,13 +78,19 @@ def test_members_reboot_one_after_the_other(lab: Lab) -> None:
     assert in_turn(spans)
 
 
-def test_a_member_that_becomes_a_machine_takes_its_turns_as_one(lab: Lab) -> None:
+def a_member_that_becomes_a_machine_takes_its_turns_as_one(lab: Lab) -> None:
     lab.play("site.yml", inventory=lab.of_members(MACHINE, SECOND, group="machines"))
     assert lab.on(SECOND, f"{HAS}; systemctl is-active flotilla-member || :").split() == ["inactive"]
 
 
-def test_a_reset_leaves_nothing_of_it(lab: Lab) -> None:
+def a_reset_leaves_nothing_of_it(lab: Lab) -> None:
     assert lab.on(THIRD, HAS)
     inventory = lab.of_members(MACHINE, SECOND, group="machines")
     lab.play("reset.yml", inventory=inventory, more=["--limit", THIRD], reset_confirm="flotilla")
     assert lab.on(THIRD, f"{HAS} 2>/dev/null; systemctl is-active flotilla-member || :").split() == ["inactive"]
+
+
+@pytest.mark.destructive
+def test_members_become_machines_or_leave(lab: Lab) -> None:
+    a_member_that_becomes_a_machine_takes_its_turns_as_one(lab)
+    a_reset_leaves_nothing_of_it(lab)

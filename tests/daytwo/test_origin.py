@@ -19,12 +19,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from daytwo.lab import Lab, unchanged, words
+from daytwo.etcd import ETCD_ONLY
 from support.etcd import free_port
 from support.etcd_builds import build
+from support.lab import Lab, unchanged, words
 from support.secure_etcd import Authority
-
-pytestmark = pytest.mark.root
 
 NEWEST = "3.6.14"  # what the collection takes when no version is named
 
@@ -68,7 +67,7 @@ class Mirror:
         self._server.server_close()
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def mirror(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mirror]:
     made = Mirror(tmp_path_factory.mktemp("mirror"))
     try:
@@ -79,38 +78,33 @@ def mirror(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mirror]:
 
 @pytest.fixture
 def lab(tmp_path: Path, mirror: Mirror, monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
-    made = Lab(tmp_path, os.environ.get("ETCD_CLUSTER", "etcdfrom"), "df-", count=1)
-    monkeypatch.setenv("SSL_CERT_FILE", str(mirror.trust))
-    # variables of every play of this test
-    made.release = {"etcd_source": "auto", "etcd_release_cache": str(tmp_path / "cache")}
-    try:
-        made.up()
+    with Lab(tmp_path, os.environ.get("ETCD_CLUSTER", "etcdfrom"), "df-", count=1) as made:
+        monkeypatch.setenv("SSL_CERT_FILE", str(mirror.trust))
+        made.extra_vars = {"etcd_source": "auto", "etcd_release_cache": str(tmp_path / "cache")}
         yield made
-    finally:
-        made.down()
 
 
 def test_packages_where_no_release_can_be_had(lab: Lab, mirror: Mirror) -> None:
     nowhere = f"https://127.0.0.1:{free_port()}"
-    said = lab.play("cluster.yml", etcd_release_mirror=nowhere)
+    said = lab.play(ETCD_ONLY, etcd_release_mirror=nowhere)
     assert f"etcd comes from packages of the distribution, because {nowhere}/v{NEWEST}/" in words(said)
     assert "etcd-server" in lab.on(lab.hosts[0], "dpkg-query --show etcd-server")
     # a mirror that can be reached one day changes nothing, and is not even asked
-    assert unchanged(lab.play("cluster.yml", etcd_release_mirror=mirror.url))
+    assert unchanged(lab.play(ETCD_ONLY, etcd_release_mirror=mirror.url))
     assert mirror.asked == []
 
 
 def test_a_release_where_it_can_be_had(lab: Lab, mirror: Mirror) -> None:
     made = build("3.6")
     mirror.offer(made.archive)
-    lab.release["etcd_release_sha256"] = made.sha256
-    said = lab.play("cluster.yml", more=["--check"], etcd_release_mirror=mirror.url)
+    lab.extra_vars["etcd_release_sha256"] = made.sha256
+    said = lab.play(ETCD_ONLY, more=["--check"], etcd_release_mirror=mirror.url)
     assert f"Would install etcd {NEWEST}" in words(said)
     assert mirror.asked == ["HEAD"]
-    lab.play("cluster.yml", etcd_release_mirror=mirror.url)
+    lab.play(ETCD_ONLY, etcd_release_mirror=mirror.url)
     assert mirror.asked == ["HEAD", "HEAD", "GET"]
     assert lab.versions() == [made.version]
     assert lab.on(lab.hosts[0], "dpkg-query --show etcd-server 2>/dev/null || true") == ""
     # it stays, with no mirror and no archive on the controller
     shutil.rmtree(lab.folder / "cache")
-    assert unchanged(lab.play("cluster.yml", etcd_release_mirror=f"https://127.0.0.1:{free_port()}"))
+    assert unchanged(lab.play(ETCD_ONLY, etcd_release_mirror=f"https://127.0.0.1:{free_port()}"))

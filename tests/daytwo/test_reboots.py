@@ -9,15 +9,15 @@ Part of make test-etcd, as root: three hosts with etcd, docker and fleet, whose 
 from __future__ import annotations
 
 import os
-import subprocess
 import time
 from collections.abc import Iterator
 from itertools import pairwise
 
 import pytest
-from daytwo.lab import ROOT, Lab
-
-pytestmark = pytest.mark.root
+from daytwo.etcd import under_load
+from support.commands import ROOT
+from support.lab import Lab
+from support.wait import wait
 
 HOSTS = ["dr-01", "dr-02", "dr-03"]
 UNITS = [f"stays@{number}.service" for number in range(1, 7)]
@@ -37,19 +37,14 @@ systemctl start --no-block apt-daily-upgrade.service"""
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "reboots"), "dr-")
-    try:
-        made.up()
+    with Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "reboots"), "dr-") as made:
         # one that has booted within the window waits for the next, and hosts have booted when this machine has
         opens = made.on(HOSTS[0], "date +%H:%M").strip()
         made.play("site.yml", fleet_reboot_window=f"{opens}-{opens}")
         text = "[Service]\\nExecStart=/bin/sleep infinity\\n"
         made.on(HOSTS[0], f"printf '{text}' > /root/stays@.service; fleetctl submit /root/stays@.service")
         made.on(HOSTS[0], f"fleetctl start {' '.join(UNITS)}")
-        made.play(STATEFUL)
         yield made
-    finally:
-        made.down()
 
 
 def in_turn(spans: list[tuple[float, float]]) -> bool:
@@ -58,12 +53,9 @@ def in_turn(spans: list[tuple[float, float]]) -> bool:
 
 
 def have_rebooted(lab: Lab) -> bool:
-    """Whether no machine asks for a reboot any more, and none has the lock."""
-    try:
-        asked = [lab.on(host, "! test -e /run/reboot-required || echo asked") for host in lab.hosts]
-        return not any(asked) and not lab.etcdctl("get --prefix --keys-only /flotilla/reboot/").strip()
-    except subprocess.CalledProcessError:  # one is away
-        return False
+    """Whether no machine asks for a reboot any more, and none has the lock. Raises while one is away."""
+    asked = [lab.on(host, "! test -e /run/reboot-required || echo asked") for host in lab.hosts]
+    return not any(asked) and not lab.etcdctl("get --prefix --keys-only /flotilla/reboot/").strip()
 
 
 def upgrades(lab: Lab, script: str) -> list[tuple[float, float]]:
@@ -83,10 +75,11 @@ def upgrades(lab: Lab, script: str) -> list[tuple[float, float]]:
 
 
 def test_updates_stop_no_unit_and_take_turns(lab: Lab) -> None:
+    lab.play(STATEFUL)
     # a systemd that was upgraded lists them in another order
     running = "systemctl show -P InvocationID 'stays@*' 'counter@*' docker.service fleet.service | sort; docker ps -q"
     before = {host: lab.on(host, running) for host in HOSTS}
-    with lab.written("updates"):
+    with under_load(lab):
         spans = upgrades(lab, UPGRADE)
     assert {host: lab.on(host, running) for host in HOSTS} == before
     assert in_turn(spans)
@@ -95,12 +88,10 @@ def test_updates_stop_no_unit_and_take_turns(lab: Lab) -> None:
 
 def test_machines_reboot_one_after_the_other(lab: Lab) -> None:
     begun = time.time()
-    with lab.written("reboots"):
+    with under_load(lab):
         for host in HOSTS:
             lab.on(host, "touch /run/reboot-required")
-        while not have_rebooted(lab):
-            assert time.time() - begun < REBOOT_SECONDS
-            time.sleep(2)
+        wait("the reboots", REBOOT_SECONDS, lambda: have_rebooted(lab), 2)
     spans = []
     for host in HOSTS:
         # in the words of systemd: when it went down, and when fleetd was back

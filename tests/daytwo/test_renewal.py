@@ -13,11 +13,12 @@ import os
 import re
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
-from daytwo.lab import Lab, unchanged, words
-
-pytestmark = pytest.mark.root
+from support.lab import Lab, unchanged, words
+from support.shared import shared
+from support.wait import wait
 
 HOSTS = ["dr-01", "dr-02", "dr-03", "dr-04"]
 LIFE = 20.0  # seconds
@@ -61,39 +62,26 @@ systemd-run --quiet --unit ask --property StandardOutput=append:/root/answers py
 """
 
 
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "renewal"), "dr-", len(HOSTS))
-    try:
-        made.up()
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, os.environ.get("ETCD_CLUSTER", "renewal"), "dr-", len(HOSTS)) as made:
         made.inventory = made.of_members(*HOSTS[:3])
         made.play("site.yml")
         made.on(HOSTS[0], f"cat >wait.service <<'END'\n{UNIT}END\nfleetctl start --block-attempts 60 wait.service")
         yield made
-    finally:
-        made.down()
 
 
 def serial(lab: Lab, host: str) -> str:
     return lab.on(host, "openssl x509 -noout -serial -in /etc/flotilla/pki/etcd-client.crt")
 
 
-def wait_until_whole(lab: Lab, seconds: float) -> None:
+def is_whole(lab: Lab) -> bool:
     """All machines are in fleet, and run the unit."""
-    end = time.monotonic() + seconds
-    while True:
-        try:
-            machines = lab.on(HOSTS[3], "fleetctl list-machines --no-legend")
-            units = lab.on(HOSTS[3], "fleetctl list-units --no-legend")
-        except Exception:  # a host that does not answer yet, or fleet there
-            machines = units = ""
-        if machines.count("\n") == units.count("\tactive\t") == len(HOSTS):
-            return
-        assert time.monotonic() < end, f"{machines}{units}"
-        time.sleep(1)
+    machines, units = (lab.fleetctl(f"list-{what} --no-legend", HOSTS[3]) for what in ("machines", "units"))
+    return machines.count("\n") == units.count("\tactive\t") == len(HOSTS)
 
 
-def test_nobody_touches_the_cluster_for_a_year(lab: Lab) -> None:
+def nobody_touches_the_cluster_for_a_year(lab: Lab) -> None:
     invocations, first = [lab.on(host, INVOCATIONS) for host in HOSTS], [serial(lab, host) for host in HOSTS]
     for number, host in enumerate(HOSTS):
         lab.on(host, HURRY)
@@ -110,17 +98,17 @@ def test_nobody_touches_the_cluster_for_a_year(lab: Lab) -> None:
     assert [lab.on(host, INVOCATIONS) for host in HOSTS] == invocations
 
 
-def test_all_machines_wake_up_long_after_their_certificates_have_ended(lab: Lab) -> None:
+def all_machines_wake_up_long_after_their_certificates_have_ended(lab: Lab) -> None:
     for host in HOSTS:
-        lab.tool("kill", "--cluster", lab.cluster, host)
+        lab.kill(host)
     time.sleep(LIFE * 2)
     # the one that has to ask comes first
     for host in reversed(HOSTS):
-        lab.tool("start", "--cluster", lab.cluster, host)
-    wait_until_whole(lab, 180)
+        lab.start(host)
+    wait("the unit on all machines", 180, lambda: is_whole(lab), 1)
 
 
-def test_a_play_finds_the_certificates_of_machines_in_order(lab: Lab) -> None:
+def a_play_finds_the_certificates_of_machines_in_order(lab: Lab) -> None:
     for host in HOSTS:
         lab.on(host, "rm -r /etc/systemd/system/flotilla-certificates.timer.d; systemctl daemon-reload")
     lab.play("site.yml")  # gives certificates the life back that they have
@@ -130,7 +118,13 @@ def test_a_play_finds_the_certificates_of_machines_in_order(lab: Lab) -> None:
     assert unchanged(said), said[-3000:]
 
 
-def test_a_machine_that_has_left_the_inventory_is_not_renewed(lab: Lab) -> None:
+def test_a_year_then_a_long_power_cut_then_a_play(lab: Lab) -> None:
+    nobody_touches_the_cluster_for_a_year(lab)
+    all_machines_wake_up_long_after_their_certificates_have_ended(lab)
+    a_play_finds_the_certificates_of_machines_in_order(lab)
+
+
+def a_machine_that_has_left_the_inventory_is_not_renewed(lab: Lab) -> None:
     left = lab.inventory.with_name("left.yml")
     left.write_text(re.sub(rf" +{HOSTS[3]}:.*\n( +ansible_host: .*\n)?", "", lab.inventory.read_text()))
     # The firewall would shut it out already, and hide whether its certificates do.
@@ -140,7 +134,7 @@ def test_a_machine_that_has_left_the_inventory_is_not_renewed(lab: Lab) -> None:
     assert "its machine has left the cluster" in words(said)
 
 
-def test_a_machine_that_is_revoked_while_it_runs_is_shut_out(lab: Lab) -> None:
+def a_machine_that_is_revoked_while_it_runs_is_shut_out(lab: Lab) -> None:
     """Until then it has a certificate, open connections, and the password with which units are written."""
     stolen, runs = HOSTS[3], "systemctl show --property InvocationID docker.service wait.service"
     submit = "printf '[Service]\\nExecStart=/bin/true\\n' >{0}.service; fleetctl submit {0}.service 2>&1 || true"
@@ -156,3 +150,9 @@ def test_a_machine_that_is_revoked_while_it_runs_is_shut_out(lab: Lab) -> None:
     assert units == ["before.service", "wait.service"]
     assert lab.addresses[3] not in lab.on(HOSTS[0], "fleetctl list-machines")
     assert [lab.on(host, runs) for host in HOSTS[:3]] == before
+
+
+@pytest.mark.destructive
+def test_a_machine_leaves_and_is_revoked(lab: Lab) -> None:
+    a_machine_that_has_left_the_inventory_is_not_renewed(lab)
+    a_machine_that_is_revoked_while_it_runs_is_shut_out(lab)

@@ -18,9 +18,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from daytwo.lab import Lab, unchanged, words
-
-pytestmark = pytest.mark.root
+from support.lab import Lab, unchanged, words
 
 PASSWORD = "a password of the shop"
 UNIT = (
@@ -43,14 +41,10 @@ def deploy(lab: Lab, unit: str, *more: str) -> str:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "secrets"), "ds-")
-    try:
-        made.up()
+    with Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "secrets"), "ds-") as made:
         made.play("site.yml")
         deploy(made, "shop.service")
         yield made
-    finally:
-        made.down()
 
 
 @pytest.fixture

@@ -14,24 +14,18 @@ import re
 from collections.abc import Iterator
 
 import pytest
-from daytwo.lab import Lab
-
-pytestmark = pytest.mark.root
+from support.lab import Lab
 
 HOSTS = ["dw-01", "dw-02", "dw-03", "dw-04"]
 
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "etcdswap"), "dw-", count=4)
-    try:
-        made.up()
+    with Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "etcdswap"), "dw-", count=4) as made:
         three = made.folder / "three.yml"
         three.write_text(re.sub(rf" +{HOSTS[3]}:.*\n( +ansible_host:.*\n)?", "", made.inventory.read_text()))
         made.play("site.yml", inventory=three)
         yield made
-    finally:
-        made.down()
 
 
 def members(lab: Lab) -> dict[str, int]:

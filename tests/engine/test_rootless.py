@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """docker without root's powers: what it needs is said, units run with it as they are, and it comes back.
 
-Part of make test-docker, as root. The tests build on each other.
+Part of make test-docker, as root.
 """
 
 from __future__ import annotations
@@ -14,13 +14,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from daytwo.lab import unchanged, words
-from engine.lab import Host
-from support.deployed import get, wait
+from engine.host import docker, says
+from support.commands import ROOT
+from support.lab import Lab, get, unchanged, words
+from support.shared import shared
+from support.wait import wait
 
-pytestmark = pytest.mark.root
-
-ROOT = Path(__file__).resolve().parents[2]
 IMAGE = "flotilla/busybox:1"
 # Where all users may enter, on a file system that takes layers.
 DATA = "/var/lib/docker/without-root"
@@ -46,26 +45,29 @@ install -d -o containers -g containers -m 0711 {DATA}
 """
 
 
-@pytest.fixture(scope="module")
-def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
-    made = Host(tmp_path_factory.mktemp("host"), os.environ.get("DOCKER_CLUSTER", "engine"), "dl-")
-    try:
-        made.up()
-        made.says(PREPARE)
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, os.environ.get("DOCKER_CLUSTER", "engine"), "dl-", 1) as made:
+        says(made, PREPARE)
         yield made
-    finally:
-        made.down()
 
 
-def rootless(host: Host, *, fails: bool = False, user: str = "containers", **more: Any) -> str:
-    return host.docker(fails=fails, docker_rootless_user=user, docker_daemon={"data-root": DATA}, **more)
+def rootless(lab: Lab, *, fails: bool = False, user: str = "containers", **more: Any) -> str:
+    return docker(lab, fails=fails, docker_rootless_user=user, docker_daemon={"data-root": DATA}, **more)
 
 
-def owners(host: Host) -> str:
+def owners(lab: Lab) -> str:
     """The users that run dockerd."""
-    return host.says("ps -o user= -C dockerd | sort -u")
+    return says(lab, "ps -o user= -C dockerd | sort -u")
 
 
+@pytest.fixture
+def running(lab: Lab) -> None:
+    if not owners(lab):
+        rootless(lab)
+
+
+@pytest.mark.fresh(read_only=True)
 @pytest.mark.parametrize(
     ("user", "sentence"),
     [
@@ -74,74 +76,79 @@ def owners(host: Host) -> str:
         ("root", "docker_rootless_user is root; name another user"),
     ],
 )
-def test_who_cannot_run_it_is_refused_before_anything_is_written(host: Host, user: str, sentence: str) -> None:
-    assert sentence in words(rootless(host, fails=True, user=user))
-    assert host.says("ls /etc/docker/daemon.json 2>/dev/null || echo none") == "none"
+def test_who_cannot_run_it_is_refused_before_anything_is_written(lab: Lab, user: str, sentence: str) -> None:
+    assert sentence in words(rootless(lab, fails=True, user=user))
+    assert says(lab, "ls /etc/docker/daemon.json 2>/dev/null || echo none") == "none"
 
 
-def test_a_user_without_ids_is_told_how_to_get_them(host: Host) -> None:
-    host.says("mkdir /home/bare && chown bare: /home/bare")
-    said = words(rootless(host, fails=True, user="bare"))
+def test_a_user_without_ids_is_told_how_to_get_them(lab: Lab) -> None:
+    says(lab, "mkdir /home/bare && chown bare: /home/bare")
+    said = words(rootless(lab, fails=True, user="bare"))
     assert "it has fewer than 65536 ids in /etc/subuid" in said
     assert "usermod --add-subuids 100000-165535 bare" in said
 
 
-def test_what_does_not_go_together_is_refused(host: Host) -> None:
-    assert "docker_listen is, too" in words(rootless(host, fails=True, docker_listen="127.0.0.1:2376"))
-    assert "docker_engine is podman" in words(rootless(host, fails=True, docker_engine="podman"))
+def test_what_does_not_go_together_is_refused(lab: Lab) -> None:
+    assert "docker_listen is, too" in words(rootless(lab, fails=True, docker_listen="127.0.0.1:2376"))
+    assert "docker_engine is podman" in words(rootless(lab, fails=True, docker_engine="podman"))
 
 
-def test_the_user_runs_it_and_root_uses_it(host: Host) -> None:
-    rootless(host)
-    assert owners(host) == "containers"
-    assert "rootless" in host.says("docker info --format '{{.SecurityOptions}}'")
-    assert host.says("docker info --format '{{.DockerRootDir}} {{.Driver}}'") == f"{DATA} overlay2"
-    assert host.says(f"docker run --rm {IMAGE} /bin/echo works") == "works"
+def test_the_user_runs_it_and_root_uses_it(lab: Lab) -> None:
+    rootless(lab)
+    assert owners(lab) == "containers"
+    assert "rootless" in says(lab, "docker info --format '{{.SecurityOptions}}'")
+    assert says(lab, "docker info --format '{{.DockerRootDir}} {{.Driver}}'") == f"{DATA} overlay2"
+    assert says(lab, f"docker run --rm {IMAGE} /bin/echo works") == "works"
     # root in a container is nobody of importance outside
-    host.says(f"docker run --detach --name asleep {IMAGE} sleep 1000")
-    assert host.says("ps -o user= -p $(docker inspect --format '{{.State.Pid}}' asleep)") == "containers"
-    host.says("docker rm --force asleep")
-    assert host.says("stat -L -c '%U %a' /run/flotilla-docker; systemctl is-active docker.socket || :").split() == [
+    says(lab, f"docker run --detach --name asleep {IMAGE} sleep 1000")
+    assert says(lab, "ps -o user= -p $(docker inspect --format '{{.State.Pid}}' asleep)") == "containers"
+    says(lab, "docker rm --force asleep")
+    assert says(lab, "stat -L -c '%U %a' /run/flotilla-docker; systemctl is-active docker.socket || :").split() == [
         "containers",
         "700",
         "inactive",
     ]
-    assert unchanged(rootless(host))
-    assert unchanged(rootless(host, more=["--check"]))
+    assert unchanged(rootless(lab))
+    assert unchanged(rootless(lab, more=["--check"]))
 
 
-def test_units_run_with_it_as_they_are(host: Host) -> None:
+@pytest.mark.usefixtures("running")
+def test_units_run_with_it_as_they_are(lab: Lab) -> None:
     unit = (ROOT / "examples/units/hello.service").read_text()
-    host.says(f"cat >/run/systemd/system/hello.service <<'END'\n{unit}END\nsystemctl daemon-reload")
-    host.says("systemctl start hello.service")
-    wait("an answer", 15, lambda: get(host.addresses[0], 8080) == f"Hello from {host.hosts[0]}")
-    host.says("systemctl stop hello.service")
+    says(lab, f"cat >/run/systemd/system/hello.service <<'END'\n{unit}END\nsystemctl daemon-reload")
+    says(lab, "systemctl start hello.service")
+    wait("an answer", 15, lambda: get(lab.addresses[0], 8080).strip() == f"Hello from {lab.hosts[0]}")
+    says(lab, "systemctl stop hello.service")
     # what units of role service run
-    host.says(
+    says(
+        lab,
         "systemd-run --quiet --unit=copy --property=Type=notify --property=NotifyAccess=all"
         " --property='ExecStopPost=-/usr/bin/docker rm --force copy'"
-        f" /usr/lib/flotilla/container copy started {IMAGE} sleep 1000"
+        f" /usr/lib/flotilla/container copy started {IMAGE} sleep 1000",
     )
-    assert host.says("docker ps --format '{{.Names}}'") == "copy"
-    host.says("systemctl stop copy.service")
-    assert host.says("docker ps --all --quiet") == ""
+    assert says(lab, "docker ps --format '{{.Names}}'") == "copy"
+    says(lab, "systemctl stop copy.service")
+    assert says(lab, "docker ps --all --quiet") == ""
 
 
-def test_a_new_configuration_restarts_it(host: Host) -> None:
-    before = host.says("pidof dockerd")
-    rootless(host, docker_log_max_size="7m")
-    assert host.says("pidof dockerd") != before
-    assert owners(host) == "containers"
-    assert unchanged(rootless(host, docker_log_max_size="7m"))
+@pytest.mark.usefixtures("running")
+def test_a_new_configuration_restarts_it(lab: Lab) -> None:
+    before = says(lab, "pidof dockerd")
+    lab.extra_vars["docker_log_max_size"] = "7m"
+    rootless(lab)
+    assert says(lab, "pidof dockerd") != before
+    assert owners(lab) == "containers"
+    assert unchanged(rootless(lab))
 
 
-def test_it_comes_back(host: Host) -> None:
+@pytest.mark.usefixtures("running")
+def test_it_comes_back(lab: Lab) -> None:
     answers = "docker version --format '{{.Server.Version}}' 2>/dev/null || :"
-    before = host.says("pidof dockerd")
-    host.says(f"kill -KILL {before}")
-    wait("another dockerd", 30, lambda: host.says(answers) and host.says("pidof dockerd") != before)
-    host.tool("stop", "--cluster", host.cluster, host.hosts[0])
-    host.tool("start", "--cluster", host.cluster, host.hosts[0])
-    wait("docker after a reboot", 60, lambda: host.says(answers))
-    assert owners(host) == "containers"
-    assert unchanged(rootless(host, docker_log_max_size="7m"))
+    before = says(lab, "pidof dockerd")
+    says(lab, f"kill -KILL {before}")
+    wait("another dockerd", 30, lambda: says(lab, answers) and says(lab, "pidof dockerd") != before)
+    lab.stop(lab.hosts[0])
+    lab.start(lab.hosts[0])
+    wait("docker after a reboot", 60, lambda: says(lab, answers))
+    assert owners(lab) == "containers"
+    assert unchanged(rootless(lab))

@@ -11,8 +11,10 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 
+from support.wait import wait
+
 from . import clocks
-from .lab import HERE, Host, wait
+from .cluster import HERE, Host
 
 
 def set_clock(host: Host, seconds: float) -> None:

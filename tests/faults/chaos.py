@@ -14,7 +14,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
 from .breaks import bad_link, frozen, full_units_folder, set_clock
-from .lab import TTL, Host, Lab
+from .cluster import TTL, FaultCluster, Host
 
 HOUR = 3600.0
 
@@ -48,40 +48,40 @@ def plan(seed: int, hosts: int, seconds: float) -> list[Round]:
 
 
 @contextlib.contextmanager
-def broken(lab: Lab, round_: Round) -> Iterator[None]:
+def broken(cluster: FaultCluster, round_: Round) -> Iterator[None]:
     """The hosts with the faults of one round."""
     with contextlib.ExitStack() as stack:
         for fault in round_.faults:
-            host = lab.hosts[fault.host]
-            lab.note(f"{fault.kind} {host} ({fault.size})")
-            stack.enter_context(FAULTS[fault.kind](lab, host, fault.size))
+            host = cluster.hosts[fault.host]
+            cluster.note(f"{fault.kind} {host} ({fault.size})")
+            stack.enter_context(FAULTS[fault.kind](cluster, host, fault.size))
         time.sleep(round_.seconds)
         yield
 
 
 @contextlib.contextmanager
-def _power(lab: Lab, host: Host, _size: float) -> Iterator[None]:
-    lab.kill(host)
+def _power(cluster: FaultCluster, host: Host, _size: float) -> Iterator[None]:
+    cluster.kill(host)
     yield
-    lab.start(host)
+    cluster.start(host)
 
 
 @contextlib.contextmanager
-def _cut(lab: Lab, host: Host, size: float) -> Iterator[None]:
+def _cut(cluster: FaultCluster, host: Host, size: float) -> Iterator[None]:
     """From all others or from one of them, both ways or one."""
-    others = lab.others(host)
+    others = cluster.others(host)
     peers = others if size < 0.5 else others[:1]
-    lab.cut(host, *peers, one_way=size > 0.75)
+    cluster.cut(host, *peers, one_way=size > 0.75)
     yield
-    lab.heal()
+    cluster.heal()
 
 
 @contextlib.contextmanager
-def _freeze(lab: Lab, host: Host, _size: float) -> Iterator[None]:
+def _freeze(cluster: FaultCluster, host: Host, _size: float) -> Iterator[None]:
     with frozen(host):
-        lab.cut(host)
+        cluster.cut(host)
         yield
-        lab.heal()
+        cluster.heal()
 
 
 @contextlib.contextmanager
@@ -97,7 +97,7 @@ def _clock(host: Host, size: float) -> Iterator[None]:
     yield
 
 
-FAULTS: dict[str, Callable[[Lab, Host, float], AbstractContextManager[None]]] = {
+FAULTS: dict[str, Callable[[FaultCluster, Host, float], AbstractContextManager[None]]] = {
     "power cut": _power,
     "cut": _cut,
     "freeze": _freeze,

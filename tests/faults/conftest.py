@@ -14,8 +14,7 @@ import random
 from collections.abc import Iterator
 
 import pytest
-from faults import lab as labs
-from faults.lab import Lab
+from faults.cluster import FaultCluster, deployed
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -28,8 +27,8 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     """Keep logs as soon as a test has failed, before anything is cleaned up."""
     outcome = yield
     report = outcome.get_result()  # type: ignore[attr-defined]
-    cluster = getattr(item, "funcargs", {}).get("lab")
-    if report.when == "call" and report.failed and isinstance(cluster, Lab):
+    cluster = getattr(item, "funcargs", {}).get("cluster")
+    if report.when == "call" and report.failed and isinstance(cluster, FaultCluster):
         folder = cluster.keep(item.name)
         # a run of hours tells of it only at its end
         (folder / "failure").write_text(f"{report.longreprtext}\n{report.capstdout}")
@@ -37,20 +36,17 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
 
 
 @pytest.fixture(scope="session")
-def cluster() -> Iterator[Lab]:
-    try:
-        yield labs.make()
-    finally:
-        if not os.environ.get("FAULTS_KEEP"):
-            labs.remove()
+def hosts() -> Iterator[FaultCluster]:
+    with deployed() as made:
+        yield made
 
 
 @pytest.fixture
-def lab(cluster: Lab) -> Iterator[Lab]:
-    cluster.reset()
-    yield cluster
-    cluster.stop_recording()
-    cluster.heal()
+def cluster(hosts: FaultCluster) -> Iterator[FaultCluster]:
+    hosts.reset()
+    yield hosts
+    hosts.stop_recording()
+    hosts.heal()
 
 
 @pytest.fixture

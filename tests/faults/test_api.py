@@ -10,8 +10,9 @@ import socket
 import time
 from pathlib import Path
 
-from faults.lab import Host, Lab, wait
+from faults.cluster import FaultCluster, Host
 from faults.oracle import Violation, Wanted, require
+from support.wait import wait
 
 PATIENCE = 1.0
 """Seconds in which others are served, whatever bad clients do."""
@@ -47,30 +48,30 @@ def _served(host: Host) -> list[Violation]:
     return [Violation("S7", f"{host} answered {answer.status} after {answer.seconds:.2f} s")]
 
 
-def test_f25_a_put_that_is_cut_off_anywhere_leaves_no_part_of_a_unit(lab: Lab) -> None:
-    host = lab[1]
+def test_f25_a_put_that_is_cut_off_anywhere_leaves_no_part_of_a_unit(cluster: FaultCluster) -> None:
+    host = cluster[1]
     length = len(_request("t-000.service"))
     for offset in range(length):
         with _connect(host) as client:
             client.sendall(_request(f"t-{offset:03d}.service")[:offset])
     late = _served(host)
     time.sleep(1)
-    assert lab.keys("unit") == {}, "half a request made a unit"
+    assert cluster.keys("unit") == {}, "half a request made a unit"
     # The whole request, and then gone without waiting for an answer: all of it or nothing.
     for number in range(20):
         with _connect(host) as client:
             client.sendall(_request(f"t-{number:03d}.service"))
     time.sleep(2)
-    found = lab.keys("unit")
-    lab.note(f"{length} requests cut off; {len(found)} of 20 whole ones without waiting were done")
+    found = cluster.keys("unit")
+    cluster.note(f"{length} requests cut off; {len(found)} of 20 whole ones without waiting were done")
     for value in found.values():
         assert len(json.loads(value)["options"]) == 1
     wanted = {key.partition("/")[2]: Wanted("inactive") for key in found}
-    require(late, lab.check_converged(wanted), lab.check_history())
+    require(late, cluster.check_converged(wanted), cluster.check_history())
 
 
-def test_f25_slow_clients_and_great_bodies_hurt_nobody_else(lab: Lab) -> None:
-    host = lab[1]
+def test_f25_slow_clients_and_great_bodies_hurt_nobody_else(cluster: FaultCluster) -> None:
+    host = cluster[1]
     before = _resident(host)
     slow = [_connect(host) for _ in range(100)]
     found: list[Violation] = []
@@ -82,10 +83,10 @@ def test_f25_slow_clients_and_great_bodies_hurt_nobody_else(lab: Lab) -> None:
             found += _served(host)
             time.sleep(0.5)
         great = _great(host)
-        lab.note(f"20 MiB: {great!r}")
+        cluster.note(f"20 MiB: {great!r}")
         found += _served(host)
         after = _resident(host)
-        lab.note(f"fleetd had {before} MiB, and has {after} MiB with 100 slow clients and after 20 MiB")
+        cluster.note(f"fleetd had {before} MiB, and has {after} MiB with 100 slow clients and after 20 MiB")
         if after - before > 30:
             found.append(Violation("S7", f"fleetd grew from {before} to {after} MiB"))
     finally:
@@ -93,7 +94,7 @@ def test_f25_slow_clients_and_great_bodies_hurt_nobody_else(lab: Lab) -> None:
             client.close()
     assert b" 413 " in great
     assert b" 413 " in _chunked(host)
-    assert lab.keys("unit") == {}
+    assert cluster.keys("unit") == {}
     require(found)
     wait("the connections are gone", 10, lambda: not _served(host))
 

@@ -15,7 +15,7 @@ import pytest
 from faults import oracle
 from faults.breaks import own_clocks
 from faults.chaos import broken, plan
-from faults.lab import GRACE, MOVED, PREFIX, SLACK, TTL, Lab, clock, witness
+from faults.cluster import GRACE, MOVED, PREFIX, SLACK, TTL, FaultCluster, clock, witness
 from faults.oracle import Wanted, require
 from faults.test_etcd import Writer
 
@@ -28,22 +28,22 @@ WELL = 2 * HEALED + GRACE + SLACK
 
 
 @pytest.mark.parametrize("number", range(RUNS))
-def test_f32_random_faults_break_no_invariant(lab: Lab, number: int) -> None:
+def test_f32_random_faults_break_no_invariant(cluster: FaultCluster, number: int) -> None:
     first = int(os.environ.get("FAULTS_SEED", "0"))
     seed = first + number if first else random.SystemRandom().randrange(1, 2**31)
     print(f"FAULTS_SEED={seed}", flush=True)
-    random_faults(lab, seed, SECONDS)
+    random_faults(cluster, seed, SECONDS)
 
 
-def random_faults(lab: Lab, seed: int, seconds: float) -> None:
+def random_faults(cluster: FaultCluster, seed: int, seconds: float) -> None:
     """The body of F32."""
-    with own_clocks(lab.hosts):
-        with Writer(lab, 2) as writer:
-            wanted, stop, healed = _rounds(lab, seed, seconds)
+    with own_clocks(cluster.hosts):
+        with Writer(cluster, 2) as writer:
+            wanted, stop, healed = _rounds(cluster, seed, seconds)
         good = sum(200 <= call.status < 300 for call in writer.calls)
-        lab.note(f"{good} of {len(writer.calls)} writes were acknowledged")
-        runs, history = lab.runs(), lab.history()
-    machines = {host.name: host.machine for host in lab.hosts}
+        cluster.note(f"{good} of {len(writer.calls)} writes were acknowledged")
+        runs, history = cluster.runs(), cluster.history()
+    machines = {host.name: host.machine for host in cluster.hosts}
     frozen = [(begin, end + SLACK + 2) for begin, end, kinds in healed if "freeze" in kinds]
     require(
         oracle.check_overlap(runs, stop, frozen),
@@ -54,28 +54,30 @@ def random_faults(lab: Lab, seed: int, seconds: float) -> None:
     )
 
 
-def _rounds(lab: Lab, seed: int, seconds: float) -> tuple[set[str], set[str], list[tuple[float, float, set[str]]]]:
+def _rounds(
+    cluster: FaultCluster, seed: int, seconds: float
+) -> tuple[set[str], set[str], list[tuple[float, float, set[str]]]]:
     """Break and heal; after each round all is as wanted. Returns units, those that stop, and when what was broken."""
     chance, wanted, told = random.Random(seed), dict[str, Wanted](), []
     ever: set[str] = set()
     written = {f"t-w-{number}.service": Wanted("inactive") for number in range(5)}
-    for number, round_ in enumerate(plan(seed, len(lab.hosts), seconds)):
+    for number, round_ in enumerate(plan(seed, len(cluster.hosts), seconds)):
         # Some units are just starting or stopping when it breaks.
         fresh = {f"t-{number}-{kind}.service": kind for kind in ("run", "stop")}
         fresh |= {f"t-{number}-{kind}-slow.service": kind for kind in ("run", "stop") if number == 0}
         for name, kind in fresh.items():
-            lab.submit({name: witness(f"OnPartition={kind}\n", slow=2 if "slow" in name else 0)})
+            cluster.submit({name: witness(f"OnPartition={kind}\n", slow=2 if "slow" in name else 0)})
         for name in chance.sample(sorted(wanted), len(wanted) // 4):
-            lab.destroy(name)
+            cluster.destroy(name)
             del wanted[name]
         wanted |= dict.fromkeys(fresh, Wanted("launched"))
         ever |= set(fresh)
         begin = clock()
-        with broken(lab, round_):
+        with broken(cluster, round_):
             pass
         told.append((begin, clock(), {fault.kind for fault in round_.faults}))
-        lab.note("healed")
-        lab.whole(60 + SLACK)
-        require(lab.check_converged({**wanted, **written}, WELL))
-        lab.note(f"round {number}: well {clock() - told[-1][1]:.1f} s after healing")
+        cluster.note("healed")
+        cluster.whole(60 + SLACK)
+        require(cluster.check_converged({**wanted, **written}, WELL))
+        cluster.note(f"round {number}: well {clock() - told[-1][1]:.1f} s after healing")
     return ever, {name for name in ever if "stop" in name}, told

@@ -11,8 +11,9 @@ import time
 
 import pytest
 from faults import oracle
-from faults.lab import INTERVAL, PREFIX, SLACK, TTL, Host, Lab, names, wait, witness
+from faults.cluster import INTERVAL, PREFIX, SLACK, TTL, FaultCluster, Host, names, witness
 from faults.oracle import Wanted, require
+from support.wait import wait
 
 from flotilla_fleet.etcd import Etcd
 
@@ -20,98 +21,98 @@ ENGINE_TTL = 5
 """Seconds that leadership lasts: five reconcile intervals of one second."""
 
 
-def _leads(lab: Lab) -> Host | None:
+def _leads(cluster: FaultCluster) -> Host | None:
     try:
-        return lab.engine_leader()
+        return cluster.engine_leader()
     except AssertionError:
         return None
 
 
 @pytest.mark.quick
-def test_f8_a_paused_leader_wakes_up_as_nobody(lab: Lab) -> None:
+def test_f8_a_paused_leader_wakes_up_as_nobody(cluster: FaultCluster) -> None:
     """A leader that is paused between a decision and its write, and wakes when others lead, is refused the write."""
-    with lab.fleetd_with("no_watchdog", "slow_engine"):
-        paused_leader(lab)
+    with cluster.fleetd_with("no_watchdog", "slow_engine"):
+        paused_leader(cluster)
 
 
-def paused_leader(lab: Lab) -> None:
+def paused_leader(cluster: FaultCluster) -> None:
     """The body of F8, for engines that can be caught between decision and write."""
     units = {name: witness() for name in names(4)}
-    lab.submit(units)
-    lab.until_active(units, 60)
-    leader = lab.engine_leader()
-    other = lab.others(leader)[0]
+    cluster.submit(units)
+    cluster.until_active(units, 60)
+    leader = cluster.engine_leader()
+    other = cluster.others(leader)[0]
     run = leader.root / "run/fleet"
     (run / "hold").touch()
     late = {name: witness() for name in names(4, "t-late-")}
-    lab.submit(late, through=other)
+    cluster.submit(late, through=other)
     wait("the engine has decided", 10, (run / "deciding").exists, 0.02)
     pid = leader.signal("fleet", signal.SIGSTOP)
-    lab.note(f"paused the engine on {leader}")
+    cluster.note(f"paused the engine on {leader}")
     try:
-        wait("another leader", 3 * ENGINE_TTL + SLACK, lambda: _leads(lab) not in (None, leader), 0.2)
+        wait("another leader", 3 * ENGINE_TTL + SLACK, lambda: _leads(cluster) not in (None, leader), 0.2)
         # The new one places them, on two machines as the third is lost; what the old one decided is wrong now.
         time.sleep(TTL)
-        lab.until_active(late, 60)
-        lab.desire("t-00.service", "inactive", through=other)
-        lab.destroy("t-late-01.service", through=other)
+        cluster.until_active(late, 60)
+        cluster.desire("t-00.service", "inactive", through=other)
+        cluster.destroy("t-late-01.service", through=other)
         time.sleep(1)
     finally:
         (run / "hold").unlink()
         os.kill(pid, signal.SIGCONT)
-        lab.note("it goes on")
+        cluster.note("it goes on")
     tried = wait("the old leader tries to write", 10, lambda: (run / "written").read_text().split())
     (run / "deciding").unlink()
     (run / "written").unlink()
     time.sleep(3)
-    lab.note(f"what the old leader wrote was {', '.join(tried)}")
+    cluster.note(f"what the old leader wrote was {', '.join(tried)}")
     left = [name for name in [*units, *late] if name not in ("t-00.service", "t-late-01.service")]
     wanted = {name: Wanted("launched") for name in left} | {"t-00.service": Wanted("inactive")}
-    require(lab.check_history(), lab.check_converged(wanted, 30))
+    require(cluster.check_history(), cluster.check_converged(wanted, 30))
     assert "applied" not in tried
 
 
 @pytest.mark.quick
-def test_f22_a_unit_that_fits_nowhere_says_why_and_runs_when_it_fits(lab: Lab) -> None:
+def test_f22_a_unit_that_fits_nowhere_says_why_and_runs_when_it_fits(cluster: FaultCluster) -> None:
     name = "t-00.service"
-    lab.submit({name: witness("MachineMetadata=colour=red\n")})
+    cluster.submit({name: witness("MachineMetadata=colour=red\n")})
 
     def reason() -> str:
-        answer = lab[0].api("GET", f"/fleet/v1/units/{name}")
+        answer = cluster[0].api("GET", f"/fleet/v1/units/{name}")
         return str(answer.body.get("reason", ""))
 
     told = wait("a reason", 2 * INTERVAL + SLACK, reason)
     assert "none of 3 machines fits: 3 lacks metadata colour=red" in told
-    assert told in lab[1].run(f"fleetctl list-units --fields unit,reason 2>&1; fleetctl start {name} 2>&1 || :", 30)
-    assert not any(lab.active().values())
+    assert told in cluster[1].run(f"fleetctl list-units --fields unit,reason 2>&1; fleetctl start {name} 2>&1 || :", 30)
+    assert not any(cluster.active().values())
     begun = time.monotonic()
-    patch = [{"op": "add", "path": f"/{lab[2].machine}/metadata/colour", "value": "red"}]
-    assert lab[1].api("PATCH", "/fleet/v1/machines", patch).status == 204
-    wait("it runs", 2 * INTERVAL + SLACK, lambda: lab.where(name) == [lab[2]])
-    lab.note(f"placed {time.monotonic() - begun:.2f} s after the machine fits")
+    patch = [{"op": "add", "path": f"/{cluster[2].machine}/metadata/colour", "value": "red"}]
+    assert cluster[1].api("PATCH", "/fleet/v1/machines", patch).status == 204
+    wait("it runs", 2 * INTERVAL + SLACK, lambda: cluster.where(name) == [cluster[2]])
+    cluster.note(f"placed {time.monotonic() - begun:.2f} s after the machine fits")
     require(
-        lab.check_converged({name: Wanted("launched")}),
-        oracle.check_lives(lab.runs(), {name: 1}),
-        lab.check_history(),
+        cluster.check_converged({name: Wanted("launched")}),
+        oracle.check_lives(cluster.runs(), {name: 1}),
+        cluster.check_history(),
     )
 
 
 @pytest.mark.quick
-def test_leases_that_etcd_ends_all_at_once_move_nothing(lab: Lab) -> None:
+def test_leases_that_etcd_ends_all_at_once_move_nothing(cluster: FaultCluster) -> None:
     """It does so when it has stood still. The engine's own machine comes first here, and all others at its heels."""
     units = {name: witness() for name in names(6)}
-    lab.submit(units)
-    lab.until_active(units)
-    before, own = lab.invocations(), lab.engine_leader().machine
+    cluster.submit(units)
+    cluster.until_active(units)
+    before, own = cluster.invocations(), cluster.engine_leader().machine
 
     async def revoke(client: Etcd) -> None:
         for kv in sorted((await client.prefix(f"{PREFIX}presence/")).kvs, key=lambda kv: own not in kv.key):
             await client.lease_revoke(kv.lease)
 
-    lab.etcd(revoke)
-    lab.whole()
+    cluster.etcd(revoke)
+    cluster.whole()
     require(
-        lab.check_converged({name: Wanted("launched") for name in units}),
-        oracle.check_same(before, lab.invocations()),
-        lab.check_history(),
+        cluster.check_converged({name: Wanted("launched") for name in units}),
+        oracle.check_same(before, cluster.invocations()),
+        cluster.check_history(),
     )

@@ -9,8 +9,9 @@ import os
 
 import pytest
 from faults import oracle
-from faults.lab import Host, Lab, clock, names, wait
+from faults.cluster import FaultCluster, Host, clock, names
 from faults.oracle import Violation, require
+from support.wait import wait
 
 IMAGE = "tar --create --directory / bin/busybox | docker import - flotilla-witness:1"
 CONTAINER = """\
@@ -32,13 +33,13 @@ MachineMetadata=here=yes
 """
 
 
-def _point(lab: Lab, host: Host) -> None:
+def _point(cluster: FaultCluster, host: Host) -> None:
     """Let the unit run on this host only."""
     patch = [
         {"op": "add", "path": f"/{one.machine}/metadata/here", "value": "yes" if one is host else "no"}
-        for one in lab.hosts
+        for one in cluster.hosts
     ]
-    answer = lab[0].api("PATCH", "/fleet/v1/machines", patch)
+    answer = cluster[0].api("PATCH", "/fleet/v1/machines", patch)
     assert answer.status == 204, answer
 
 
@@ -47,30 +48,30 @@ def _containers(host: Host) -> str:
 
 
 @pytest.mark.parametrize("moves", [int(os.environ.get("FAULTS_F13", "50"))])
-def test_f13_a_container_stops_to_the_end_before_it_starts_elsewhere(lab: Lab, moves: int) -> None:
-    lab.each(lambda host: host.run(IMAGE, timeout=120))
+def test_f13_a_container_stops_to_the_end_before_it_starts_elsewhere(cluster: FaultCluster, moves: int) -> None:
+    cluster.each(lambda host: host.run(IMAGE, timeout=120))
     (name,) = names(1)
-    _point(lab, lab[0])
-    lab.submit({name: CONTAINER})
-    lab.until_active([name], 60)
-    wait("the container tells that it runs", 20, lambda: oracle.of(lab.runs(), name))
+    _point(cluster, cluster[0])
+    cluster.submit({name: CONTAINER})
+    cluster.until_active([name], 60)
+    wait("the container tells that it runs", 20, lambda: oracle.of(cluster.runs(), name))
     left: list[Violation] = []
     for number in range(moves):
-        here, there = lab.hosts[number % 3], lab.hosts[(number + 1) % 3]
+        here, there = cluster.hosts[number % 3], cluster.hosts[(number + 1) % 3]
         begun = clock()
-        _point(lab, there)
-        wait(f"move {number + 1}", 60, lambda t=there: lab.where(name) == [t], 0.2)
-        wait("it tells so", 20, lambda n=number: len(oracle.of(lab.runs(), name)) == n + 2)
+        _point(cluster, there)
+        wait(f"move {number + 1}", 60, lambda t=there: cluster.where(name) == [t], 0.2)
+        wait("it tells so", 20, lambda n=number: len(oracle.of(cluster.runs(), name)) == n + 2)
         if _containers(here):
             left.append(Violation("S2", f"after move {number + 1} a container is left on {here}"))
         if name in here.files():
             left.append(Violation("L1", f"after move {number + 1} the file is left on {here}"))
         if number % 10 == 0:
-            lab.note(f"move {number + 1} from {here} to {there} took {clock() - begun:.2f} s")
-    lab.destroy(name)
-    converged = lab.check_converged({})
-    wait("no container is left", 30, lambda: not any(lab.each(_containers).values()))
-    runs = oracle.of(lab.runs(), name)
+            cluster.note(f"move {number + 1} from {here} to {there} took {clock() - begun:.2f} s")
+    cluster.destroy(name)
+    converged = cluster.check_converged({})
+    wait("no container is left", 30, lambda: not any(cluster.each(_containers).values()))
+    runs = oracle.of(cluster.runs(), name)
     cut_short = [
         Violation("S2", f"on {run.host} the container was killed before it had stopped, at {run.last:.2f}")
         for run in runs
@@ -82,5 +83,5 @@ def test_f13_a_container_stops_to_the_end_before_it_starts_elsewhere(lab: Lab, m
         cut_short,
         left,
         converged,
-        lab.check_history(),
+        cluster.check_history(),
     )

@@ -15,76 +15,77 @@ from pathlib import Path
 
 from faults import oracle
 from faults.breaks import bad_link, slow_disk
-from faults.lab import CLUSTER, PREFIX, ROOT, SLACK, TTL, Lab, clock, names, witness
+from faults.cluster import CLUSTER, PREFIX, SLACK, TTL, FaultCluster, clock, names, witness
 from faults.oracle import Violation, Wanted, require
 from localhosts.guest import DISKS
+from support.commands import ROOT
 
 
-def _undisturbed(lab: Lab, units: dict[str, str], before: dict[str, str]) -> None:
+def _undisturbed(cluster: FaultCluster, units: dict[str, str], before: dict[str, str]) -> None:
     """Nothing was taken for dead, and no unit has noticed anything."""
-    gone = [c for c in lab.history() if "/presence/" in c.key and c.value is None]
+    gone = [c for c in cluster.history() if "/presence/" in c.key and c.value is None]
     require(
         [Violation("S3", f"revision {change.revision}: {change.key} left etcd") for change in gone],
-        oracle.check_same(before, {key: value for key, value in lab.invocations().items() if key in before}),
-        oracle.check_lives(lab.runs(), dict.fromkeys(units, 1)),
-        lab.check_converged({name: Wanted("launched") for name in units}, 60),
-        lab.check_history(),
+        oracle.check_same(before, {key: value for key, value in cluster.invocations().items() if key in before}),
+        oracle.check_lives(cluster.runs(), dict.fromkeys(units, 1)),
+        cluster.check_converged({name: Wanted("launched") for name in units}, 60),
+        cluster.check_history(),
     )
 
 
-def test_f11_a_slow_disk_under_etcds_leader_ends_no_lease(lab: Lab) -> None:
+def test_f11_a_slow_disk_under_etcds_leader_ends_no_lease(cluster: FaultCluster) -> None:
     """Each write to it takes two seconds, for ten leases; units that are new meanwhile start all the same."""
     units = {name: witness() for name in names(6)}
-    lab.submit(units)
-    lab.until_active(units)
-    before, leader = lab.invocations(), lab.etcd_leader()
+    cluster.submit(units)
+    cluster.until_active(units)
+    before, leader = cluster.invocations(), cluster.etcd_leader()
     with slow_disk(leader, 2):
-        lab.note(f"the disk of {leader} is slow, whose etcd leads")
+        cluster.note(f"the disk of {leader} is slow, whose etcd leads")
         begun = clock()
         for number in range(3):
             name = f"t-new-{number}.service"
             units[name] = witness()
-            lab.submit({name: units[name]}, through=lab.others(leader)[0])
-            lab.until_active([name], 20 + SLACK)
-        lab.note(f"three new units took {clock() - begun:.1f} s")
+            cluster.submit({name: units[name]}, through=cluster.others(leader)[0])
+            cluster.until_active([name], 20 + SLACK)
+        cluster.note(f"three new units took {clock() - begun:.1f} s")
         time.sleep(max(0.0, begun + 10 * TTL - clock()))
-        lab.note(f"etcd is led by {lab.etcd_leader()}")
-    lab.whole()
-    _undisturbed(lab, units, before)
+        cluster.note(f"etcd is led by {cluster.etcd_leader()}")
+    cluster.whole()
+    _undisturbed(cluster, units, before)
 
 
-def test_f15_a_link_that_goes_on_and_off_moves_a_unit_once_at_most(lab: Lab) -> None:
+def test_f15_a_link_that_goes_on_and_off_moves_a_unit_once_at_most(cluster: FaultCluster) -> None:
     """Off for two seconds, which a lease outlives, then for longer than one, with two seconds between."""
-    victim = lab.others(lab.engine_leader(), lab.etcd_leader())[-1]
+    victim = cluster.others(cluster.engine_leader(), cluster.etcd_leader())[-1]
     units = {name: witness() for name in names(6)}
-    lab.submit(units)
-    placed = lab.until_active(units)
-    before = oracle.engine_writes(lab.history(), PREFIX)
+    cluster.submit(units)
+    placed = cluster.until_active(units)
+    before = oracle.engine_writes(cluster.history(), PREFIX)
     for seconds in [2] * 15 + [TTL + 2] * 5:
-        lab.cut(victim)
+        cluster.cut(victim)
         time.sleep(seconds)
-        lab.heal()
+        cluster.heal()
         time.sleep(2)
-    lab.whole()
+    cluster.whole()
     moved = [name for name in units if placed[name] == [victim]]
     require(
-        lab.check_converged({name: Wanted("launched") for name in units}, 60),
-        oracle.check_lives(lab.runs(), {name: 2 if name in moved else 1 for name in units}),
-        lab.check_history(),
+        cluster.check_converged({name: Wanted("launched") for name in units}, 60),
+        oracle.check_lives(cluster.runs(), {name: 2 if name in moved else 1 for name in units}),
+        cluster.check_history(),
     )
     # a move takes one assignment away, and writes another and the target; a reason may come before it
-    assert oracle.engine_writes(lab.history(), PREFIX) - before <= 4 * len(moved)
+    assert oracle.engine_writes(cluster.history(), PREFIX) - before <= 4 * len(moved)
 
 
 @contextlib.contextmanager
-def _lease(lab: Lab, seconds: int) -> Iterator[None]:
+def _lease(cluster: FaultCluster, seconds: int) -> Iterator[None]:
     """Machines have leases of this length."""
-    files = [host.root / "etc/fleet/fleet.conf" for host in lab.hosts]
+    files = [host.root / "etc/fleet/fleet.conf" for host in cluster.hosts]
     kept = [path.read_text() for path in files]
 
     def restart() -> None:
-        lab.each(lambda host: host.run("systemctl restart fleet", timeout=60))
-        lab.whole()
+        cluster.each(lambda host: host.run("systemctl restart fleet", timeout=60))
+        cluster.whole()
 
     try:
         for path, text in zip(files, kept, strict=True):
@@ -98,27 +99,27 @@ def _lease(lab: Lab, seconds: int) -> Iterator[None]:
         restart()
 
 
-def test_f24_a_link_that_loses_a_third_is_slow_and_nothing_else(lab: Lab) -> None:
+def test_f24_a_link_that_loses_a_third_is_slow_and_nothing_else(cluster: FaultCluster) -> None:
     """30 % of what a machine sends is lost, the rest comes 100 ms late; its lease is 30 s."""
-    victim = lab.others(lab.engine_leader(), lab.etcd_leader())[-1]
-    with _lease(lab, 30):
+    victim = cluster.others(cluster.engine_leader(), cluster.etcd_leader())[-1]
+    with _lease(cluster, 30):
         units = {name: witness() for name in names(6)}
-        lab.submit(units)
-        lab.until_active(units)
-        before = lab.invocations()
+        cluster.submit(units)
+        cluster.until_active(units)
+        before = cluster.invocations()
         with bad_link(victim, 0.3, 0.1):
-            lab.note(f"the link of {victim} is bad")
+            cluster.note(f"the link of {victim} is bad")
             time.sleep(60)
             begun = clock()
             units["t-new.service"] = witness(f"MachineID={victim.machine}\n")
-            lab.submit({"t-new.service": units["t-new.service"]}, through=lab.others(victim)[0])
-            lab.until_active(["t-new.service"], 30 + SLACK)
-            lab.note(f"a unit started there within {clock() - begun:.1f} s")
-        lab.whole()
-        _undisturbed(lab, units, before)
+            cluster.submit({"t-new.service": units["t-new.service"]}, through=cluster.others(victim)[0])
+            cluster.until_active(["t-new.service"], 30 + SLACK)
+            cluster.note(f"a unit started there within {clock() - begun:.1f} s")
+        cluster.whole()
+        _undisturbed(cluster, units, before)
 
 
-def _fleetctl(lab: Lab, folder: Path, known_hosts: str) -> subprocess.CompletedProcess[str]:
+def _fleetctl(cluster: FaultCluster, folder: Path, known_hosts: str) -> subprocess.CompletedProcess[str]:
     """fleetctl on this machine, by way of the first host, with ssh's configuration of the hosts."""
     kept = DISKS / CLUSTER
     (folder / "known_hosts").write_text(known_hosts)
@@ -129,7 +130,7 @@ def _fleetctl(lab: Lab, folder: Path, known_hosts: str) -> subprocess.CompletedP
     ssh.chmod(0o755)
     code = "import sys; from flotilla_fleet.ctl.main import main; sys.exit(main())"
     return subprocess.run(
-        [sys.executable, "-c", code, f"--tunnel={lab[0].address}", "list-machines", "--no-legend", "--full"],
+        [sys.executable, "-c", code, f"--tunnel={cluster[0].address}", "list-machines", "--no-legend", "--full"],
         env={**os.environ, "PATH": f"{folder}:{os.environ['PATH']}", "PYTHONPATH": str(ROOT / "fleet")},
         capture_output=True,
         text=True,
@@ -138,11 +139,13 @@ def _fleetctl(lab: Lab, folder: Path, known_hosts: str) -> subprocess.CompletedP
     )
 
 
-def test_fleetctl_does_not_trust_a_machine_whose_key_has_changed(lab: Lab, tmp_path: Path) -> None:
+def test_fleetctl_does_not_trust_a_machine_whose_key_has_changed(cluster: FaultCluster, tmp_path: Path) -> None:
     known = (DISKS / CLUSTER / "known_hosts").read_text()
-    done = _fleetctl(lab, tmp_path, known)
-    assert sorted(line.split()[0] for line in done.stdout.splitlines()) == sorted(host.machine for host in lab.hosts)
+    done = _fleetctl(cluster, tmp_path, known)
+    assert sorted(line.split()[0] for line in done.stdout.splitlines()) == sorted(
+        host.machine for host in cluster.hosts
+    )
     first, second = (line.split() for line in known.splitlines()[:2])
-    refused = _fleetctl(lab, tmp_path, " ".join([first[0], *second[1:]]) + "\n")
+    refused = _fleetctl(cluster, tmp_path, " ".join([first[0], *second[1:]]) + "\n")
     assert (refused.returncode, refused.stdout) == (1, "")
     assert "Host key verification failed" in refused.stderr

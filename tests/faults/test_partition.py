@@ -11,8 +11,9 @@ from collections.abc import Iterable
 
 import pytest
 from faults import oracle
-from faults.lab import GRACE, INTERVAL, MOVED, SLACK, TTL, Host, Lab, clock, names, wait, witness
+from faults.cluster import GRACE, INTERVAL, MOVED, SLACK, TTL, FaultCluster, Host, clock, names, witness
 from faults.oracle import Violation, Wanted, require
+from support.wait import wait
 
 HEALED = 2 * INTERVAL + SLACK
 """Seconds after healing in which two copies may run still."""
@@ -20,9 +21,9 @@ ANSWER = 5.0
 """Seconds that the API may take to say that it cannot."""
 
 
-def _victim(lab: Lab, leader: bool) -> Host:
-    first = lab.engine_leader()
-    return first if leader else lab.others(first)[-1]
+def _victim(cluster: FaultCluster, leader: bool) -> Host:
+    first = cluster.engine_leader()
+    return first if leader else cluster.others(first)[-1]
 
 
 def _check_refusal(host: Host) -> list[Violation]:
@@ -34,23 +35,23 @@ def _check_refusal(host: Host) -> list[Violation]:
     return [Violation("S7", told)]
 
 
-def _placed(lab: Lab, units: Iterable[str]) -> dict[str, Host]:
-    return {name: hosts[0] for name, hosts in lab.until_active(units).items()}
+def _placed(cluster: FaultCluster, units: Iterable[str]) -> dict[str, Host]:
+    return {name: hosts[0] for name, hosts in cluster.until_active(units).items()}
 
 
 @pytest.mark.parametrize("leader", [False, True], ids=["follower", "leader"])
-def test_f4_a_minority_keeps_run_units_until_it_hears_that_they_moved(lab: Lab, leader: bool) -> None:
+def test_f4_a_minority_keeps_run_units_until_it_hears_that_they_moved(cluster: FaultCluster, leader: bool) -> None:
     units = {name: witness() for name in names(6)}
-    lab.submit(units)
-    placed = _placed(lab, units)
-    victim = _victim(lab, leader)
+    cluster.submit(units)
+    placed = _placed(cluster, units)
+    victim = _victim(cluster, leader)
     moving = sorted(name for name, host in placed.items() if host is victim)
     assert moving
-    before = lab.invocations()
-    etcd_led = lab.etcd_leader() is victim
-    cut = lab.cut(victim)
+    before = cluster.invocations()
+    etcd_led = cluster.etcd_leader() is victim
+    cut = cluster.cut(victim)
     bound = MOVED + (TTL if etcd_led else 0)
-    others = lab.others(victim)
+    others = cluster.others(victim)
     wait(
         "the units run elsewhere too",
         bound + 10,
@@ -61,37 +62,37 @@ def test_f4_a_minority_keeps_run_units_until_it_hears_that_they_moved(lab: Lab, 
     time.sleep(max(0.0, cut + 5 * TTL - clock()))
     staying = {key: value for key, value in before.items() if key.partition("/")[2] not in moving}
     kept = {key: value for key, value in before.items() if key.startswith(f"{victim}/")}
-    during = lab.invocations()
-    healed = lab.heal()
-    wait("one copy of each", HEALED + 20, lambda: all(len(lab.where(name)) == 1 for name in moving), 0.2)
-    converged = lab.check_converged({name: Wanted("launched") for name in units})
-    runs = lab.runs()
+    during = cluster.invocations()
+    healed = cluster.heal()
+    wait("one copy of each", HEALED + 20, lambda: all(len(cluster.where(name)) == 1 for name in moving), 0.2)
+    converged = cluster.check_converged({name: Wanted("launched") for name in units})
+    runs = cluster.runs()
     for name in moving:
-        lab.note(f"{name} ran twice for {oracle.overlap_seconds(runs, name):.2f} s")
-        assert lab.where(name) != [victim]
+        cluster.note(f"{name} ran twice for {oracle.overlap_seconds(runs, name):.2f} s")
+        assert cluster.where(name) != [victim]
     require(
         oracle.check_same(kept, during),
-        oracle.check_same(staying, lab.invocations()),
+        oracle.check_same(staying, cluster.invocations()),
         # From the earliest moment at which the lease may end until a little after healing.
         oracle.check_overlap(runs, units, [(cut + TTL - TTL / 3 - 1, healed + HEALED)]),
         oracle.check_gap(runs, units, cut, clock() - 1, 1.5),
         oracle.check_lives(runs, {name: 2 if name in moving else 1 for name in units}),
         refused,
         converged,
-        lab.check_history(),
+        cluster.check_history(),
     )
 
 
-def test_f5_a_minority_stops_its_stop_units_before_they_start_elsewhere(lab: Lab) -> None:
+def test_f5_a_minority_stops_its_stop_units_before_they_start_elsewhere(cluster: FaultCluster) -> None:
     """Also those that take longer to stop than there is time, and also when the leader of all is cut off."""
-    cut_off_stop_units(lab, _victim(lab, leader=False))
+    cut_off_stop_units(cluster, _victim(cluster, leader=False))
 
 
-def test_f5_when_the_leader_is_cut_off(lab: Lab) -> None:
-    cut_off_stop_units(lab, _victim(lab, leader=True))
+def test_f5_when_the_leader_is_cut_off(cluster: FaultCluster) -> None:
+    cut_off_stop_units(cluster, _victim(cluster, leader=True))
 
 
-def cut_off_stop_units(lab: Lab, victim: Host) -> None:
+def cut_off_stop_units(cluster: FaultCluster, victim: Host) -> None:
     """The body of F5."""
     quick = {name: witness("OnPartition=stop\n") for name in names(6)}
     slow = {name: witness("OnPartition=stop\n", slow=15) for name in names(3, "t-slow-")}
@@ -100,17 +101,17 @@ def cut_off_stop_units(lab: Lab, victim: Host) -> None:
     fenced = sorted({**quick, **slow})
     # one kind after the other, so that each machine gets its share of both
     for kind in (slow, quick, run):
-        lab.submit(kind)
-        lab.until_active(kind)
-    placed = _placed(lab, units)
+        cluster.submit(kind)
+        cluster.until_active(kind)
+    placed = _placed(cluster, units)
     moving = sorted(name for name, host in placed.items() if host is victim)
     assert set(moving) & set(quick)
     assert set(moving) & set(slow)
-    etcd_led = lab.etcd_leader() is victim
-    before = {key: value for key, value in lab.invocations().items() if not key.startswith(f"{victim}/")}
-    cut = lab.cut(victim)
+    etcd_led = cluster.etcd_leader() is victim
+    before = {key: value for key, value in cluster.invocations().items() if not key.startswith(f"{victim}/")}
+    cut = cluster.cut(victim)
     bound = MOVED + GRACE + (TTL if etcd_led else 0)
-    others = lab.others(victim)
+    others = cluster.others(victim)
     wait(
         "the units run elsewhere",
         bound + 10,
@@ -119,87 +120,87 @@ def cut_off_stop_units(lab: Lab, victim: Host) -> None:
     )
     moved = clock()
     time.sleep(max(0.0, cut + 3 * TTL - clock()))
-    healed = lab.heal()
-    converged = lab.check_converged({name: Wanted("launched") for name in units})
-    runs = lab.runs()
+    healed = cluster.heal()
+    converged = cluster.check_converged({name: Wanted("launched") for name in units})
+    runs = cluster.runs()
     for name in sorted(set(moving) & set(fenced)):
-        lab.note(f"{name} was away for {oracle.longest_gap(runs, name, cut, moved):.2f} s")
+        cluster.note(f"{name} was away for {oracle.longest_gap(runs, name, cut, moved):.2f} s")
     require(
         oracle.check_overlap(runs, fenced),
         oracle.check_overlap(runs, run, [(cut + TTL - TTL / 3 - 1, healed + HEALED)]),
         oracle.check_gap(runs, fenced, cut - 1, moved, bound + 1),
         oracle.check_lives(runs, {name: 2 if name in moving else 1 for name in units}),
-        oracle.check_same(before, lab.invocations()),
+        oracle.check_same(before, cluster.invocations()),
         converged,
-        lab.check_history(),
+        cluster.check_history(),
     )
 
 
-def test_f5_cuts_at_any_moment_of_starting_and_stopping(lab: Lab, seed: random.Random) -> None:
+def test_f5_cuts_at_any_moment_of_starting_and_stopping(cluster: FaultCluster, seed: random.Random) -> None:
     """Stop units are submitted or destroyed in the moment of the cut, each time at another host."""
     wanted: dict[str, Wanted] = {}
     for round_ in range(4):
-        victim = lab.hosts[round_ % 3]
-        through = lab.others(victim)[0]
+        victim = cluster.hosts[round_ % 3]
+        through = cluster.others(victim)[0]
         text = witness("OnPartition=stop\n", slow=seed.choice([0, 1, 4]))
         fresh = [f"t-{round_}-{number}.service" for number in range(4)]
-        lab.submit(dict.fromkeys(fresh, text), through=through)
+        cluster.submit(dict.fromkeys(fresh, text), through=through)
         wanted.update({name: Wanted("launched") for name in fresh})
         gone = sorted(wanted)[: round_ * 2]
         for name in gone:
-            lab.destroy(name, through)
+            cluster.destroy(name, through)
             del wanted[name]
         time.sleep(seed.uniform(0, 0.5))
-        cut = lab.cut(victim)
+        cut = cluster.cut(victim)
         time.sleep(seed.uniform(0.5, 2.5) * TTL)
-        lab.heal()
-        lab.note(f"round {round_}: cut {victim} for {clock() - cut:.1f} s")
-        require(lab.check_converged(wanted, 60))
-    runs = lab.runs()
-    require(oracle.check_overlap(runs, oracle.units_in(runs)), lab.check_history())
+        cluster.heal()
+        cluster.note(f"round {round_}: cut {victim} for {clock() - cut:.1f} s")
+        require(cluster.check_converged(wanted, 60))
+    runs = cluster.runs()
+    require(oracle.check_overlap(runs, oracle.units_in(runs)), cluster.check_history())
 
 
-def test_f7_without_a_majority_nothing_changes(lab: Lab) -> None:
-    no_majority(lab)
+def test_f7_without_a_majority_nothing_changes(cluster: FaultCluster) -> None:
+    no_majority(cluster)
 
 
-def no_majority(lab: Lab) -> None:
+def no_majority(cluster: FaultCluster) -> None:
     """The body of F7: all machines cut from each other, then two members of etcd stopped."""
     units = {name: witness() for name in names(6)}
-    lab.submit(units)
-    lab.until_active(units)
-    before = lab.invocations()
-    for host in lab.hosts:
-        lab.cut(host)
+    cluster.submit(units)
+    cluster.until_active(units)
+    before = cluster.invocations()
+    for host in cluster.hosts:
+        cluster.cut(host)
     time.sleep(5 * TTL)
-    refused = [violation for host in lab.hosts for violation in _check_refusal(host)]
-    kept = list(oracle.check_same(before, lab.invocations()))
-    healed = lab.heal()
-    wait("the API works", TTL + SLACK, lambda: lab[0].api("GET", "/fleet/v1/units").status == 200)
-    lab.note(f"the API worked {clock() - healed:.2f} s after healing")
-    lab.whole()
+    refused = [violation for host in cluster.hosts for violation in _check_refusal(host)]
+    kept = list(oracle.check_same(before, cluster.invocations()))
+    healed = cluster.heal()
+    wait("the API works", TTL + SLACK, lambda: cluster[0].api("GET", "/fleet/v1/units").status == 200)
+    cluster.note(f"the API worked {clock() - healed:.2f} s after healing")
+    cluster.whole()
     time.sleep(TTL)
-    require(kept, refused, lab.check_converged({name: Wanted("launched") for name in units}))
+    require(kept, refused, cluster.check_converged({name: Wanted("launched") for name in units}))
 
-    two = lab.others(lab.etcd_leader())
-    lab.each(lambda host: host.run("systemctl stop etcd"), two)
-    lab.note(f"stopped etcd on {two}")
+    two = cluster.others(cluster.etcd_leader())
+    cluster.each(lambda host: host.run("systemctl stop etcd"), two)
+    cluster.note(f"stopped etcd on {two}")
     time.sleep(3 * TTL)
-    refused = [violation for host in lab.hosts for violation in _check_refusal(host)]
-    lab.each(lambda host: host.run("systemctl start etcd"), two)
-    lab.whole()
+    refused = [violation for host in cluster.hosts for violation in _check_refusal(host)]
+    cluster.each(lambda host: host.run("systemctl start etcd"), two)
+    cluster.whole()
     submitted = clock()
-    lab.submit({"t-new.service": witness()})
-    lab.until_active(["t-new.service"], TTL + SLACK)
-    lab.note(f"a new unit ran {clock() - submitted:.2f} s after etcd was whole")
+    cluster.submit({"t-new.service": witness()})
+    cluster.until_active(["t-new.service"], TTL + SLACK)
+    cluster.note(f"a new unit ran {clock() - submitted:.2f} s after etcd was whole")
     time.sleep(TTL)
-    runs = lab.runs()
+    runs = cluster.runs()
     wanted = {name: Wanted("launched") for name in [*units, "t-new.service"]}
     require(
-        oracle.check_same(before, lab.invocations()),
+        oracle.check_same(before, cluster.invocations()),
         oracle.check_lives(runs, dict.fromkeys(units, 1)),
-        oracle.check_gap(runs, units, lab.begun + 15, clock() - 1, 1.5, "S3"),
+        oracle.check_gap(runs, units, cluster.begun + 15, clock() - 1, 1.5, "S3"),
         refused,
-        lab.check_converged(wanted),
-        lab.check_history(),
+        cluster.check_converged(wanted),
+        cluster.check_history(),
     )

@@ -8,9 +8,10 @@ from __future__ import annotations
 import time
 
 from faults import oracle
-from faults.lab import SLACK, Host, Lab, clock, names, on, wait, witness
+from faults.cluster import SLACK, FaultCluster, Host, clock, names, on, witness
 from faults.oracle import Wanted, require
 from localhosts.system import write_file
+from support.wait import wait
 
 from flotilla_fleet.engine.engine import BOOT_SECONDS
 from flotilla_fleet.engine.notices import SOON
@@ -47,69 +48,69 @@ def _late(host: Host, script: str) -> None:
     write_file(host.disk / "etc/systemd/system/late.service", f"{late}ExecStart=/usr/local/bin/late\n")
 
 
-def _ran(lab: Lab) -> dict[str, int]:
+def _ran(cluster: FaultCluster) -> dict[str, int]:
     """How often each job ran since the hosts were made, on all together."""
-    lines = [path.read_text() for host in lab.hosts if (path := host.disk / "var/lib/witness/jobs").exists()]
+    lines = [path.read_text() for host in cluster.hosts if (path := host.disk / "var/lib/witness/jobs").exists()]
     return {name: "".join(lines).count(name) for name in JOBS}
 
 
-def test_power_comes_back_late_and_to_two_of_three(lab: Lab) -> None:
+def test_power_comes_back_late_and_to_two_of_three(cluster: FaultCluster) -> None:
     """Units return to their machines, those of the one that stays away move, and nothing is started twice."""
     units = {name: witness() for name in names(9)}
-    before = _ran(lab)
-    lab.submit({**units, **JOBS})
-    placed = {name: hosts[0] for name, hosts in lab.until_active(units).items()}
-    wait("the jobs are done", 30, lambda: sum(_ran(lab).values()) == sum(before.values()) + len(lab.hosts) + 2)
-    wait("that is known", 30, lambda: lab.keys("target")["target/t-job.service"].count(b'"done":0') == 0)
-    assigned = f"assign/{lab[0].machine}/t-everywhere.service"
-    wait("that is known of each machine", 30, lambda: b'"done":true' in lab.keys("assign")[assigned])
-    done = _ran(lab)
+    before = _ran(cluster)
+    cluster.submit({**units, **JOBS})
+    placed = {name: hosts[0] for name, hosts in cluster.until_active(units).items()}
+    wait("the jobs are done", 30, lambda: sum(_ran(cluster).values()) == sum(before.values()) + len(cluster.hosts) + 2)
+    wait("that is known", 30, lambda: cluster.keys("target")["target/t-job.service"].count(b'"done":0') == 0)
+    assigned = f"assign/{cluster[0].machine}/t-everywhere.service"
+    wait("that is known of each machine", 30, lambda: b'"done":true' in cluster.keys("assign")[assigned])
+    done = _ran(cluster)
     killed = clock()
-    lab.each(lab.kill)
-    first, second, absent = lab.hosts
+    cluster.each(cluster.kill)
+    first, second, absent = cluster.hosts
     _late(first, ADDRESS)
     _late(second, DISK)
-    lab.start(first, second)
+    cluster.start(first, second)
     mine = [name for name, host in placed.items() if host is not absent]
-    lab.until_active(mine, LATE + 60)
+    cluster.until_active(mine, LATE + 60)
     back = clock()
-    lab.note(f"units are back {back - killed:.1f} s after the power cut")
-    assert {name: lab.where(name) for name in mine} == {name: [placed[name]] for name in mine}, "they moved"
-    lab.until_active(units, BOOT_SECONDS + 30)
-    lab.note(f"those of {absent} run elsewhere {clock() - killed:.1f} s after the power cut")
+    cluster.note(f"units are back {back - killed:.1f} s after the power cut")
+    assert {name: cluster.where(name) for name in mine} == {name: [placed[name]] for name in mine}, "they moved"
+    cluster.until_active(units, BOOT_SECONDS + 30)
+    cluster.note(f"those of {absent} run elsewhere {clock() - killed:.1f} s after the power cut")
     time.sleep(2)
     require(
-        oracle.check_lives(lab.runs(), dict.fromkeys(units, 1), since=killed),
-        oracle.check_overlap(lab.runs(), units),
-        lab.check_history(),
+        oracle.check_lives(cluster.runs(), dict.fromkeys(units, 1), since=killed),
+        oracle.check_overlap(cluster.runs(), units),
+        cluster.check_history(),
     )
-    lab.start(absent)
-    lab.whole()
-    again = {name: count - done[name] for name, count in _ran(lab).items()}
+    cluster.start(absent)
+    cluster.whole()
+    again = {name: count - done[name] for name, count in _ran(cluster).items()}
     assert again == {"t-job.service": 0, "t-everywhere.service": 0, "t-stays.service": 1}
     for name in JOBS:
-        lab.destroy(name)
-    require(lab.check_converged({name: Wanted("launched") for name in units}))
+        cluster.destroy(name)
+    require(cluster.check_converged({name: Wanted("launched") for name in units}))
 
 
-def test_a_machine_that_boots_without_a_quorum_says_so(lab: Lab) -> None:
+def test_a_machine_that_boots_without_a_quorum_says_so(cluster: FaultCluster) -> None:
     """Its etcd never gets through its start, and whoever logs in needs fleetd most."""
-    lab.each(lab.kill)
-    lab.start(lab[0])
-    answer = lab[0].api("GET", "/fleet/v1/machines", timeout=30 + SLACK)
+    cluster.each(cluster.kill)
+    cluster.start(cluster[0])
+    answer = cluster[0].api("GET", "/fleet/v1/machines", timeout=30 + SLACK)
     assert (answer.status, "etcd" in answer.message) == (503, True)
-    login = lab[0].root / "run/fleet/motd"
+    login = cluster[0].root / "run/fleet/motd"
     wait("the login message", SOON + 30 + SLACK, lambda: "is cut off from the cluster" in login.read_text())
-    lab.start(*lab.others(lab[0]))
+    cluster.start(*cluster.others(cluster[0]))
     wait("it is gone", 30 + SLACK, lambda: not login.exists() or "cut off" not in login.read_text())
 
 
-def test_at_a_shutdown_etcd_and_docker_stop_after_the_units(lab: Lab) -> None:
+def test_at_a_shutdown_etcd_and_docker_stop_after_the_units(cluster: FaultCluster) -> None:
     """Also for a unit that is ordered after neither of them."""
-    host = lab[1]
+    host = cluster[1]
     last = "ExecStop=/bin/sh -c 'sleep 3; systemctl is-active etcd docker >/var/lib/witness/at-stop'\n"
-    lab.submit({"t-last.service": witness(on(host), last)})
-    lab.until_active(["t-last.service"])
+    cluster.submit({"t-last.service": witness(on(host), last)})
+    cluster.until_active(["t-last.service"])
     host.run("rm -f /var/lib/witness/at-stop; systemctl poweroff", check=False)
     wait("it is off", 30 + SLACK, lambda: not host.is_on)
     assert (host.disk / "var/lib/witness/at-stop").read_text().split() == ["active", "active"]

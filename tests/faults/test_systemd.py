@@ -11,7 +11,8 @@ import platform
 import time
 
 import pytest
-from faults.lab import LIGHT, SLACK, Host, Lab, on, wait
+from faults.cluster import LIGHT, SLACK, FaultCluster, Host, on
+from support.wait import wait
 
 from flotilla_fleet.agent.agent import HALT_FIRST
 from flotilla_fleet.unit.records import FILES
@@ -20,30 +21,30 @@ from flotilla_fleet.unit.records import FILES
 SINCE_254 = (os.environ.get("HOSTS_SUITE") or platform.freedesktop_os_release()["VERSION_CODENAME"]) != "bookworm"
 
 
-def _submit(lab: Lab, units: dict[str, str], desired: str = "launched") -> Host:
-    lab.submit({name: f"{text}[X-Fleet]\n{on(lab[0])}" for name, text in units.items()}, desired)
-    wait("their files", 30, lambda: set(units) <= set(lab[0].files()))
-    return lab[0]
+def _submit(cluster: FaultCluster, units: dict[str, str], desired: str = "launched") -> Host:
+    cluster.submit({name: f"{text}[X-Fleet]\n{on(cluster[0])}" for name, text in units.items()}, desired)
+    wait("their files", 30, lambda: set(units) <= set(cluster[0].files()))
+    return cluster[0]
 
 
-def test_what_is_bound_to_a_unit_that_crashes_comes_back(lab: Lab) -> None:
+def test_what_is_bound_to_a_unit_that_crashes_comes_back(cluster: FaultCluster) -> None:
     again = f"{LIGHT}Restart=always\nRestartSec=1\n"
     units = {"t-db.service": again, "t-bound.service": f"[Unit]\nBindsTo=t-db.service\nAfter=t-db.service\n{again}"}
-    host = _submit(lab, units)
-    lab.until_active(units)
-    before = set(lab.invocations().values())
+    host = _submit(cluster, units)
+    cluster.until_active(units)
+    before = set(cluster.invocations().values())
     host.run("systemctl kill --signal=KILL t-db.service")
-    wait("both run anew", HALT_FIRST + 5 + SLACK, lambda: len(set(lab.invocations().values()) - before) == 2)
+    wait("both run anew", HALT_FIRST + 5 + SLACK, lambda: len(set(cluster.invocations().values()) - before) == 2)
 
 
 @pytest.mark.parametrize("mode", ["normal", "direct"] if SINCE_254 else ["normal"])
-def test_on_failure_fires_at_each_try_and_fleet_adds_none(lab: Lab, mode: str) -> None:
-    host = _submit(lab, {"t-tell.service": "[Service]\nExecStart=/bin/sh -c 'echo told >>/run/t-log'\n"}, "loaded")
+def test_on_failure_fires_at_each_try_and_fleet_adds_none(cluster: FaultCluster, mode: str) -> None:
+    host = _submit(cluster, {"t-tell.service": "[Service]\nExecStart=/bin/sh -c 'echo told >>/run/t-log'\n"}, "loaded")
     host.run("rm -f /run/t-log")
     limits = "[Unit]\nOnFailure=t-tell.service\nStartLimitBurst=3\nStartLimitIntervalSec=60\n"
     fails = "[Service]\nExecStart=/bin/sh -c 'echo try >>/run/t-log; exit 1'\nRestart=always\nRestartSec=1\n"
-    _submit(lab, {"t-fails.service": f"{limits}{fails}RestartMode={mode}\n"})
-    wait("systemd gives up", 30, lambda: lab.shown()[host.name].get("t-fails.service") == "failed")
+    _submit(cluster, {"t-fails.service": f"{limits}{fails}RestartMode={mode}\n"})
+    wait("systemd gives up", 30, lambda: cluster.shown()[host.name].get("t-fails.service") == "failed")
     time.sleep(HALT_FIRST + 2)
     log = host.run("cat /run/t-log").split()
     assert (log.count("try"), log.count("told")) == (3, 4 if _version(host) >= 254 and mode == "normal" else 1)
@@ -51,44 +52,44 @@ def test_on_failure_fires_at_each_try_and_fleet_adds_none(lab: Lab, mode: str) -
 
 if SINCE_254:
 
-    def test_fleetctl_restart_ends_a_delay_that_has_grown(lab: Lab) -> None:
-        host = _submit(lab, {"t-slow.service": f"{LIGHT}Restart=always\nRestartSteps=1\nRestartMaxDelaySec=1h\n"})
+    def test_fleetctl_restart_ends_a_delay_that_has_grown(cluster: FaultCluster) -> None:
+        host = _submit(cluster, {"t-slow.service": f"{LIGHT}Restart=always\nRestartSteps=1\nRestartMaxDelaySec=1h\n"})
         delay = "systemctl show -P RestartUSecNext t-slow.service"
-        lab.until_active(["t-slow.service"])
+        cluster.until_active(["t-slow.service"])
         host.run("systemctl kill --signal=KILL t-slow.service")
         wait("a long delay", 10, lambda: host.run(delay).strip() == "1h")
         host.run("fleetctl restart t-slow.service")
         assert host.run(delay).strip() == "100ms"
 
 
-def test_a_pattern_is_no_name_of_a_unit(lab: Lab) -> None:
-    lab.submit({"t-web@.service": LIGHT}, "inactive")
-    assert lab[0].run("fleetctl start 't-web@*.service' >&2; echo $?").strip() == "1"
-    assert list(lab.keys("unit")) == ["unit/t-web@.service"]
+def test_a_pattern_is_no_name_of_a_unit(cluster: FaultCluster) -> None:
+    cluster.submit({"t-web@.service": LIGHT}, "inactive")
+    assert cluster[0].run("fleetctl start 't-web@*.service' >&2; echo $?").strip() == "1"
+    assert list(cluster.keys("unit")) == ["unit/t-web@.service"]
 
 
-def test_an_unknown_key_is_told_in_the_journal_alone(lab: Lab) -> None:
-    host = _submit(lab, {"t-typo.service": f"{LIGHT}Restrat=always\n"})
-    lab.until_active(["t-typo.service"])
+def test_an_unknown_key_is_told_in_the_journal_alone(cluster: FaultCluster) -> None:
+    host = _submit(cluster, {"t-typo.service": f"{LIGHT}Restrat=always\n"})
+    cluster.until_active(["t-typo.service"])
     assert "Restrat" in host.run("fleetctl journal t-typo.service")
     said = host.run("systemd-analyze verify t-typo.service 2>&1; echo $?")
     assert ("Restrat" in said, said.split()[-1]) == (True, "0")
 
 
-def test_a_file_of_the_cluster_is_a_credential(lab: Lab) -> None:
+def test_a_file_of_the_cluster_is_a_credential(cluster: FaultCluster) -> None:
     file = {"name": "t/word", "content": base64.b64encode(b"open sesame").decode(), "mode": "0400", "versioned": True}
-    path = f"{FILES}/{lab[1].api('PUT', '/fleet/v1/files', file).body['name']}"
+    path = f"{FILES}/{cluster[1].api('PUT', '/fleet/v1/files', file).body['name']}"
     reads = f"LoadCredential=word:{path}\nExecStartPre=/bin/cp %d/word /run/t-word\n"
-    host = _submit(lab, {"t-reads.service": LIGHT + reads})
-    lab.until_active(["t-reads.service"])
+    host = _submit(cluster, {"t-reads.service": LIGHT + reads})
+    cluster.until_active(["t-reads.service"])
     assert host.run("cat /run/t-word") == "open sesame"
 
 
-def test_credentials_of_a_folder_have_its_name_before_theirs(lab: Lab) -> None:
-    lab[0].run("mkdir -p /run/t-keys; echo word >/run/t-keys/a")
+def test_credentials_of_a_folder_have_its_name_before_theirs(cluster: FaultCluster) -> None:
+    cluster[0].run("mkdir -p /run/t-keys; echo word >/run/t-keys/a")
     reads = "LoadCredential=keys:/run/t-keys\nExecStartPre=/bin/sh -c 'ls %d >/run/t-names'\n"
-    host = _submit(lab, {"t-folder.service": LIGHT + reads})
-    lab.until_active(["t-folder.service"])
+    host = _submit(cluster, {"t-folder.service": LIGHT + reads})
+    cluster.until_active(["t-folder.service"])
     assert host.run("cat /run/t-names").split() == ["keys_a"]
 
 

@@ -11,21 +11,22 @@ from collections.abc import Iterable
 from cryptography.x509 import load_pem_x509_certificate
 from faults import oracle
 from faults.breaks import frozen, own_clocks, set_clock
-from faults.lab import GRACE, INTERVAL, MOVED, SLACK, TTL, Host, Lab, clock, names, wait, witness
+from faults.cluster import GRACE, INTERVAL, MOVED, SLACK, TTL, FaultCluster, Host, clock, names, witness
 from faults.oracle import Violation, Wanted, require
+from support.wait import wait
 
 HOUR, DAY = 3600, 86400
 WOKEN = 2 * INTERVAL + SLACK
 """Seconds after which a machine that woke up has stopped what runs elsewhere by then."""
 
 
-def _units(lab: Lab) -> dict[str, str]:
+def _units(cluster: FaultCluster) -> dict[str, str]:
     """Units of both kinds on every machine."""
     stop = {name: witness("OnPartition=stop\n") for name in names(6, "t-stop-")}
     run = {name: witness() for name in names(6)}
     for kind in (stop, run):
-        lab.submit(kind)
-        lab.until_active(kind)
+        cluster.submit(kind)
+        cluster.until_active(kind)
     return {**stop, **run}
 
 
@@ -43,125 +44,125 @@ def _months(host: Host) -> float:
     return 0.9 * (certificate.not_valid_after_utc.timestamp() - time.time())
 
 
-def test_f23_clocks_that_jump_change_nothing(lab: Lab) -> None:
+def test_f23_clocks_that_jump_change_nothing(cluster: FaultCluster) -> None:
     """On one machine or on all, by months and back: leases, leadership and tokens live on, and units start."""
-    leader, months = lab.engine_leader(), _months(lab[0])
+    leader, months = cluster.engine_leader(), _months(cluster[0])
     jumps: list[tuple[str, list[Host], float]] = [
         ("the leader is an hour ahead", [leader], HOUR),
         ("the leader is six hours back", [leader], -6 * HOUR),
-        ("all are months ahead", lab.hosts, months),
-        ("all go back by five hours", lab.hosts, months - 5 * HOUR),
-        ("one is right, the others are months ahead", [lab[1]], 0),
+        ("all are months ahead", cluster.hosts, months),
+        ("all go back by five hours", cluster.hosts, months - 5 * HOUR),
+        ("one is right, the others are months ahead", [cluster[1]], 0),
     ]
-    with own_clocks(lab.hosts):
-        units = _units(lab)
-        before, epoch = lab.invocations(), lab.keys()["leader"]
+    with own_clocks(cluster.hosts):
+        units = _units(cluster)
+        before, epoch = cluster.invocations(), cluster.keys()["leader"]
         for number, (what, hosts, seconds) in enumerate(jumps):
             for host in hosts:
                 set_clock(host, seconds)
-            lab.note(what)
+            cluster.note(what)
             time.sleep(TTL + 1)
             assert abs(_clock_of(hosts[0]) - seconds) < 60, "the clock has not jumped"
             fresh = f"t-new-{number}.service"
             units[fresh] = witness()
-            lab.submit({fresh: units[fresh]}, through=lab.hosts[number % 3])
-            lab.until_active([fresh], 5 + SLACK)
-        gone = [c for c in lab.history() if "/presence/" in c.key and c.value is None]
+            cluster.submit({fresh: units[fresh]}, through=cluster.hosts[number % 3])
+            cluster.until_active([fresh], 5 + SLACK)
+        gone = [c for c in cluster.history() if "/presence/" in c.key and c.value is None]
         require(
-            oracle.check_same(before, {key: value for key, value in lab.invocations().items() if key in before}),
+            oracle.check_same(before, {key: value for key, value in cluster.invocations().items() if key in before}),
             [Violation("S3", f"revision {change.revision}: {change.key} left etcd") for change in gone],
-            [] if lab.keys()["leader"] == epoch else [Violation("S3", "another engine leads")],
-            oracle.check_lives(lab.runs(), dict.fromkeys(units, 1)),
-            lab.check_converged({name: Wanted("launched") for name in units}),
-            lab.check_history(),
+            [] if cluster.keys()["leader"] == epoch else [Violation("S3", "another engine leads")],
+            oracle.check_lives(cluster.runs(), dict.fromkeys(units, 1)),
+            cluster.check_converged({name: Wanted("launched") for name in units}),
+            cluster.check_history(),
         )
 
 
-def _sleep(lab: Lab, host: Host, seconds: float) -> float:
+def _sleep(cluster: FaultCluster, host: Host, seconds: float) -> float:
     """Suspend a machine, which then does not answer either; returns when it woke up."""
     with frozen(host):
-        lab.cut(host)
+        cluster.cut(host)
         time.sleep(seconds)
-        lab.heal()
+        cluster.heal()
     return clock()
 
 
-def _elsewhere(lab: Lab, host: Host, units: Iterable[str]) -> None:
-    others = lab.others(host)
+def _elsewhere(cluster: FaultCluster, host: Host, units: Iterable[str]) -> None:
+    others = cluster.others(host)
     for name in units:
         assert any(other.active().get(name) == "active" for other in others), f"{name} does not run elsewhere"
 
 
-def test_f29_a_machine_that_wakes_up_stops_what_runs_elsewhere(lab: Lab) -> None:
+def test_f29_a_machine_that_wakes_up_stops_what_runs_elsewhere(cluster: FaultCluster) -> None:
     """Its lease ended while it slept: it stops its stop units at once, and the others when it hears that they moved."""
-    units = _units(lab)
-    victim = lab.others(lab.engine_leader())[-1]
-    mine = sorted(lab.active()[victim.name])
+    units = _units(cluster)
+    victim = cluster.others(cluster.engine_leader())[-1]
+    mine = sorted(cluster.active()[victim.name])
     assert any("stop" in name for name in mine)
-    before = {key: value for key, value in lab.invocations().items() if not key.startswith(f"{victim}/")}
+    before = {key: value for key, value in cluster.invocations().items() if not key.startswith(f"{victim}/")}
     slept = clock()
-    woke = _sleep(lab, victim, 2 * MOVED + GRACE)
-    lab.note(f"{victim} slept for {woke - slept:.1f} s")
-    _elsewhere(lab, victim, mine)
-    converged = lab.check_converged({name: Wanted("launched") for name in units}, 60)
-    runs = lab.runs()
+    woke = _sleep(cluster, victim, 2 * MOVED + GRACE)
+    cluster.note(f"{victim} slept for {woke - slept:.1f} s")
+    _elsewhere(cluster, victim, mine)
+    converged = cluster.check_converged({name: Wanted("launched") for name in units}, 60)
+    runs = cluster.runs()
     for name in mine:
         late = max(run.last for run in runs if run.unit == name and run.host == victim.name) - woke
-        lab.note(f"{name} ran for {max(0.0, late):.2f} s after {victim} woke up")
+        cluster.note(f"{name} ran for {max(0.0, late):.2f} s after {victim} woke up")
     require(
         # What sleeps does not run, although its life goes on.
         oracle.check_overlap(runs, units, [(slept + TTL / 2, woke + WOKEN)]),
         oracle.check_lives(runs, {name: 2 if name in mine else 1 for name in units}),
-        oracle.check_same(before, lab.invocations()),
+        oracle.check_same(before, cluster.invocations()),
         converged,
-        lab.check_history(),
+        cluster.check_history(),
     )
 
 
-def test_f23_a_machine_comes_back_whose_lease_etcd_forgot_to_end(lab: Lab) -> None:
+def test_f23_a_machine_comes_back_whose_lease_etcd_forgot_to_end(cluster: FaultCluster) -> None:
     """The clock of etcd's leader is set back just when the machine falls silent. etcd 3.4 then keeps its lease."""
-    leader = lab.etcd_leader()
-    victim = lab.others(leader)[-1]
+    leader = cluster.etcd_leader()
+    victim = cluster.others(leader)[-1]
     with own_clocks([leader]):
-        units = _units(lab)
-        assert any("stop" in name for name in lab.active()[victim.name])
+        units = _units(cluster)
+        assert any("stop" in name for name in cluster.active()[victim.name])
         with frozen(victim):
-            lab.cut(victim)
+            cluster.cut(victim)
             set_clock(leader, -6 * HOUR)
             time.sleep(2 * TTL)
-            lab.heal()
+            cluster.heal()
         woke = clock()
-        converged = lab.check_converged({name: Wanted("launched") for name in units}, 40 + SLACK)
-        lab.note(f"all was well {clock() - woke:.1f} s after it woke up")
-        require(converged, lab.check_history())
+        converged = cluster.check_converged({name: Wanted("launched") for name in units}, 40 + SLACK)
+        cluster.note(f"all was well {clock() - woke:.1f} s after it woke up")
+        require(converged, cluster.check_history())
 
 
-def test_f23_a_machine_that_wakes_in_another_year_comes_back_when_its_clock_is_right(lab: Lab) -> None:
+def test_f23_a_machine_that_wakes_in_another_year_comes_back_when_its_clock_is_right(cluster: FaultCluster) -> None:
     """Until then no certificate is good there: it says so, starts nothing, and the others go on."""
-    victim = lab.others(lab.engine_leader())[-1]
+    victim = cluster.others(cluster.engine_leader())[-1]
     with own_clocks([victim]):
-        units = _units(lab)
-        mine = sorted(lab.active()[victim.name])
-        before = {key: value for key, value in lab.invocations().items() if not key.startswith(f"{victim}/")}
+        units = _units(cluster)
+        mine = sorted(cluster.active()[victim.name])
+        before = {key: value for key, value in cluster.invocations().items() if not key.startswith(f"{victim}/")}
         slept = clock()
         set_clock(victim, 40 * 365 * DAY)
-        _sleep(lab, victim, 2 * MOVED + GRACE)
+        _sleep(cluster, victim, 2 * MOVED + GRACE)
         # A machine that slept for long has no connection any more.
         victim.run("ss --kill --no-header state established '( dport = :2379 )'")
         told = wait("it says why", 20 + SLACK, lambda: _refusal(victim))
-        lab.note(f"{victim} says: {told}")
-        _elsewhere(lab, victim, mine)
+        cluster.note(f"{victim} says: {told}")
+        _elsewhere(cluster, victim, mine)
         set_clock(victim, 0)
         right = clock()
-        converged = lab.check_converged({name: Wanted("launched") for name in units}, 60)
-        lab.note(f"all was well {clock() - right:.1f} s after the clock was right")
-        runs = lab.runs()
+        converged = cluster.check_converged({name: Wanted("launched") for name in units}, 60)
+        cluster.note(f"all was well {clock() - right:.1f} s after the clock was right")
+        runs = cluster.runs()
         require(
             oracle.check_overlap(runs, units, [(slept + TTL / 2, right + TTL + WOKEN)]),
             oracle.check_lives(runs, {name: 2 if name in mine else 1 for name in units}),
-            oracle.check_same(before, lab.invocations()),
+            oracle.check_same(before, cluster.invocations()),
             converged,
-            lab.check_history(),
+            cluster.check_history(),
         )
 
 

@@ -1,10 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Three machines deploy a repository by themselves: what works, what is broken, and while the one that does is lost.
-
-A test goes on with what the one before has left.
-"""
+"""Three machines deploy a repository by themselves: what works, what is broken, and while the one that does is lost."""
 
 from __future__ import annotations
 
@@ -16,9 +13,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from daytwo.lab import Lab, unchanged, words
 from support import docker_compose
-from support.deployed import wait
+from support.lab import Lab, unchanged, words
+from support.shared import shared
+from support.wait import wait
 
 HERE = Path(__file__).resolve().parent
 CLUSTER = os.environ.get("GIT_CLUSTER", "git")
@@ -43,155 +41,142 @@ volumes: {notes: }
 """
 
 
-class Machines(Lab):
-    """Three machines, and a server of repositories on this one."""
-
-    packages = "installed"
-
-    def __init__(self, folder: Path) -> None:
-        super().__init__(folder, CLUSTER, "g-")
-        self.clone = folder / "clone"
-
-    @property
-    def gateway(self) -> str:
-        return self.addresses[0].rpartition(".")[0] + ".1"
-
-    def git(self, *more: str) -> str:
-        who = ("-c", "user.name=a", "-c", "user.email=a@example.org")
-        done = subprocess.run(["git", *who, *more], cwd=self.clone, check=True, capture_output=True, text=True)
-        return done.stdout.strip()
-
-    def push(self, text: str, checked: int = 8080, more: str = "") -> str:
-        """A new version of the shop; the beginning of its commit."""
-        (self.clone / "compose.yaml").write_text(COMPOSE.format(text=text, port=PORT, checked=checked) + more)
-        self.git("add", ".")
-        self.git("commit", "--quiet", f"--message=Say {text}")
-        self.git("push", "--quiet", "origin", "main")
-        return self.git("rev-parse", "HEAD")[:8]
-
-    def set_up(self, **variables: object) -> str:
-        url = f"git://{self.gateway}/shop.git"
-        given = {"service_compose_variables": {"WORD": "s3cret"}}
-        return self.play(
-            "from_git.yml", repository=url, compose="compose.yaml", git_interval=2, git_variables=given, **variables
-        )
-
-    def job(self) -> dict[str, str]:
-        """What the cluster says of the job, {} while it says nothing."""
-        for host in self.hosts:
-            try:
-                rows = json.loads(self.on(host, "fleetctl list-units --format=json"))
-            except subprocess.CalledProcessError:  # it was killed
-                continue
-            return next((row for row in rows if row["unit"] == "deploy-shop.service"), {})
-        return {}
-
-    def says(self, text: str) -> bool:
-        try:
-            return self.get(PORT, "/").strip() == f"{text} s3cret"
-        except OSError:
-            return False
+def git(lab: Lab, *more: str) -> str:
+    who = ("-c", "user.name=a", "-c", "user.email=a@example.org")
+    done = subprocess.run(["git", *who, *more], cwd=lab.folder / "clone", check=True, capture_output=True, text=True)
+    return done.stdout.strip()
 
 
-@pytest.fixture(scope="module")
-def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
-    folder = tmp_path_factory.mktemp("git")
-    subprocess.run(
-        ["git", "init", "--quiet", "--bare", "--initial-branch=main", folder / "served/shop.git"], check=True
+def push(lab: Lab, text: str, checked: int = 8080, more: str = "") -> str:
+    """A new version of the shop; the beginning of its commit."""
+    (lab.folder / "clone/compose.yaml").write_text(COMPOSE.format(text=text, port=PORT, checked=checked) + more)
+    git(lab, "add", ".")
+    git(lab, "commit", "--quiet", f"--message=Say {text}")
+    git(lab, "push", "--quiet", "origin", "main")
+    return git(lab, "rev-parse", "HEAD")[:8]
+
+
+def set_up(lab: Lab, **variables: object) -> str:
+    url = f"git://{lab.gateway}/shop.git"
+    given = {"service_compose_variables": {"WORD": "s3cret"}}
+    return lab.play(
+        "from_git.yml", repository=url, compose="compose.yaml", git_interval=2, git_variables=given, **variables
     )
-    subprocess.run(["git", "clone", "--quiet", folder / "served/shop.git", folder / "clone"], check=True)
-    cluster = Machines(folder)
-    cluster.up()
-    serve = [
-        "git",
-        "daemon",
-        "--export-all",
-        "--reuseaddr",
-        f"--listen={cluster.gateway}",
-        f"--base-path={folder}/served",
-    ]
-    with subprocess.Popen(serve, stderr=subprocess.DEVNULL) as server:
-        cluster.play("site.yml")
-        cluster.play(str(HERE / "docker_compose.yml"), program=str(docker_compose.folder() / "docker-compose"))
-        yield cluster
-        server.terminate()
-    cluster.down()
 
 
-def test_what_is_pushed_is_deployed(machines: Machines) -> None:
-    commit = machines.push("one")
-    machines.set_up()
-    assert machines.says("one")
-    assert f"main runs commit {commit}" in machines.on(machines.hosts[0], "fleetctl status deploy-shop")
-    assert unchanged(machines.set_up())
+def job_of(lab: Lab) -> dict[str, str]:
+    """What the cluster says of the job, {} while it says nothing."""
+    rows = json.loads(lab.fleetctl("list-units --format=json"))
+    return next((row for row in rows if row["unit"] == "deploy-shop.service"), {})
+
+
+def says(lab: Lab, text: str) -> bool:
+    return lab.get(PORT).strip() == f"{text} s3cret"
+
+
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    """Three machines that have deployed the first commit of a repository, which this machine serves."""
+    served = folder / "served/shop.git"
+    subprocess.run(["git", "init", "--quiet", "--bare", "--initial-branch=main", served], check=True)
+    subprocess.run(["git", "clone", "--quiet", served, folder / "clone"], check=True)
+    with Lab(folder, CLUSTER, "g-", packages="installed") as made:
+        options = ["--export-all", "--reuseaddr", f"--listen={made.gateway}", f"--base-path={served.parent}"]
+        with subprocess.Popen(["git", "daemon", *options], stderr=subprocess.DEVNULL) as server:
+            try:
+                made.play("site.yml")
+                made.play(HERE / "docker_compose.yml", program=str(docker_compose.folder() / "docker-compose"))
+                push(made, "one")
+                set_up(made)
+                yield made
+            finally:
+                server.terminate()
+
+
+@pytest.fixture
+def page(lab: Lab) -> str:
+    """What the shop shows before the test, once no deployment is under way."""
+    wait("the end of the last deployment", 300, lambda: job_of(lab)["active"] != "reloading")
+    return wait("the page", 60, lambda: lab.get(PORT))
+
+
+@pytest.mark.fresh
+def test_what_is_pushed_is_deployed(lab: Lab) -> None:
+    commit = git(lab, "rev-parse", "HEAD")[:8]
+    assert says(lab, "one")
+    assert f"main runs commit {commit}" in lab.on(lab.hosts[0], "fleetctl status deploy-shop")
+    assert unchanged(set_up(lab))
     begun = time.monotonic()
-    machines.push("two")
-    wait("the second version", 300, lambda: machines.says("two"))
+    push(lab, "two")
+    wait("the second version", 300, lambda: says(lab, "two"))
     print(f"{time.monotonic() - begun:.1f} s from the push to its page")
 
 
-def test_a_version_that_fails_is_taken_back_and_the_reason_is_told(machines: Machines) -> None:
-    commit = machines.push("three", checked=9)
+def test_a_version_that_fails_is_taken_back_and_the_reason_is_told(lab: Lab, page: str) -> None:
+    commit = push(lab, "three", checked=9)
     # the first words of it come while the version before is deployed again
-    reason = wait("why", 300, lambda: (told := machines.job().get("reason") or "").endswith("runs again") and told)
+    reason = wait("why", 300, lambda: (told := job_of(lab).get("reason") or "").endswith("runs again") and told)
     assert reason.startswith(f"commit {commit} (Say three) failed: Unit shop-web@1.service")
-    assert machines.says("two")
-    assert reason in machines.on(machines.hosts[1], "fleetctl list-units")
+    assert lab.get(PORT) == page
+    assert reason in lab.on(lab.hosts[1], "fleetctl list-units")
 
 
-def test_another_machine_goes_on_in_the_middle_of_a_deployment(machines: Machines) -> None:
-    machines.push("four")
-    wait("a deployment", 60, lambda: machines.job()["active"] == "reloading")
-    lost = machines.job()["host"]
-    machines.tool("kill", "--cluster", CLUSTER, lost)
-    wait("the version that it had begun", 400, lambda: machines.says("four"))
-    machines.push("five")
-    wait("the next version", 400, lambda: machines.says("five"))
-    job = wait("an end without a reason", 120, lambda: (job := machines.job())["active"] == "active" and job)
+@pytest.mark.usefixtures("page")
+def test_another_machine_goes_on_in_the_middle_of_a_deployment(lab: Lab) -> None:
+    push(lab, "four")
+    wait("a deployment", 60, lambda: job_of(lab)["active"] == "reloading")
+    lost = job_of(lab)["host"]
+    lab.kill(lost)
+    wait("the version that it had begun", 400, lambda: says(lab, "four"))
+    push(lab, "five")
+    wait("the next version", 400, lambda: says(lab, "five"))
+    job = wait("an end without a reason", 120, lambda: (job := job_of(lab))["active"] == "active" and job)
     assert job["host"] != lost
     assert not job["reason"]
-    machines.tool("start", "--cluster", CLUSTER, lost)
+    lab.revive()
 
 
-def test_what_machines_cannot_do_alone_is_refused(machines: Machines) -> None:
-    file = machines.clone / "compose.yaml"
+def test_what_machines_cannot_do_alone_is_refused(lab: Lab, page: str) -> None:
+    file = lab.folder / "clone/compose.yaml"
     file.write_text("services: {web: {build: .}}")
-    (machines.clone / "Dockerfile").write_text("FROM flotilla/busybox:1")
-    machines.git("add", ".")
-    machines.git("commit", "--quiet", "--message=Build")
-    machines.git("push", "--quiet")
-    reason = wait("the reason", 300, lambda: machines.job().get("reason"))
-    assert "shop-web would be built, and reach one machine only" in reason
-    assert machines.says("five")
+    (lab.folder / "clone/Dockerfile").write_text("FROM flotilla/busybox:1")
+    git(lab, "add", ".")
+    git(lab, "commit", "--quiet", "--message=Build")
+    git(lab, "push", "--quiet")
+    refusal = "shop-web would be built, and reach one machine only"
+    wait("the reason", 300, lambda: refusal in job_of(lab)["reason"])
+    assert lab.get(PORT) == page
 
 
-def test_a_service_that_comes_back_has_its_data(machines: Machines) -> None:
+def test_a_service_that_comes_back_has_its_data(lab: Lab) -> None:
     """Though another machine has less to do by then, and the deployment asks none for volumes."""
     data = "/var/lib/docker/volumes/shop_notes/_data/notes"
 
     def begun() -> dict[str, int]:
-        counts = {host: int(machines.on(host, f"cat {data} 2>/dev/null | wc -l")) for host in machines.hosts}
+        counts = {host: int(lab.on(host, f"cat {data} 2>/dev/null | wc -l")) for host in lab.hosts}
         return {host: count for host, count in counts.items() if count}
 
-    machines.push("five", more=NOTES)
+    push(lab, "five", more=NOTES)
     (home,) = wait("its first start", 300, begun)
-    machines.push("five")
-    wait("its end", 300, lambda: "shop-notes" not in machines.on(home, "fleetctl list-unit-files"))
+    push(lab, "five")
+    wait("its end", 300, lambda: "shop-notes" not in lab.on(home, "fleetctl list-unit-files"))
     unit = "[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nMachineID=$(cat /etc/machine-id)"
-    machines.on(
+    lab.on(
         home, f'for i in 1 2 3 4 5 6; do echo "{unit}" >/tmp/busy$i.service; done; fleetctl start /tmp/busy*.service'
     )
-    machines.push("five", more=NOTES)
+    push(lab, "five", more=NOTES)
     wait("its second start", 300, lambda: begun() == {home: 2})
+    lab.on(home, "fleetctl destroy /tmp/busy*.service")
 
 
-def test_secrets_are_in_no_unit_or_log(machines: Machines) -> None:
-    for host in machines.hosts:
-        assert "s3cret" not in machines.on(host, "journalctl; fleetctl cat deploy-shop.service; ps axww")
+def test_secrets_are_in_no_unit_or_log(lab: Lab) -> None:
+    for host in lab.hosts:
+        assert "s3cret" not in lab.on(host, "journalctl; fleetctl cat deploy-shop.service; ps axww")
 
 
-def test_it_ends(machines: Machines) -> None:
-    assert "changed=0" not in words(machines.set_up(git_state="absent")).rpartition("g-01 :")[2].partition("g-02")[0]
-    assert not machines.job()
-    assert "deploy-shop" not in machines.on(machines.hosts[0], "fleetctl list-files")
-    assert machines.says("five")
+@pytest.mark.destructive
+def test_it_ends(lab: Lab, page: str) -> None:
+    assert "changed=0" not in words(set_up(lab, git_state="absent")).rpartition("g-01 :")[2].partition("g-02")[0]
+    assert not job_of(lab)
+    assert "deploy-shop" not in lab.on(lab.hosts[0], "fleetctl list-files")
+    assert lab.get(PORT) == page

@@ -14,8 +14,10 @@ from typing import Any
 
 import pytest
 from compose import images
-from daytwo.lab import ROOT, Lab, unchanged
-from support.deployed import wait
+from support.commands import ROOT
+from support.lab import Lab, unchanged
+from support.shared import shared
+from support.wait import wait
 
 EXAMPLE = ROOT / "examples/monitoring"
 VARIABLES = {
@@ -44,66 +46,58 @@ print(made.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).d
 EOF"""
 
 
-class Machines(Lab):
+def ask(lab: Lab, path: str, **arguments: str) -> Any:
+    """What Prometheus answers by any machine that is there."""
+    return json.loads(lab.get(9090, f"/api/v1/{path}?{urllib.parse.urlencode(arguments)}"))["data"]
+
+
+def alert(lab: Lab, name: str, text: str) -> bool:
+    """Whether somebody is told of this."""
+    return any(
+        one["labels"]["alertname"] == name and one["state"] == "firing" and text in one["annotations"]["summary"]
+        for one in ask(lab, "alerts")["alerts"]
+    )
+
+
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
     """Three machines with Prometheus."""
-
-    packages = "installed"
-
-    def ask(self, path: str, **arguments: str) -> Any:
-        """What Prometheus answers by any machine that is there."""
-        return json.loads(self.get(9090, f"/api/v1/{path}?{urllib.parse.urlencode(arguments)}"))["data"]
-
-    def alert(self, name: str, text: str) -> bool:
-        """Whether somebody is told of this."""
-        return any(
-            one["labels"]["alertname"] == name and one["state"] == "firing" and text in one["annotations"]["summary"]
-            for one in self.ask("alerts")["alerts"]
-        )
-
-
-@pytest.fixture(scope="module")
-def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
-    lab = Machines(tmp_path_factory.mktemp("monitoring"), "monitoring", "m-")
     archive = images.archive()
-    lab.up()
-    try:
-        lab.play("site.yml", **VARIABLES)
-        lab.play(str(Path(images.__file__).with_name("images.yml")), archive=str(archive))
-        lab.play(str(EXAMPLE / "monitoring.yml"), **VARIABLES)
-        yield lab
-    finally:
-        lab.down()
+    with Lab(folder, "monitoring", "m-", packages="installed") as made:
+        made.play("site.yml", **VARIABLES)
+        made.play(Path(images.__file__).with_name("images.yml"), archive=str(archive))
+        made.play(EXAMPLE / "monitoring.yml", **VARIABLES)
+        yield made
 
 
-def test_all_machines_are_watched_and_the_dashboard_shows_them(machines: Machines) -> None:
-    assert unchanged(machines.play(str(EXAMPLE / "monitoring.yml"), **VARIABLES))
-    wait("all machines", 60, lambda: machines.ask("query", query="sum(up)")["result"][0]["value"][1] == "3")
+def test_all_machines_are_watched_and_the_dashboard_shows_them(lab: Lab) -> None:
+    assert unchanged(lab.play(str(EXAMPLE / "monitoring.yml"), **VARIABLES))
+    wait("all machines", 60, lambda: ask(lab, "query", query="sum(up)")["result"][0]["value"][1] == "3")
     for panel in json.loads((EXAMPLE / "dashboard.json").read_text())["panels"]:
         for target in panel["targets"]:
-            result = machines.ask("query", query=target["expr"])["result"]
+            result = ask(lab, "query", query=target["expr"])["result"]
             assert result or panel["title"] == "What needs attention", panel["title"]
 
 
-def test_a_failed_unit_is_told(machines: Machines) -> None:
-    machines.on(
-        machines.hosts[0], f"cat >broken.service <<'EOF'\n{BROKEN}EOF\nfleetctl start --no-block broken.service"
-    )
-    wait("an alert", 150, lambda: machines.alert("NeedsAttention", "unit broken.service has failed on"))
-    machines.on(machines.hosts[0], "fleetctl destroy broken.service")
-    wait("its end", 180, lambda: not machines.alert("NeedsAttention", "broken.service"))
+def test_a_failed_unit_is_told(lab: Lab) -> None:
+    lab.on(lab.hosts[0], f"cat >broken.service <<'EOF'\n{BROKEN}EOF\nfleetctl start --no-block broken.service")
+    wait("an alert", 150, lambda: alert(lab, "NeedsAttention", "unit broken.service has failed on"))
+    lab.on(lab.hosts[0], "fleetctl destroy broken.service")
+    wait("its end", 180, lambda: not alert(lab, "NeedsAttention", "broken.service"))
 
 
-def test_a_certificate_near_its_end_is_told(machines: Machines) -> None:
-    machines.on(machines.hosts[1], ENDING)
+def test_a_certificate_near_its_end_is_told(lab: Lab) -> None:
+    lab.on(lab.hosts[1], ENDING)
     wait(
         "an alert",
         150,
-        lambda: machines.alert("NeedsAttention", "the certificate /etc/flotilla/pki/ending.crt expires on"),
+        lambda: alert(lab, "NeedsAttention", "the certificate /etc/flotilla/pki/ending.crt expires on"),
     )
 
 
-def test_a_lost_machine_is_told(machines: Machines) -> None:
+@pytest.mark.destructive
+def test_a_lost_machine_is_told(lab: Lab) -> None:
     """Wherever Prometheus ran."""
-    lost = machines.hosts[2]
-    machines.tool("kill", "--cluster", machines.cluster, lost)
-    wait("an alert", 300, lambda: machines.alert("MachineSilent", f"{lost} does not answer"))
+    lost = lab.hosts[2]
+    lab.kill(lost)
+    wait("an alert", 300, lambda: alert(lab, "MachineSilent", f"{lost} does not answer"))

@@ -18,7 +18,8 @@ from pathlib import Path
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.action import python_push
-from support.commands import ROOT, done
+from support.commands import done
+from support.lab import Lab, changes
 
 CLUSTER, HOST = "nbpy", "nbpy-01"
 PLAY = """
@@ -42,12 +43,7 @@ pytestmark = pytest.mark.root
 
 
 def run(*argv: str, check: bool = True, timeout: float = 300) -> str:
-    quiet = {"ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"), "ANSIBLE_NOCOLOR": "1"}
-    return "".join(done(*argv, timeout=timeout, check=check, **quiet))
-
-
-def hosts_py(*arguments: str, check: bool = True) -> str:
-    return run(sys.executable, "tools/hosts.py", *arguments, check=check)
+    return "".join(done(*argv, timeout=timeout, check=check))
 
 
 @pytest.fixture(scope="module")
@@ -57,49 +53,36 @@ def archive(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
     return made, run(sys.executable, "tools/python_archive.py", str(made)).split()[-1]
 
 
-@pytest.fixture(scope="module")
-def folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+@pytest.fixture
+def lab(tmp_path: Path) -> Iterator[Lab]:
     """A host whose Python is gone, and which reaches no network but the machine's."""
-    made = tmp_path_factory.mktemp("python")
-    try:
-        hosts_py("up", "--cluster", CLUSTER, "--prefix=nbpy-", "--hosts=1", f"--inventory={made}/hosts.yml")
-        text = (made / "hosts.yml").read_text()
-        (made / "hosts.yml").write_text(re.sub(r"(?m)^ *ansible_python_interpreter:.*\n", "", text))
-        script = "rm -f /usr/bin/python3* && ip route del default && ! command -v python3"
-        hosts_py("ssh", "--cluster", CLUSTER, HOST, script)
-        (made / "play.yml").write_text(PLAY)
+    with Lab(tmp_path, CLUSTER, "nbpy-", 1) as made:
+        made.inventory.write_text(re.sub(r"(?m)^ *ansible_python_interpreter:.*\n", "", made.inventory.read_text()))
+        made.on(HOST, "rm -f /usr/bin/python3* && ip route del default && ! command -v python3")
+        (tmp_path / "play.yml").write_text(PLAY)
         yield made
-    finally:
-        hosts_py("down", "--cluster", CLUSTER, "--all")
 
 
-def play(folder: Path, *arguments: str, check: bool = True) -> str:
-    program = str(Path(sys.executable).with_name("ansible-playbook"))
-    return run(program, "-i", str(folder / "hosts.yml"), str(folder / "play.yml"), *arguments, check=check)
+def play(lab: Lab, *arguments: str, fails: bool = False) -> str:
+    return lab.play(lab.folder / "play.yml", more=arguments, fails=fails)
 
 
-def changed(said: str) -> int:
-    found = re.search(rf"(?m)^{HOST} +: ok=\d+ +changed=(\d+)", said)
-    assert found, said
-    return int(found[1])
-
-
-def test_modules_run_where_there_was_no_python(folder: Path, archive: tuple[Path, str]) -> None:
+def test_modules_run_where_there_was_no_python(lab: Lab, archive: tuple[Path, str]) -> None:
     given = [
         *("-e", f"bootstrap_python_release_url={archive[0]}"),
         *("-e", f"bootstrap_python_release_sha256={archive[1]}"),
     ]
-    refused = play(folder, check=False)
+    refused = play(lab, fails=True)
     assert "the host has no Python 3.9 or newer (it has none): install one, or give an archive with one" in refused
-    assert changed(play(folder, "--check", *given)) == 1
-    said = play(folder, *given)
-    assert changed(said) == 1
+    assert changes(play(lab, "--check", *given)) == 1
+    said = play(lab, *given)
+    assert changes(said) == 1
     assert "ran on /opt/flotilla/python/current/bin/python3" in said
-    again = play(folder, *given)
-    assert changed(again) == 0
+    again = play(lab, *given)
+    assert changes(again) == 0
     assert "ran on /opt/flotilla/python/current/bin/python3" in again
     script = "find /usr -newer /opt/flotilla/python/current/.sha256 -type f"
-    assert hosts_py("ssh", "--cluster", CLUSTER, HOST, script) == ""
+    assert lab.on(HOST, script) == ""
 
 
 def test_it_needs_nothing_but_a_shell_and_the_kernel(tmp_path: Path, archive: tuple[Path, str]) -> None:

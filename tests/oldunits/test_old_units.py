@@ -17,8 +17,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from daytwo.lab import Lab, unchanged
 from support import debian
+from support.lab import Lab, unchanged
 
 from flotilla_fleet.ctl.check import findings
 from flotilla_fleet.unit.records import HAS_RUN
@@ -34,12 +34,8 @@ SETTLED = 240.0
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    made = Lab(tmp_path_factory.mktemp("oldunits"), "oldunits", "old-", count=2)
-    made.up()
-    try:
+    with Lab(tmp_path_factory.mktemp("oldunits"), "oldunits", "old-", count=2) as made:
         yield made
-    finally:
-        made.down()
 
 
 def name_of(path: Path) -> str:
@@ -91,8 +87,7 @@ def running(lab: Lab) -> set[str]:
 
 def test_old_units(lab: Lab) -> None:
     package = debian.unpack("busybox-static")
-    gateway = lab.addresses[0].rpartition(".")[0] + ".1"
-    with registry(gateway, next(package.glob("**/bin/busybox"))) as url:
+    with registry(lab.gateway, next(package.glob("**/bin/busybox"))) as url:
         variables: dict[str, object] = {
             "docker_registry_mirrors": [url],
             "docker_daemon": {"insecure-registries": [url.removeprefix("http://")]},

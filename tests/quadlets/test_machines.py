@@ -1,10 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A folder of Quadlets as people publish them, unchanged on three machines with Debian 13 that lose one.
-
-A test continues with what the one before has left.
-"""
+"""A folder of Quadlets as people publish them, unchanged on three machines with Debian 13 that lose one."""
 
 from __future__ import annotations
 
@@ -14,7 +11,6 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import tarfile
 import time
 from collections.abc import Iterator, Mapping
@@ -22,8 +18,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from daytwo.lab import Lab, unchanged, words
-from support.deployed import wait
+from support.lab import PROGRAMS, Lab, unchanged, words
+from support.wait import wait
 
 PHOTOS = Path(__file__).resolve().parent / "photos"
 SHOP = Path(__file__).resolve().parents[2] / "examples/services/shop.yml"
@@ -85,135 +81,154 @@ fleetctl start --replace photos-server.container 2>&1 || true
 """
 
 
-class Machines(Lab):
-    def page(self) -> str:
-        """That of the application."""
-        return self.get(2283, "/", 1)
+def page(lab: Lab) -> str:
+    """That of the application."""
+    return lab.get(2283, "/", 1)
 
-    def where(self, host: str) -> dict[str, str]:
-        """The address of each running container's machine, as ``host`` knows it."""
-        rows = [line.split() for line in self.on(host, "fleetctl list-units --no-legend").splitlines()]
-        return {row[0]: row[1].rpartition("/")[2] for row in rows if row[2:4] == ["active", "running"]}
 
-    def place(self, unit: str) -> str:
-        """The host that runs a unit."""
-        return self.hosts[self.addresses.index(self.where(self.hosts[0])[unit])]
+def addresses_of_units(lab: Lab, host: str) -> dict[str, str]:
+    """The address of each running container's machine, as ``host`` knows it."""
+    rows = [line.split() for line in lab.on(host, "fleetctl list-units --no-legend").splitlines()]
+    return {row[0]: row[1].rpartition("/")[2] for row in rows if row[2:4] == ["active", "running"]}
 
-    def inside(self, unit: str, command: str) -> str:
-        """The output of a command in a unit's container."""
-        return self.on(self.place(unit), f"fleetctl exec {unit} -- {command}").strip()
 
-    def deploy(self, folder: Path, files: Mapping[str, str], fails: bool = False) -> str:
-        """Write the files into the folder and deploy it; returns what the play said."""
-        for name, text in files.items():
-            (folder / name).parent.mkdir(exist_ok=True)
-            (folder / name).write_text(text)
-        return self.play("quadlets.yml", quadlets=str(folder), fails=fails)
+def place_of(lab: Lab, unit: str) -> str:
+    """The host that runs a unit."""
+    return lab.hosts[lab.addresses.index(addresses_of_units(lab, lab.hosts[0])[unit])]
+
+
+def inside(lab: Lab, unit: str, command: str) -> str:
+    """The output of a command in a unit's container."""
+    return lab.on(place_of(lab, unit), f"fleetctl exec {unit} -- {command}").strip()
+
+
+def deploy(lab: Lab, folder: Path, files: Mapping[str, str], fails: bool = False) -> str:
+    """Write the files into the folder and deploy it; returns what the play said."""
+    for name, text in files.items():
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(text)
+    return lab.play("quadlets.yml", quadlets=str(folder), fails=fails)
 
 
 @pytest.fixture(scope="module")
-def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
-    cluster = Machines(tmp_path_factory.mktemp("quadlets"), CLUSTER, "p-")
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("HOSTS_SUITE", "trixie")
-        cluster.up()
-        cluster.play("site.yml", **PODMAN)
-        yield cluster
-        cluster.down()
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    with Lab(tmp_path_factory.mktemp("quadlets"), CLUSTER, "p-", suite="trixie") as made:
+        made.play("site.yml", **PODMAN)
+        yield made
 
 
-def test_a_folder_comes_up_on_one_machine_and_a_second_run_changes_nothing(machines: Machines) -> None:
-    machines.play("quadlets.yml", quadlets=str(PHOTOS))
-    where = machines.where(machines.hosts[0])
+def has_photos(lab: Lab) -> bool:
+    return "photos-server" in lab.fleetctl("list-unit-files")
+
+
+@pytest.fixture
+def photos(lab: Lab) -> None:
+    if not has_photos(lab):
+        lab.play("quadlets.yml", quadlets=str(PHOTOS))
+        wait("the application's page", 30, lambda: page(lab))
+
+
+def test_a_folder_comes_up_on_one_machine_and_a_second_run_changes_nothing(lab: Lab) -> None:
+    if has_photos(lab):
+        lab.play("quadlets.yml", quadlets=str(PHOTOS), quadlets_state="absent")
+    lab.play("quadlets.yml", quadlets=str(PHOTOS))
+    where = addresses_of_units(lab, lab.hosts[0])
     assert (len(where), len(set(where.values()))) == (CONTAINERS, 1)
-    assert wait("the application's page", 30, machines.page)
-    assert unchanged(machines.play("quadlets.yml", quadlets=str(PHOTOS)))
+    assert wait("the application's page", 30, lambda: page(lab))
+    assert unchanged(lab.play("quadlets.yml", quadlets=str(PHOTOS)))
 
 
-def test_what_a_named_folder_has_no_more_goes_and_the_rest_runs_on(machines: Machines, tmp_path: Path) -> None:
+def what_a_named_folder_has_no_more_goes_and_the_rest_runs_on(lab: Lab, tmp_path: Path) -> None:
     def running() -> set[str]:
-        return {line for host in machines.hosts for line in machines.on(host, "podman ps --no-trunc -q").split()}
+        return {line for host in lab.hosts for line in lab.on(host, "podman ps --no-trunc -q").split()}
 
     before = running()
     folder = Path(shutil.copytree(PHOTOS, tmp_path / "photos"))
-    machines.play("quadlets.yml", quadlets=str(folder), service_group="photos")
+    lab.play("quadlets.yml", quadlets=str(folder), service_group="photos")
     assert running() == before
     (folder / "photos-backup.container").unlink()
-    machines.play("quadlets.yml", quadlets=str(folder), service_group="photos")
+    lab.play("quadlets.yml", quadlets=str(folder), service_group="photos")
     assert len(running() & before) == CONTAINERS - 1
-    assert "photos-backup.container" not in machines.where(machines.hosts[0])
-    machines.play("quadlets.yml", quadlets=str(PHOTOS), service_group="photos")
+    assert "photos-backup.container" not in addresses_of_units(lab, lab.hosts[0])
+    lab.play("quadlets.yml", quadlets=str(PHOTOS), service_group="photos")
 
 
-def test_a_file_that_vault_has_encrypted_is_the_same_file(machines: Machines, tmp_path: Path) -> None:
+def a_file_that_vault_has_encrypted_is_the_same_file(lab: Lab, tmp_path: Path) -> None:
     folder = Path(shutil.copytree(PHOTOS, tmp_path / "my photos"))
     (tmp_path / "password").write_text("word")
     vault = [f"--vault-password-file={tmp_path}/password"]
-    program = Path(sys.executable).with_name("ansible-vault")
+    program = PROGRAMS / "ansible-vault"
     subprocess.run([program, "encrypt", *vault, folder / "photos.env"], check=True, capture_output=True, input=b"")
-    assert unchanged(machines.play("quadlets.yml", more=vault, quadlets=str(folder), service_group="photos"))
+    assert unchanged(lab.play("quadlets.yml", more=vault, quadlets=str(folder), service_group="photos"))
 
 
-def test_all_of_it_runs_again_when_its_machine_dies(machines: Machines) -> None:
-    lost = machines.addresses.index(machines.where(machines.hosts[0])["photos-server.container"])
-    witness = machines.hosts[lost - 1]
-    machines.tool("kill", "--cluster", machines.cluster, machines.hosts[lost])
+@pytest.mark.usefixtures("photos")
+def test_a_folder_with_a_name(lab: Lab, tmp_path: Path) -> None:
+    what_a_named_folder_has_no_more_goes_and_the_rest_runs_on(lab, tmp_path)
+    a_file_that_vault_has_encrypted_is_the_same_file(lab, tmp_path)
+
+
+@pytest.mark.usefixtures("photos")
+def test_all_of_it_runs_again_when_its_machine_dies(lab: Lab) -> None:
+    lost = lab.addresses.index(addresses_of_units(lab, lab.hosts[0])["photos-server.container"])
+    witness = lab.hosts[lost - 1]
+    lab.kill(lab.hosts[lost])
     begun = time.monotonic()
-    wait("the application's page", 60, machines.page)
-    wait("all containers", 30, lambda: len(machines.where(witness)) == CONTAINERS)
+    wait("the application's page", 60, lambda: page(lab))
+    wait("all containers", 30, lambda: len(addresses_of_units(lab, witness)) == CONTAINERS)
     # hosts have the monotonic clock of this machine
-    place = machines.hosts[machines.addresses.index(machines.where(witness)["photos-server.container"])]
-    moments = machines.on(place, "systemctl show -P ActiveEnterTimestampMonotonic 'photos-*'").split()
+    place = lab.hosts[lab.addresses.index(addresses_of_units(lab, witness)["photos-server.container"])]
+    moments = lab.on(place, "systemctl show -P ActiveEnterTimestampMonotonic 'photos-*'").split()
     print(f"all {CONTAINERS} containers run elsewhere after {max(map(int, moments)) / 1e6 - begun:.1f} s")
-    machines.tool("start", "--cluster", machines.cluster, machines.hosts[lost])
+    lab.revive()
 
 
-def test_what_podman_refuses_stops_nothing(machines: Machines) -> None:
-    host = machines.hosts[0]
-    said = machines.on(host, NEWER_KEY)
+@pytest.mark.usefixtures("photos")
+def test_what_podman_refuses_stops_nothing(lab: Lab) -> None:
+    host = lab.hosts[0]
+    said = lab.on(host, NEWER_KEY)
     assert "refuses it: photos-server.container line" in said
     assert "unsupported key 'Memory'" in said
-    assert machines.page()
+    assert page(lab)
 
 
-def test_the_only_container_of_a_pod_is_restarted(machines: Machines) -> None:
-    host = machines.hosts[0]
-    machines.on(host, POD)
-    machines.on(host, "fleetctl restart only.container")
-    assert {"one.pod", "only.container"} <= set(machines.where(host))
-    machines.on(host, "fleetctl destroy one/")
+def test_the_only_container_of_a_pod_is_restarted(lab: Lab) -> None:
+    host = lab.hosts[0]
+    lab.on(host, POD)
+    lab.on(host, "fleetctl restart only.container")
+    assert {"one.pod", "only.container"} <= set(addresses_of_units(lab, host))
+    lab.on(host, "fleetctl destroy one/")
 
 
-def test_jobs_builds_and_pods_of_kubernetes(machines: Machines, tmp_path: Path) -> None:
-    host = machines.hosts[0]
+def test_jobs_builds_and_pods_of_kubernetes(lab: Lab, tmp_path: Path) -> None:
+    host = lab.hosts[0]
     (tmp_path / "jobs").mkdir()
     for name, text in BLOG.items():
         (tmp_path / name).write_text(text)
-    for one in machines.hosts:
+    for one in lab.hosts:
         recipe = "printf 'FROM localhost/flotilla/busybox:1\\nENV V=%s\\n' $v >/srv/tool/$v"
-        machines.on(one, f"mkdir /srv/tool; for v in first second; do {recipe}; done")
+        lab.on(one, f"mkdir /srv/tool; for v in first second; do {recipe}; done")
 
-    place, inside = machines.place, machines.inside
-    machines.play("quadlets.yml", quadlets=str(tmp_path))
-    assert inside("db.container", "ls /rows") == "migrated"
-    assert inside("app.kube", "hostname") == "app"
+    lab.play("quadlets.yml", quadlets=str(tmp_path))
+    assert inside(lab, "db.container", "ls /rows") == "migrated"
+    assert inside(lab, "app.kube", "hostname") == "app"
 
-    before = place("db.container")
-    machines.on(host, f"timeout 120 fleetctl drain {before} && fleetctl undrain {before}")
-    assert place("db.container") != before
-    machines.on(place("db.container"), "systemctl is-active dump.timer && systemctl start dump.service")
-    assert inside("db.container", "ls /rows") == "dumped"
+    before = place_of(lab, "db.container")
+    lab.on(host, f"timeout 120 fleetctl drain {before} && fleetctl undrain {before}")
+    assert place_of(lab, "db.container") != before
+    lab.on(place_of(lab, "db.container"), "systemctl is-active dump.timer && systemctl start dump.service")
+    assert inside(lab, "db.container", "ls /rows") == "dumped"
 
     (tmp_path / "tool.build").write_text(BUILD % "second")
-    machines.play("quadlets.yml", quadlets=str(tmp_path))
-    assert "V=second" in inside("tool.container", "env")
+    lab.play("quadlets.yml", quadlets=str(tmp_path))
+    assert "V=second" in inside(lab, "tool.container", "env")
     (tmp_path / "tool.build").write_text(BUILD % "none")
-    assert "tool-build.service" in machines.play("quadlets.yml", quadlets=str(tmp_path), fails=True)
-    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+    assert "tool-build.service" in lab.play("quadlets.yml", quadlets=str(tmp_path), fails=True)
+    lab.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
 
 
-def test_data_ports_and_names_decide_where_units_run(machines: Machines, tmp_path: Path) -> None:
-    host = machines.hosts[0]
+def test_data_ports_and_names_decide_where_units_run(lab: Lab, tmp_path: Path) -> None:
+    host = lab.hosts[0]
     files = {
         "plain.container": f"{SLEEP}Volume=plain:/data\nPublishPort=8070:80\n",
         "second.container": f"{SLEEP}PodmanArgs=-p 8070:80\n",
@@ -221,63 +236,63 @@ def test_data_ports_and_names_decide_where_units_run(machines: Machines, tmp_pat
         "client.container": f"{SLEEP}Network=container:tunnel\n",
         "outer.network": "[Network]\nNetworkName=wan\n",
     }
-    machines.deploy(tmp_path, files)
-    where = machines.where(host)
+    deploy(lab, tmp_path, files)
+    where = addresses_of_units(lab, host)
     assert where["plain.container"] != where["second.container"]
     assert where["vpn.container"] == where["client.container"]
 
-    machines.inside("plain.container", "touch /data/row")
-    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
-    machines.deploy(tmp_path / "renamed", {"a.container": SLEEP, "rows.container": f"{SLEEP}Volume=plain:/data\n"})
-    assert machines.inside("rows.container", "ls /data") == "row"
-    machines.play("quadlets.yml", quadlets=str(tmp_path / "renamed"), quadlets_state="absent")
+    inside(lab, "plain.container", "touch /data/row")
+    lab.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+    deploy(lab, tmp_path / "renamed", {"a.container": SLEEP, "rows.container": f"{SLEEP}Volume=plain:/data\n"})
+    assert inside(lab, "rows.container", "ls /data") == "row"
+    lab.play("quadlets.yml", quadlets=str(tmp_path / "renamed"), quadlets_state="absent")
 
 
-def test_secrets_come_from_the_cluster_and_go_with_their_unit(machines: Machines, tmp_path: Path) -> None:
+def test_secrets_come_from_the_cluster_and_go_with_their_unit(lab: Lab, tmp_path: Path) -> None:
     unit = f"{SLEEP}Secret=pw,type=env,target=PW\nSecret=pw\nEnvironmentFile=./%n.env\n"
     for password in ("first", "second"):
-        machines.deploy(tmp_path, {"keys.container": unit, "secrets/pw": password, "keys.service.env": "A=1\n"})
-        assert {f"PW={password}", "A=1"} <= set(machines.inside("keys.container", "env").split())
-        assert machines.inside("keys.container", "cat /run/secrets/pw") == password
-    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
-    for host in machines.hosts:
-        wait(f"no secret on {host}", 30, lambda host=host: not machines.on(host, "podman secret ls --quiet").strip())
+        deploy(lab, tmp_path, {"keys.container": unit, "secrets/pw": password, "keys.service.env": "A=1\n"})
+        assert {f"PW={password}", "A=1"} <= set(inside(lab, "keys.container", "env").split())
+        assert inside(lab, "keys.container", "cat /run/secrets/pw") == password
+    lab.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+    for host in lab.hosts:
+        wait(f"no secret on {host}", 30, lambda host=host: not lab.on(host, "podman secret ls --quiet").strip())
 
 
-def test_auto_update_brings_a_new_image(machines: Machines, tmp_path: Path) -> None:
-    for host in machines.hosts:
-        machines.on(host, "podman tag localhost/flotilla/busybox:1 localhost/moving:1")
-    machines.deploy(tmp_path, {"moving.container": f"{SLEEP}Image=localhost/moving:1\nAutoUpdate=local\n"})
-    place = machines.place("moving.container")
-    assert machines.on(place, "systemctl is-active podman-auto-update.timer").strip() == "active"
+def test_auto_update_brings_a_new_image(lab: Lab, tmp_path: Path) -> None:
+    for host in lab.hosts:
+        lab.on(host, "podman tag localhost/flotilla/busybox:1 localhost/moving:1")
+    deploy(lab, tmp_path, {"moving.container": f"{SLEEP}Image=localhost/moving:1\nAutoUpdate=local\n"})
+    place = place_of(lab, "moving.container")
+    assert lab.on(place, "systemctl is-active podman-auto-update.timer").strip() == "active"
     build = "printf 'FROM localhost/flotilla/busybox:1\\nENV V=2\\n' | podman build --tag localhost/moving:1 -"
-    machines.on(place, f"{build} && systemctl start podman-auto-update.service")
-    wait("the new container", 30, lambda: "moving.container" in machines.where(place))
-    assert "V=2" in machines.inside("moving.container", "env")
-    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+    lab.on(place, f"{build} && systemctl start podman-auto-update.service")
+    wait("the new container", 30, lambda: "moving.container" in addresses_of_units(lab, place))
+    assert "V=2" in inside(lab, "moving.container", "env")
+    lab.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
 
 
-def test_a_network_that_podman_cannot_make_says_why(machines: Machines, tmp_path: Path) -> None:
+def test_a_network_that_podman_cannot_make_says_why(lab: Lab, tmp_path: Path) -> None:
     files = {"bad.network": "[Network]\nDriver=nonsense\n", "lost.container": f"{SLEEP}Network=bad.network\n"}
-    assert "failed to find driver" in words(machines.deploy(tmp_path, files, fails=True))
-    assert "failed to find driver" in machines.on(machines.hosts[0], "fleetctl journal bad.network")
-    machines.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
+    assert "failed to find driver" in words(deploy(lab, tmp_path, files, fails=True))
+    assert "failed to find driver" in lab.on(lab.hosts[0], "fleetctl journal bad.network")
+    lab.play("quadlets.yml", quadlets=str(tmp_path), quadlets_state="absent")
 
 
-def test_an_image_keeps_its_health_check_when_it_is_built_and_loaded(machines: Machines, tmp_path: Path) -> None:
+def test_an_image_keeps_its_health_check_when_it_is_built_and_loaded(lab: Lab, tmp_path: Path) -> None:
     (tmp_path / "image").mkdir()
     (tmp_path / "image/Dockerfile").write_text("FROM localhost/flotilla/busybox:1\nHEALTHCHECK CMD true\n")
     play, archive = str(Path(__file__).with_name("healthcheck.yml")), tmp_path / "both.tar"
-    machines.play(play, context=str(tmp_path / "image"), archive=str(tmp_path / "built.tar.gz"))
+    lab.play(play, context=str(tmp_path / "image"), archive=str(tmp_path / "built.tar.gz"))
     add_oci_layout(tmp_path / "built.tar.gz", archive)
     check = "podman image inspect --format '{{json .Config.Healthcheck}}' checked:1"
     # the first host has lost the check by a plain "podman load"; the others do not have the image
-    machines.on(machines.hosts[0], "podman rmi checked:1")
-    machines.play(play, archive=str(archive), by_hand=True)
-    assert machines.on(machines.hosts[0], check).strip() == "null"
-    machines.play(play, archive=str(archive))
-    assert all("CMD-SHELL" in machines.on(host, check) for host in machines.hosts)
-    assert unchanged(machines.play(play, archive=str(archive)))
+    lab.on(lab.hosts[0], "podman rmi checked:1")
+    lab.play(play, archive=str(archive), by_hand=True)
+    assert lab.on(lab.hosts[0], check).strip() == "null"
+    lab.play(play, archive=str(archive))
+    assert all("CMD-SHELL" in lab.on(host, check) for host in lab.hosts)
+    assert unchanged(lab.play(play, archive=str(archive)))
 
 
 def add_oci_layout(source: Path, target: Path) -> None:
@@ -310,19 +325,20 @@ def add_oci_layout(source: Path, target: Path) -> None:
         add("manifest.json", json.dumps([{"Config": first, "RepoTags": ["checked:1"], "Layers": rest}]).encode())
 
 
-def test_role_service_deploys_to_machines_with_podman(machines: Machines) -> None:
+def test_role_service_deploys_to_machines_with_podman(lab: Lab) -> None:
     """With a name, a password, a volume and a proxy; and an update."""
     for version in ("1", "2"):
-        machines.play(str(SHOP), version=version)
-        assert machines.get(8093, "/") == f"Shop {version}\n"
-        assert machines.get(8093, "/cgi-bin/stock").strip() == "The shop has apples"
-    assert unchanged(machines.play(str(SHOP), version="2"))
-    machines.play(str(SHOP), gone=True)
+        lab.play(str(SHOP), version=version)
+        assert lab.get(8093, "/") == f"Shop {version}\n"
+        assert lab.get(8093, "/cgi-bin/stock").strip() == "The shop has apples"
+    assert unchanged(lab.play(str(SHOP), version="2"))
+    lab.play(str(SHOP), gone=True)
 
 
-def test_the_folder_is_removed_and_volumes_stay(machines: Machines) -> None:
-    machines.play("quadlets.yml", quadlets=str(PHOTOS), quadlets_state="absent")
-    for host in machines.hosts:
-        wait(f"no container on {host}", 60, lambda host=host: not machines.on(host, "podman ps --quiet").strip())
-    assert not machines.on(machines.hosts[0], "fleetctl list-unit-files --no-legend").strip()
-    assert any("photos-uploads" in machines.on(host, "podman volume ls --quiet") for host in machines.hosts)
+@pytest.mark.usefixtures("photos")
+def test_the_folder_is_removed_and_volumes_stay(lab: Lab) -> None:
+    lab.play("quadlets.yml", quadlets=str(PHOTOS), quadlets_state="absent")
+    for host in lab.hosts:
+        wait(f"no container on {host}", 60, lambda host=host: not lab.on(host, "podman ps --quiet").strip())
+    assert not lab.on(lab.hosts[0], "fleetctl list-unit-files --no-legend").strip()
+    assert any("photos-uploads" in lab.on(host, "podman volume ls --quiet") for host in lab.hosts)

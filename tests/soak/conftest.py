@@ -5,21 +5,20 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
-from faults import lab as labs
-from faults.lab import Lab
+from faults.cluster import FaultCluster, deployed
+from support.shared import shared
 
 # An hour of history, and what etcd keeps in memory for members that are behind, would grow all through a short run.
 HISTORY = {"etcd_auto_compaction_retention": "20s", "etcd_extra_flags": {"snapshot-count": 1000}}
 
 
-@pytest.fixture(scope="session")
-def lab() -> Iterator[Lab]:
-    try:
-        yield labs.make(HISTORY)
-    finally:
-        if not os.environ.get("FAULTS_KEEP"):
-            labs.remove()
+def _cluster(_folder: Path) -> Iterator[FaultCluster]:
+    with deployed(HISTORY) as made:
+        yield made
+
+
+cluster = shared(_cluster, pytest.Session)

@@ -16,12 +16,15 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Event
 
-from faults.lab import OUTPUT, Host, Lab, inventory, names, play, wait
+from faults.cluster import FaultCluster, Host, names
 from soak.growth import Sample, judge
+from support.commands import ROOT
+from support.wait import wait
 
 from flotilla_fleet.etcd import Etcd, op_put
 from flotilla_fleet.unit.file import parse_unit
 
+SHOP = ROOT / "examples/services/shop.yml"
 SECONDS = 60 * float(os.environ.get("SOAK_MINUTES", "5"))
 PAUSE = SECONDS / 60
 """Seconds between two looks."""
@@ -43,7 +46,7 @@ CRASHING = "[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStart=/bin/false\nRe
 # -- what goes on all the while ----------------------------------------------------------
 
 
-def change_units(_lab: Lab, host: Host, over: Event) -> int:
+def change_units(_lab: FaultCluster, host: Host, over: Event) -> int:
     """Submits units, replaces them, and destroys half of them; returns how many changes there were."""
     changes = 0
     units = names(24, f"t-{host.name}-")
@@ -58,7 +61,7 @@ def change_units(_lab: Lab, host: Host, over: Event) -> int:
     return changes
 
 
-def crash_units(_lab: Lab, host: Host, over: Event) -> int:
+def crash_units(_lab: FaultCluster, host: Host, over: Event) -> int:
     """Has units that end as soon as they start; returns how often they did."""
     units = names(3, f"t-crash-{host.name}-")
     for name in units:
@@ -67,21 +70,20 @@ def crash_units(_lab: Lab, host: Host, over: Event) -> int:
     return sum(int(host.run(f"systemctl show --property=NRestarts --value {name}").strip() or 0) for name in units)
 
 
-def deploy_shop(version: int) -> None:
-    variables = f"version={version} password=word-{version}"
-    play(inventory(), OUTPUT / "soak-shop.log", "examples/services/shop.yml", "-e", variables)
+def deploy_shop(cluster: FaultCluster, version: int) -> None:
+    cluster.lab.play(SHOP, version=str(version), password=f"word-{version}")
 
 
-def update_shop(lab: Lab, host: Host, over: Event) -> int:
+def update_shop(cluster: FaultCluster, host: Host, over: Event) -> int:
     """Gives its containers new versions and passwords, for all hosts at once; returns how often."""
     version = 0
-    while not over.wait(0 if host is lab[0] else None):
+    while not over.wait(0 if host is cluster[0] else None):
         version += 1
-        deploy_shop(version)
+        deploy_shop(cluster, version)
     return version
 
 
-WORKS: dict[str, Callable[[Lab, Host, Event], int]] = {
+WORKS: dict[str, Callable[[FaultCluster, Host, Event], int]] = {
     "changes of units": change_units,
     "crashes": crash_units,
     "updates of containers": update_shop,
@@ -102,7 +104,7 @@ def _active(host: Host) -> set[str]:
     return {one["name"] for one in host.collect("state", "states") if one.get("systemdActiveState") == "active"}
 
 
-def fill_log(lab: Lab) -> None:
+def fill_log(cluster: FaultCluster) -> None:
     """etcd keeps some thousand entries in memory for members that are behind; after a while it has them all."""
 
     async def write(client: Etcd) -> None:
@@ -111,7 +113,7 @@ def fill_log(lab: Lab) -> None:
             # on a busy machine some get no answer in time, which does not matter
             await asyncio.gather(*writes, return_exceptions=True)
 
-    lab.etcd(write)
+    cluster.etcd(write)
 
 
 # -- measuring ---------------------------------------------------------------------------
@@ -138,15 +140,17 @@ def _sample(host: Host, service: str, pid: int) -> Sample:
     )
 
 
-def test_nothing_grows_for_ever(lab: Lab) -> None:
-    lab.whole()
-    fill_log(lab)
-    deploy_shop(0)
-    processes = {(host, service): host.main_pid(service) for host in lab.hosts for service in PLACES}
+def test_nothing_grows_for_ever(cluster: FaultCluster) -> None:
+    cluster.whole()
+    fill_log(cluster)
+    deploy_shop(cluster, 0)
+    processes = {(host, service): host.main_pid(service) for host in cluster.hosts for service in PLACES}
     measured: dict[str, list[Sample]] = {f"{host} {service}": [] for host, service in processes}
     over = Event()
-    with ThreadPoolExecutor(len(WORKS) * len(lab.hosts)) as pool:
-        works = {name: [pool.submit(work, lab, host, over) for host in lab.hosts] for name, work in WORKS.items()}
+    with ThreadPoolExecutor(len(WORKS) * len(cluster.hosts)) as pool:
+        works = {
+            name: [pool.submit(work, cluster, host, over) for host in cluster.hosts] for name, work in WORKS.items()
+        }
         try:
             end = time.monotonic() + SECONDS
             while time.monotonic() < end and not any(one.done() for group in works.values() for one in group):
@@ -160,14 +164,14 @@ def test_nothing_grows_for_ever(lab: Lab) -> None:
     print(f"\n{', '.join(f'{count} {name}' for name, count in done.items())} in {SECONDS / 60:g} minutes\n\n{figures}")
     assert {key: key[0].main_pid(key[1]) for key in processes} == processes, "a service has restarted"
     assert not problems, "; ".join(problems)
-    _check_that_nothing_is_left(lab)
+    _check_that_nothing_is_left(cluster)
 
 
-def _check_that_nothing_is_left(lab: Lab) -> None:
+def _check_that_nothing_is_left(cluster: FaultCluster) -> None:
     """Of units that are gone etcd and the hosts keep nothing."""
-    play(inventory(), OUTPUT / "soak-shop.log", "examples/services/shop.yml", "-e", "gone=true")
-    for key in lab.keys("unit"):
-        assert _ask(lab[0], "DELETE", key.removeprefix("unit/")) == 204
+    cluster.lab.play(SHOP, gone=True)
+    for key in cluster.keys("unit"):
+        assert _ask(cluster[0], "DELETE", key.removeprefix("unit/")) == 204
     kinds = {"leader", "notices", "presence"}
-    wait("fleet's keys are gone", PATIENCE, lambda: {key.split("/")[0] for key in [*lab.keys()]} <= kinds, 0.5)
-    wait("the units' files are gone", PATIENCE, lambda: not any(lab.each(lambda host: host.files()).values()), 0.5)
+    wait("fleet's keys are gone", PATIENCE, lambda: {key.split("/")[0] for key in [*cluster.keys()]} <= kinds, 0.5)
+    wait("the units' files are gone", PATIENCE, lambda: not any(cluster.each(lambda host: host.files()).values()), 0.5)

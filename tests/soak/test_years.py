@@ -15,10 +15,11 @@ import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
+import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.check import read_certificates
 from ansible_collections.flotilla.cluster.plugins.module_utils._limits import Limits, certificate_findings
 from faults import clocks
-from faults.lab import Host, Lab, names, witness
+from faults.cluster import FaultCluster, Host, names, witness
 
 from flotilla_fleet.etcd import EtcdError, op_put
 
@@ -80,12 +81,12 @@ def moments() -> Iterator[tuple[float, int]]:
             passed += STEP * days * DAY
 
 
-def takes_a_write(lab: Lab, host: Host) -> bool:
+def takes_a_write(cluster: FaultCluster, host: Host) -> bool:
     """Whether a member does so over a new connection."""
     try:
-        lab.etcd(lambda client: client.txn([], [op_put("/years", "x")]), host)
+        cluster.etcd(lambda client: client.txn([], [op_put("/years", "x")]), host)
     except EtcdError as error:
-        lab.note(f"{host}: {error}")
+        cluster.note(f"{host}: {error}")
         return False
     return True
 
@@ -101,19 +102,20 @@ def runs(host: Host) -> set[str]:
     return {f"{host} {' '.join(block.split())}" for block in host.run(RUNS).split("\n\n")}
 
 
-def test_nobody_touches_a_cluster_for_years(lab: Lab) -> None:
+@pytest.mark.destructive
+def test_nobody_touches_a_cluster_for_years(cluster: FaultCluster) -> None:
     assert clocks.SUPPORTED, "clocks of processes can be moved on x86-64 only: run this on such a machine"
-    lab.whole()
+    cluster.whole()
     units = names(6)
-    lab.submit(dict.fromkeys(units, witness()))
-    lab.until_active(units)
-    before = set().union(*lab.each(runs).values())
-    processes = [os.getpid(), *(host.main_pid(service) for host in lab.hosts for service in SERVICES)]
-    renewals = {host.name: Renewal(host) for host in lab.hosts}
+    cluster.submit(dict.fromkeys(units, witness()))
+    cluster.until_active(units)
+    before = set().union(*cluster.each(runs).values())
+    processes = [os.getpid(), *(host.main_pid(service) for host in cluster.hosts for service in SERVICES)]
+    renewals = {host.name: Renewal(host) for host in cluster.hosts}
     began, passed, answers, actions = time.time(), 0.0, [], []
 
     def renew(days: float) -> None:
-        failed = lab.each(lambda host: renewals[host.name].run(began + passed, days))
+        failed = cluster.each(lambda host: renewals[host.name].run(began + passed, days))
         assert not any(failed.values()), f"certificates that were not renewed after {passed / DAY:.0f} days: {failed}"
 
     try:
@@ -121,15 +123,15 @@ def test_nobody_touches_a_cluster_for_years(lab: Lab) -> None:
             for process in processes:
                 clocks.set_time(process, passed)
             if number % RECONNECT == 0:
-                lab.each(lambda host: host.run(DISCONNECT))
+                cluster.each(lambda host: host.run(DISCONNECT))
                 time.sleep(1)
-            host = lab[number % len(lab.hosts)]
-            answers.append(takes_a_write(lab, host))
+            host = cluster[number % len(cluster.hosts)]
+            answers.append(takes_a_write(cluster, host))
             renew(days)
             actions += asked(host)
         clocks.set_time(os.getpid(), SPANS[-1][0] + YEAR / 2)
-        reminders = asked(lab[0])
-        restarted = before - set().union(*lab.each(runs).values())
+        reminders = asked(cluster[0])
+        restarted = before - set().union(*cluster.each(runs).values())
     finally:
         passed = 0.0
         renew(SPANS[-1][1])

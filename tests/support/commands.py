@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -27,3 +28,10 @@ def done(*argv: str, cwd: Path = ROOT, timeout: float, check: bool = True, **env
     if check:
         assert ended.returncode == 0, f"{argv}: {ended.stdout[-3000:]} {ended.stderr[-3000:]}"
     return ended.stdout, ended.stderr
+
+
+def ansible_playbook(*arguments: str, check: bool = True) -> str:
+    """The output of a playbook that needs no local hosts; for those that do, see ``Lab.play``."""
+    program = str(Path(sys.executable).with_name("ansible-playbook"))
+    settings = {"ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"), "ANSIBLE_NOCOLOR": "1"}
+    return done(program, *arguments, timeout=300, check=check, **settings)[0]

@@ -19,3 +19,8 @@ def folder() -> Path:
     if other := os.environ.get("DOCKER_COMPOSE"):
         return Path(other)
     return (debian.unpack("docker-compose", suite="trixie") / "usr/bin/docker-compose").resolve().parent
+
+
+def path() -> str:
+    """A value for PATH in which that program comes first."""
+    return f"{folder()}{os.pathsep}{os.environ['PATH']}"

@@ -30,6 +30,7 @@ from localhosts import guest
 from localhosts.system import Progress
 
 from support.commands import ROOT
+from support.wait import wait
 
 OUTPUT = ROOT / "tests/output"
 PROGRAMS = Path(sys.executable).parent
@@ -61,6 +62,7 @@ class Lab:
     :arg packages: "installed" if new hosts have the roles' Debian packages already; see tools/hosts.py up --help
     :arg suite: the hosts' release of Debian; by default HOSTS_SUITE, or that of this machine
     :arg variables: for all hosts, in the inventory
+    :arg first_boot: a folder whose subfolder HOST is copied to that host before its first boot
     :ivar extra_vars: given to every playbook with ``-e``
     :ivar environment: added to the environment of ansible-playbook
     :ivar as_user: the beginning of a command that runs ansible-playbook as another user
@@ -76,12 +78,14 @@ class Lab:
         packages: str = "cached",
         suite: str | None = None,
         variables: Mapping[str, Any] | None = None,
+        first_boot: Path | None = None,
     ) -> None:
         self.folder = folder
         self.cluster = cluster
         self.prefix = prefix
         self.packages = packages
         self.suite = suite
+        self.first_boot = first_boot
         self.variables = {"pki_directory": str(folder / "pki"), **(variables or {})}
         self.hosts = [f"{prefix}{number:02}" for number in range(1, count + 1)]
         self.addresses: list[str] = []
@@ -102,7 +106,6 @@ class Lab:
         return lab
 
     def __enter__(self) -> Self:
-        assert os.geteuid() == 0, "local hosts are made by root: run this as root"
         self.down()  # what a run that was killed has left
         try:
             self.up()
@@ -116,8 +119,8 @@ class Lab:
 
     # -- hosts
 
-    def up(self, files: Path | None = None) -> None:
-        """Make those of ``hosts`` that do not exist yet; ``files``/HOST is copied to a new host before it boots."""
+    def up(self) -> None:
+        """Make those of ``hosts`` that do not exist yet."""
         order = clusters.Order(
             cluster=self.cluster,
             hosts=len(self.hosts),
@@ -126,7 +129,7 @@ class Lab:
             suite=self.suite,
             inventory=self.folder / "hosts.yml",
             variables=self.variables,
-            files=files,
+            files=self.first_boot,
         )
         clusters.up(order, _Quiet())
         self._read_hosts()
@@ -139,6 +142,7 @@ class Lab:
 
     def down(self) -> None:
         """Remove the hosts with their disks and their network."""
+        assert os.geteuid() == 0, "local hosts need root: run this as root"
         clusters.down(self.cluster, True, _Quiet())
 
     def kill(self, host: str) -> None:
@@ -291,10 +295,10 @@ class Lab:
     def etcdctl_command(self, endpoint: str = "") -> str:
         """The beginning of a script for a host that runs etcdctl as etcd's root, on all members or on ``endpoint``."""
         password = self.root_password()
-        user = f" --user root:{password}" if password else ""
+        user = f" ETCDCTL_USER=root:{password}" if password else ""
         # etcdctl refuses --endpoints while the variable is set
         member = f" ETCDCTL_ENDPOINTS={endpoint}" if endpoint else ""
-        return f". /etc/profile.d/flotilla-etcdctl.sh;{member} etcdctl{user} "
+        return f". /etc/profile.d/flotilla-etcdctl.sh; export ETCDCTL_API=3{user}{member}; etcdctl "
 
     def etcdctl(self, arguments: str, host: str = "") -> str:
         """The output of etcdctl on a host, by default the first."""
@@ -309,6 +313,15 @@ class Lab:
         """The output of fleetctl on a host, by default the first that is on."""
         asked = host or next(filter(self.is_on, self.hosts))
         return self.on(asked, f"fleetctl {arguments}", check=check)
+
+    def revive(self) -> None:
+        """Switch on the hosts that are off, and wait until they have booted and fleet lists all hosts."""
+        off = [host for host in self.hosts if not self.is_on(host)]
+        self.start()
+        for host in off:
+            self.on(host, "systemctl is-system-running --wait", check=False)
+        listed = "list-machines --no-legend"
+        wait("all machines", 180, lambda: len(self.fleetctl(listed).splitlines()) == len(self.hosts))
 
     def active(self, unit: str, asked: str = "") -> list[str]:
         """The hosts on which a unit is active, according to fleet on the host ``asked``."""

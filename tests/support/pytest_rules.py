@@ -17,6 +17,11 @@ import pytest
 Report = TypeVar("Report", pytest.TestReport, pytest.CollectReport)
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "fresh(read_only): needs hosts that no test has changed (support/shared.py)")
+    config.addinivalue_line("markers", "destructive: no test can use its hosts afterwards (support/shared.py)")
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     order = os.environ.get("TEST_ORDER", "")

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Three local hosts with a fleet, and everything that is done to them.
+"""The faults that tests inflict on the hosts of a ``Lab``, and what they observe meanwhile.
 
 The hosts are reached past their own network: commands enter their namespaces, the API is asked through its socket as it
 shows below /proc, and the witness log is read from their disks. So what a fault cuts off, the test still sees.
@@ -19,7 +19,6 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -29,10 +28,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from localhosts import cluster as clusters
 from localhosts import guest, network
-from localhosts.plan import HostsError, veth_name
-from localhosts.system import Progress, write_file
+from localhosts.plan import veth_name
+from localhosts.system import write_file
+from support.commands import ROOT
+from support.lab import Lab
+from support.wait import wait
 
 from flotilla_fleet.engine.engine import BOOT_SECONDS
 from flotilla_fleet.etcd import Compacted, Etcd, EtcdError
@@ -42,7 +43,6 @@ from flotilla_fleet.unit.file import parse_unit
 from . import oracle
 from .oracle import Change, Run, Wanted
 
-ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
 OUTPUT = ROOT / "tests/output/faults"
 CLUSTER = os.environ.get("FAULTS_CLUSTER", "faults")
@@ -60,8 +60,6 @@ MOVED = TTL + 2 * INTERVAL + SLACK
 """L2: a unit of a dead machine is elsewhere after so many seconds."""
 
 _ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
-_ETCDCTL = "set -a; . /etc/flotilla/etcdctl.env; ETCDCTL_API=3; set +a;"
-_PLAY_TIMEOUT = 900.0
 DROPIN = "run/systemd/system/fleet.service.d/variant.conf"
 
 
@@ -72,22 +70,6 @@ def clock() -> float:
 
 class GuestError(Exception):
     """A command on a host failed; the text has its output."""
-
-
-def wait(what: str, seconds: float, ready: Callable[[], Any], pause: float = 0.1) -> Any:
-    """Ask ``ready`` until it says something; AssertionError after ``seconds``. Its errors count as no."""
-    begun, problem = time.monotonic(), ""
-    while True:
-        try:
-            found = ready()
-            if found:
-                return found
-            problem = ""
-        except (OSError, GuestError, http.client.HTTPException, EtcdError, ValueError) as exc:
-            problem = f": {exc}"
-        if time.monotonic() - begun > seconds:
-            raise AssertionError(f"not within {seconds:.0f} s: {what}{problem}")
-        time.sleep(pause)
 
 
 # -- one host --------------------------------------------------------------------
@@ -120,11 +102,12 @@ class Answer:
 class Host:
     """One host; ``place`` says where its disk and processes are on this machine."""
 
-    def __init__(self, name: str, address: str, machine: str, cable: str) -> None:
+    def __init__(self, lab: Lab, name: str) -> None:
+        self._lab = lab
         self.name = name
-        self.address = address
-        self.machine = machine
-        self.cable = cable
+        self.address = lab.address(name)
+        self.machine = lab.machine_id(name)
+        self.cable = veth_name(CLUSTER, lab.hosts.index(name) + 1)
         self.place = guest.Place(CLUSTER, name)
         self._init = 0
 
@@ -184,8 +167,9 @@ class Host:
 
     def etcdctl(self, arguments: str, timeout: float = 30.0, check: bool = True, local: bool = False) -> str:
         """etcdctl on the host; ``local``: only its own member is asked."""
-        where = "ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 " if local else ""
-        return self.run(f"{_ETCDCTL} ETCDCTL_USER=root:{root_password()} {where}etcdctl {arguments}", timeout, check)
+        return self.run(
+            self._lab.etcdctl_command("https://127.0.0.1:2379" if local else "") + arguments, timeout, check
+        )
 
     def main_pid(self, service: str) -> int:
         """The process id, here, of a service's main process; 0 when it has none."""
@@ -357,9 +341,10 @@ class Recorder:
 
 
 @dataclass
-class Lab:
+class FaultCluster:
     """The hosts and what a test does with them. ``begun`` is when the running test began, on the witnesses' clock."""
 
+    lab: Lab
     hosts: list[Host]
     begun: float = 0.0
     recorder: Recorder | None = None
@@ -395,7 +380,7 @@ class Lab:
         context = ssl.create_default_context(cafile=str(pki / "etcd-client-ca.crt"))
         context.load_cert_chain(pki / "etcd-client.crt", pki / "etcd-client.key")
         urls = [f"https://{host.address}:2379" for host in hosts or self.hosts]
-        return Etcd(urls, context, timeout=SLACK, username="root", password=root_password())
+        return Etcd(urls, context, timeout=SLACK, username="root", password=self.lab.root_password())
 
     def etcd(self, do: Callable[[Etcd], Any], *hosts: Host) -> Any:
         """Run one coroutine with a client of etcd; returns what it returns."""
@@ -525,15 +510,18 @@ class Lab:
 
     def check_converged(self, wanted: Mapping[str, Wanted], seconds: float = 30.0) -> list[oracle.Violation]:
         """L1 within so many seconds: what is wrong after them."""
-        end = time.monotonic() + seconds
-        while True:
-            try:
-                found = self.unconverged(wanted)
-            except (GuestError, OSError) as exc:
-                found = [oracle.Violation("L1", str(exc))]
-            if not found or time.monotonic() > end:
-                return found
-            time.sleep(0.3)
+        found: list[oracle.Violation] = []
+
+        def converged() -> bool:
+            found.clear()
+            found.extend(self.unconverged(wanted))
+            return not found
+
+        try:
+            wait("the cluster has converged", seconds, converged, 0.3)
+        except AssertionError as exc:
+            return found or [oracle.Violation("L1", str(exc))]
+        return []
 
     def check_history(self) -> list[oracle.Violation]:
         """S1 and S6 over all that happened."""
@@ -545,13 +533,14 @@ class Lab:
         """Power failure; returns when, on the witnesses' clock."""
         moment = clock()
         self.note(f"kill {host}")
-        clusters.kill_host(CLUSTER, host.name, _Quiet())
+        self.lab.kill(host.name)
         return moment
 
     def start(self, *hosts: Host) -> None:
         """Power is back; returns when all of them answer."""
         self.note(f"start {', '.join(map(str, hosts))}")
-        clusters.start_hosts(CLUSTER, [host.name for host in hosts], 60.0, _Quiet())
+        if hosts:
+            self.lab.start(*(host.name for host in hosts))
 
     def cut(self, host: Host, *peers: Host, one_way: bool = False) -> float:
         """Drop everything between a host and others (all); returns when."""
@@ -613,7 +602,7 @@ class Lab:
         """Undo whatever the test before did, and begin to record."""
         self.stop_recording()
         network.mend(CLUSTER, [])
-        clusters.start_hosts(CLUSTER, [host.name for host in self.hosts if not host.is_on], 60.0, _Quiet())
+        self.lab.start()
         for host in self.hosts:
             host.continue_all()
         self.each(_repair)
@@ -698,13 +687,6 @@ systemctl daemon-reload; systemctl reset-failed
 """
 
 
-class _Quiet(Progress):
-    """Tells nobody; tests print what they do themselves."""
-
-    def say(self, text: str) -> None:
-        pass
-
-
 def _remove_variant(host: Host) -> None:
     if host.is_on and (host.root / DROPIN).parent.exists():
         shutil.rmtree((host.root / DROPIN).parent)
@@ -732,76 +714,33 @@ VARIABLES = {
 }
 
 
-def inventory() -> Path:
-    """Where the inventory of the hosts is."""
-    return Path("/run") / f"flotilla-{CLUSTER}" / "hosts.yml"
+@contextlib.contextmanager
+def deployed(variables: Mapping[str, Any] | None = None) -> Iterator[FaultCluster]:
+    """The cluster, deployed with playbooks/site.yml; ``variables`` are added to those of all hosts.
 
-
-def root_password() -> str:
-    """The password of etcd's user root, which the play has kept."""
-    return (inventory().parent / ".pki/flotilla/etcd-users/root").read_text().strip()
-
-
-def make(variables: Mapping[str, Any] | None = None) -> Lab:
-    """The cluster: made and deployed with playbooks/site.yml, or what was kept, brought up to date.
-
-    ``variables`` are added to those of all hosts.
+    With FAULTS_KEEP, the hosts of the last run are used again, and stay for the next.
     """
-    order = clusters.Order(
-        cluster=CLUSTER,
-        hosts=int(os.environ.get("FAULTS_HOSTS", "3")),
-        prefix="f-",
-        packages="installed",
-        inventory=inventory(),
-        variables={**VARIABLES, **(variables or {})},
-    )
-    inventory().parent.mkdir(parents=True, exist_ok=True)
-    network.mend(CLUSTER, [])
-    cluster = clusters.up(order, _Quiet()).cluster
-    hosts = [
-        Host(host.name, str(cluster.address(host)), host.machine_id, veth_name(CLUSTER, host.number))
-        for host in cluster.hosts
-    ]
-    lab = Lab(hosts)
-    for host in hosts:
-        host.continue_all()
-        host.run("systemctl is-system-running --wait >/dev/null || :", timeout=120)
-    if os.environ.get("FAULTS_PLAY", "1") != "0":
-        play(inventory(), OUTPUT / "site.log")
-    for host in hosts:
-        script = host.root / "usr/local/bin/witness"
-        write_file(script, (HERE / "witness.sh").read_text(), 0o755)
-        (host.root / "var/lib/witness").mkdir(exist_ok=True)
-    return lab
-
-
-def play(hosts: Path, log: Path, playbook: str = "playbooks/site.yml", *more: str) -> None:
-    """Run a playbook. Raises HostsError when it fails."""
-    OUTPUT.mkdir(parents=True, exist_ok=True)
-    program = Path(sys.executable).parent / "ansible-playbook"
-    environment = {
-        **os.environ,
-        "ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"),
-        "PATH": f"{program.parent}:{os.environ.get('PATH', os.defpath)}",
-    }
-    with log.open("wb") as stream:
-        done = subprocess.run(
-            [str(program), "-i", str(hosts), playbook, *more],
-            cwd=ROOT,
-            env=environment,
-            stdin=subprocess.DEVNULL,
-            stdout=stream,
-            stderr=subprocess.STDOUT,
-            timeout=_PLAY_TIMEOUT,
-            check=False,
-        )
-    if done.returncode:
-        tail = "\n".join(log.read_text(errors="replace").splitlines()[-30:])
-        raise HostsError(f"{playbook} failed with exit code {done.returncode}; the end of {log}:\n{tail}")
-
-
-def remove() -> None:
-    clusters.down(CLUSTER, True, _Quiet())
+    folder, count = Path("/run") / f"flotilla-{CLUSTER}", int(os.environ.get("FAULTS_HOSTS", "3"))
+    folder.mkdir(exist_ok=True)
+    lab = Lab(folder, CLUSTER, "f-", count, packages="installed", variables={**VARIABLES, **(variables or {})})
+    with contextlib.ExitStack() as stack:
+        if os.environ.get("FAULTS_KEEP"):
+            network.mend(CLUSTER, [])
+            lab.up()
+        else:
+            stack.callback(shutil.rmtree, folder)
+            stack.enter_context(lab)
+        hosts = [Host(lab, name) for name in lab.hosts]
+        for host in hosts:
+            host.continue_all()
+            host.run("systemctl is-system-running --wait >/dev/null || :", timeout=120)
+        if os.environ.get("FAULTS_PLAY", "1") != "0":
+            lab.play("site.yml")
+        for host in hosts:
+            write_file(host.root / "usr/local/bin/witness", (HERE / "witness.sh").read_text(), 0o755)
+            (host.root / "var/lib/witness").mkdir(exist_ok=True)
+        OUTPUT.mkdir(parents=True, exist_ok=True)
+        yield FaultCluster(lab, hosts)
 
 
 # -- units --------------------------------------------------------------------------
