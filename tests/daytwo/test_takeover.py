@@ -15,10 +15,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from daytwo.lab import ROOT, Lab, unchanged
-from support.deployed import wait
-
-pytestmark = pytest.mark.root
+from support.commands import ROOT
+from support.lab import Lab, unchanged
+from support.wait import wait
 
 BEFORE = os.environ.get("TAKEOVER_FROM", "064c224")
 UNIT = """[Service]
@@ -46,17 +45,13 @@ def old_tree(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def lab(tmp_path: Path) -> Iterator[Lab]:
-    made = Lab(tmp_path, os.environ.get("ETCD_CLUSTER", "etcdtake"), "dt-")
-    try:
-        made.up()
+    with Lab(tmp_path, os.environ.get("ETCD_CLUSTER", "etcdtake"), "dt-") as made:
         yield made
-    finally:
-        made.down()
 
 
 def test_nothing_restarts(lab: Lab, old_tree: Path) -> None:
     lab.play("site.yml", tree=old_tree)
-    lab.play("service.yml", tree=old_tree)
+    lab.play(Path(__file__).with_name("service.yml"), tree=old_tree)
     start = f"cat >/root/stays.service <<'END'\n{UNIT}END\nfleetctl start --block-attempts 60 /root/stays.service"
     lab.on(lab.hosts[0], start)
     wait("four containers", 60, lambda: sum(len(lab.on(host, "docker ps --quiet").split()) for host in lab.hosts) == 4)

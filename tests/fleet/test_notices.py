@@ -221,7 +221,7 @@ def test_the_record_in_etcd() -> None:
 # -- how they reach people ------------------------------------------------------
 
 
-class Lab:
+class NoticeRig:
     """One machine with engine and notifier on an etcd in memory, and a clock that tests turn."""
 
     def __init__(self, server: EtcdServer, folder: Path, machine: str) -> None:
@@ -262,7 +262,7 @@ async def test_the_command_is_told_once_by_one_machine(tmp_path: Path, monkeypat
     server = EtcdServer()
     full = encode_machine(Machine(B, "10.0.0.2", warnings=(DISK.format(90),)))
     server.txn([], [op_put(KEYS.presence(B), full)], [])
-    first, second = Lab(server, tmp_path / "a", A), Lab(server, tmp_path / "b", B)
+    first, second = NoticeRig(server, tmp_path / "a", A), NoticeRig(server, tmp_path / "b", B)
     await first.lead()
     await first.look()
     await second.look()
@@ -304,11 +304,11 @@ async def test_the_command_is_told_once_by_one_machine(tmp_path: Path, monkeypat
 
 async def test_who_leads_no_more_writes_no_notices(tmp_path: Path) -> None:
     server = EtcdServer()
-    lab = Lab(server, tmp_path, A)
-    await lab.lead()
-    lab.notifier._enter(None)
+    rig = NoticeRig(server, tmp_path, A)
+    await rig.lead()
+    rig.notifier._enter(None)
     server.txn([], [op_delete(KEYS.leader)], [])
-    await lab.notifier.look()
+    await rig.notifier.look()
     assert KEYS.notices not in server.keys
 
 

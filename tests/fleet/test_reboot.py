@@ -87,7 +87,7 @@ def test_the_next_step(seen: dict[str, Any], step: str, reason: str) -> None:
     assert found[1].startswith(reason)
 
 
-class Lab:
+class RebootRig:
     """Machines with one etcd, whose systemd only notes that it was asked for a reboot."""
 
     def __init__(self, folder: Path) -> None:
@@ -101,16 +101,16 @@ class Lab:
         self.machines = {name: self.machine(name) for name in "abc"}
 
     def machine(self, name: str) -> Rebooter:
-        lab = self
+        rig = self
         self.server.txn([], [op_put(self.keys.presence(name), "{}")], [])
 
         class Systemd:
             async def reboot(self) -> None:
-                lab.rebooted.append(name)
+                rig.rebooted.append(name)
 
         class Member(MemoryEtcd):
             async def confirm(self) -> None:
-                if lab.ill:
+                if rig.ill:
                     raise Unreachable("https://10.0.0.3:2379 did not answer")
 
         always = cast("Window", read("reboot_window", "00:00-00:00"))
@@ -135,80 +135,80 @@ class Lab:
 
 
 @pytest.fixture
-def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
+def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[RebootRig]:
     request = tmp_path / "reboot-required"
     request.touch()
     monkeypatch.setattr(reboot, "REQUEST", request)
     monkeypatch.setattr(reboot, "now", lambda: 1e6)
-    return Lab(tmp_path)
+    return RebootRig(tmp_path)
 
 
-async def test_one_machine_after_the_other(lab: Lab) -> None:
-    assert await lab.steps("a", 3) == ["lock", "drain", "reboot"]
-    assert lab.rebooted == ["a"]
+async def test_one_machine_after_the_other(rig: RebootRig) -> None:
+    assert await rig.steps("a", 3) == ["lock", "drain", "reboot"]
+    assert rig.rebooted == ["a"]
     # it does not come back, and nobody follows
-    assert await lab.steps("b", 2) == ["wait", "wait"]
-    assert "etcdctl --user root del /flotilla/reboot/lock" in (await lab.machines["b"].go_on())[1]
+    assert await rig.steps("b", 2) == ["wait", "wait"]
+    assert "etcdctl --user root del /flotilla/reboot/lock" in (await rig.machines["b"].go_on())[1]
     reboot.REQUEST.unlink()
-    lab.ill = True
-    lab.machines["a"].machine = replace(lab.machines["a"].machine, ip="10.0.0.3")
-    assert await lab.steps("a") == ["wait"]
-    assert lab.value(lab.keys.drain("a")) == OWN_DRAIN
-    lab.ill = False
-    assert await lab.steps("a", 2) == ["release", "rest"]
-    assert (lab.value(lab.keys.drain("a")), lab.value(LOCK)) == ("", "")
+    rig.ill = True
+    rig.machines["a"].machine = replace(rig.machines["a"].machine, ip="10.0.0.3")
+    assert await rig.steps("a") == ["wait"]
+    assert rig.value(rig.keys.drain("a")) == OWN_DRAIN
+    rig.ill = False
+    assert await rig.steps("a", 2) == ["release", "rest"]
+    assert (rig.value(rig.keys.drain("a")), rig.value(LOCK)) == ("", "")
     reboot.REQUEST.touch()
-    assert await lab.steps("b", 3) == ["lock", "drain", "reboot"]
+    assert await rig.steps("b", 3) == ["lock", "drain", "reboot"]
 
 
-async def test_an_operators_drain_stays(lab: Lab) -> None:
-    lab.server.txn([], [op_put(lab.keys.drain("a"), "{}")], [])
-    assert await lab.steps("a", 2) == ["lock", "reboot"]
+async def test_an_operators_drain_stays(rig: RebootRig) -> None:
+    rig.server.txn([], [op_put(rig.keys.drain("a"), "{}")], [])
+    assert await rig.steps("a", 2) == ["lock", "reboot"]
     reboot.REQUEST.unlink()
-    assert await lab.steps("a") == ["release"]
-    assert (lab.value(lab.keys.drain("a")), lab.value(LOCK)) == ("{}", "")
+    assert await rig.steps("a") == ["release"]
+    assert (rig.value(rig.keys.drain("a")), rig.value(LOCK)) == ("{}", "")
 
 
-async def test_no_reboot_while_a_replica_has_data_here_that_are_in_no_backup(lab: Lab) -> None:
+async def test_no_reboot_while_a_replica_has_data_here_that_are_in_no_backup(rig: RebootRig) -> None:
     """It is on no machine just now: fleet has stopped it for the drain, and is about to start it here again."""
     leave = UnitOption("Service", "ExecStopPost", "/usr/local/bin/fleetctl volumes leave db.service db db:/data")
     records = {
-        lab.keys.unit("db.service"): encode_unit(Unit("db.service", (leave,), "launched")),
-        lab.keys.backup("db.service"): encode_backup(BackupState(unsaved_on="a", error="disk full")),
+        rig.keys.unit("db.service"): encode_unit(Unit("db.service", (leave,), "launched")),
+        rig.keys.backup("db.service"): encode_backup(BackupState(unsaved_on="a", error="disk full")),
     }
-    lab.server.txn([], [op_put(key, text) for key, text in records.items()], [])
-    assert await lab.steps("a", 2) == ["lock", "drain"]
-    assert await lab.machines["a"].go_on() == ("wait", "db.service has data here that are in no backup: disk full")
-    lab.server.txn([], [op_put(lab.keys.backup("db.service"), "{}")], [])
-    assert await lab.steps("a") == ["reboot"]
+    rig.server.txn([], [op_put(key, text) for key, text in records.items()], [])
+    assert await rig.steps("a", 2) == ["lock", "drain"]
+    assert await rig.machines["a"].go_on() == ("wait", "db.service has data here that are in no backup: disk full")
+    rig.server.txn([], [op_put(rig.keys.backup("db.service"), "{}")], [])
+    assert await rig.steps("a") == ["reboot"]
 
 
-async def test_what_keeps_a_machine_from_rebooting(lab: Lab) -> None:
-    lab.ill = True
-    assert await lab.machines["a"].go_on() == (
+async def test_what_keeps_a_machine_from_rebooting(rig: RebootRig) -> None:
+    rig.ill = True
+    assert await rig.machines["a"].go_on() == (
         "wait",
         "etcd is not healthy: https://10.0.0.3:2379 did not answer",
     )
-    lab.server.txn([], [op_delete(lab.keys.presence("c"))], [])
-    assert await lab.machines["a"].go_on() == ("wait", "machine c is not there")
-    lab.server.txn([], [op_put("/flotilla/reboot/drained/core-02", "laptop")], [])
-    assert "was left by a reboot.yml that did not finish" in (await lab.machines["a"].go_on())[1]
-    lab.server.txn([], [op_put(LOCK, "laptop-5d0c1f6a-4711-81723")], [])
-    assert "laptop-5d0c1f6a-4711-81723 has its turn" in (await lab.machines["a"].go_on())[1]
+    rig.server.txn([], [op_delete(rig.keys.presence("c"))], [])
+    assert await rig.machines["a"].go_on() == ("wait", "machine c is not there")
+    rig.server.txn([], [op_put("/flotilla/reboot/drained/core-02", "laptop")], [])
+    assert "was left by a reboot.yml that did not finish" in (await rig.machines["a"].go_on())[1]
+    rig.server.txn([], [op_put(LOCK, "laptop-5d0c1f6a-4711-81723")], [])
+    assert "laptop-5d0c1f6a-4711-81723 has its turn" in (await rig.machines["a"].go_on())[1]
 
 
-async def test_a_machine_that_was_removed_is_forgotten(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert await lab.steps("a") == ["lock"]
-    lab.server.txn([], [op_delete(LOCK), op_delete(lab.keys.presence("c"))], [])
-    assert await lab.steps("a") == ["wait"]
+async def test_a_machine_that_was_removed_is_forgotten(rig: RebootRig, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert await rig.steps("a") == ["lock"]
+    rig.server.txn([], [op_delete(LOCK), op_delete(rig.keys.presence("c"))], [])
+    assert await rig.steps("a") == ["wait"]
     monkeypatch.setattr(reboot, "now", lambda: 1e6 + reboot.REMEMBERED)
-    assert await lab.steps("a") == ["lock"]
+    assert await rig.steps("a") == ["lock"]
 
 
-async def test_a_member_of_etcd_that_is_no_machine_has_the_same_lock_and_no_drain(lab: Lab) -> None:
-    lab.machines["m"] = replace(lab.machine("m"), in_fleet=False)
-    lab.server.txn([], [op_delete(lab.keys.presence("m"))], [])
-    assert await lab.steps("m", 2) == ["lock", "reboot"]
-    assert await lab.steps("a") == ["wait"]
+async def test_a_member_of_etcd_that_is_no_machine_has_the_same_lock_and_no_drain(rig: RebootRig) -> None:
+    rig.machines["m"] = replace(rig.machine("m"), in_fleet=False)
+    rig.server.txn([], [op_delete(rig.keys.presence("m"))], [])
+    assert await rig.steps("m", 2) == ["lock", "reboot"]
+    assert await rig.steps("a") == ["wait"]
     reboot.REQUEST.unlink()
-    assert await lab.steps("m", 2) == ["release", "rest"]
+    assert await rig.steps("m", 2) == ["release", "rest"]

@@ -29,7 +29,7 @@ from support.wait import wait
 
 FILES = Path("/var/cache/flotilla/netboot")
 CLUSTER, SERVER = "nb", "nb-01"
-PACKAGES = ("dnsmasq-base", "ipxe-qemu", "ovmf", "qemu-system-x86")
+PACKAGES = ("curl", "dnsmasq-base", "ipxe-qemu", "ovmf", "qemu-system-x86")
 UEFI = Path("/usr/share/OVMF/OVMF_CODE.fd"), Path("/usr/share/OVMF/OVMF_VARS.fd")
 PATIENCE = 1800.0  # a machine that is emulated beside other work takes many times as long
 DISK_SIZE = 4 << 30

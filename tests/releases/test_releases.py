@@ -21,9 +21,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from daytwo.lab import ROOT, Lab, unchanged
-
-pytestmark = pytest.mark.root
+from support.commands import ROOT
+from support.lab import Lab, unchanged
 
 CANARY = "kanarienvogel-271828"
 REGISTRY = {"name": "registry.example", "username": "site", "password": f"{CANARY}-of-the-registry"}
@@ -51,10 +50,18 @@ def wanted(release: str) -> list[str]:
     return {"oldest": [f"ansible-core=={oldest}", "resolvelib<1.1.0"], "newest": ["ansible-core"]}[release]
 
 
-class Run(Lab):
+class Run:
     """A host on which plays of one release have run, and all that they have said."""
 
-    said = ""
+    def __init__(self, folder: Path) -> None:
+        variables = {
+            "pki_ca_passphrase": f"{CANARY}-of-the-authorities",
+            "ansible_become": True,
+            "ansible_control_path_dir": f"{folder}/cp",
+        }
+        self.lab = Lab(folder, "releases", "rel-", 1, packages="installed", variables=variables)
+        self.folder = folder
+        self.said = ""
 
     @property
     def installed(self) -> Path:
@@ -69,22 +76,14 @@ class Run(Lab):
         # .venv has the collections that it needs, and a link to the checkout
         subprocess.run([*galaxy, "install", "--force", "--no-deps", *where, str(archive)], check=True, timeout=120)
 
-    def up(self) -> None:
-        self.tool(
-            *("up", "--cluster", self.cluster, "--prefix", self.prefix, "--hosts", "1", "--packages", "installed"),
-            *("--inventory", str(self.inventory), "--var", f"pki_directory={self.folder}/pki"),
-            *("--var", f"pki_ca_passphrase={CANARY}-of-the-authorities"),
-            *("--var", "ansible_become=true", "--var", f"ansible_control_path_dir={self.folder}/cp"),
-        )
-
     def hand_over(self) -> None:
         """Give the folder to the user, as its home. The home that the system has for it does not exist."""
         subprocess.run(["chown", "-R", f"{USER.pw_uid}:{USER.pw_gid}", str(self.folder)], check=True, timeout=120)
         home = (f"HOME={self.folder}", f"XDG_CACHE_HOME={self.folder}/.cache", "ANSIBLE_REMOTE_TMP=$HOME/.ansible/tmp")
-        self.as_user = (*AS_USER, "env", f"USER={USER.pw_name}", f"LOGNAME={USER.pw_name}", *home)
+        self.lab.as_user = (*AS_USER, "env", f"USER={USER.pw_name}", f"LOGNAME={USER.pw_name}", *home)
 
     def play(self, name: str, **options: object) -> str:
-        said = super().play(name, more=["-vvv", "--diff"], **{"tree": self.installed, **options})
+        said = self.lab.play(name, more=["-vvv", "--diff"], **{"tree": self.installed, **options})
         self.said += said
         return said
 
@@ -102,22 +101,19 @@ def run(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
             uv = [str(Path(sys.executable).with_name("uv")), "pip", "install", "--quiet", "--no-deps"]
             subprocess.run([*uv, "--target", str(folder / "core"), *wanted(request.param)], check=True, timeout=300)
             patch.setenv("PYTHONPATH", str(folder / "core"))
-        made = Run(folder, "releases", "rel-", 1)
+        made = Run(folder)
         patch.setenv("ANSIBLE_CONFIG", str(ROOT / "ansible.cfg"))
         patch.setenv("ANSIBLE_COLLECTIONS_PATH", str(folder / "collections"))
-        try:
-            made.install()
-            made.up()
+        made.install()
+        with made.lab:
             made.hand_over()
             made.play("site.yml", docker_registries=[REGISTRY])
             yield made
-        finally:
-            made.down()
 
 
 def test_a_service_is_deployed(run: Run) -> None:
     run.play("../examples/services/hello.yml")
-    assert "greeting@1.service" in run.on("rel-01", "fleetctl list-units")
+    assert "greeting@1.service" in run.lab.on("rel-01", "fleetctl list-units")
     assert unchanged(run.play("../examples/services/hello.yml"))
 
 
@@ -128,7 +124,7 @@ def test_a_unit_is_started_by_a_task_with_async(run: Run) -> None:
     play = run.installed / "playbooks/nap.yml"
     play.write_text(yaml.safe_dump([{"hosts": "all", "gather_facts": False, "tasks": [task]}]))
     run.play(play.name)
-    assert run.on("rel-01", "systemctl is-active nap").strip() == "active"
+    assert run.lab.on("rel-01", "systemctl is-active nap").strip() == "active"
 
 
 def test_status_is_told(run: Run) -> None:
@@ -137,7 +133,7 @@ def test_status_is_told(run: Run) -> None:
 
 def test_status_has_lines_in_ansibles_default_format(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ANSIBLE_CALLBACK_RESULT_FORMAT", "json")
-    assert '\n        "etcd",\n' in Lab.play(run, "status.yml", tree=run.installed)
+    assert '\n        "etcd",\n' in run.lab.play("status.yml", tree=run.installed)
 
 
 def test_a_controller_without_the_authorities_is_refused_and_makes_none(run: Run) -> None:
@@ -148,7 +144,7 @@ def test_a_controller_without_the_authorities_is_refused_and_makes_none(run: Run
     assert not lost.exists()
 
 
-def test_a_backup_is_verified_on_a_controller_without_requests(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def a_backup_is_verified_on_a_controller_without_requests(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     (run.folder / "bare").mkdir()
     (run.folder / "bare/requests.py").write_text("raise ImportError('not installed')")
     monkeypatch.setenv("PYTHONPATH", str(run.folder / "bare"), prepend=os.pathsep)
@@ -157,20 +153,26 @@ def test_a_backup_is_verified_on_a_controller_without_requests(run: Run, monkeyp
     assert (copy.suffix, copy.owner(), stat.S_IMODE(copy.stat().st_mode)) == (".snapshot", USER.pw_name, 0o600)
 
 
-def test_a_restore_ends_when_fleet_is_back(run: Run) -> None:
+def a_restore_ends_when_fleet_is_back(run: Run) -> None:
     (copy,) = run.folder.glob("copies/*")
     run.play("etcd_restore.yml", etcd_restore_snapshot=str(copy), etcd_confirm="flotilla")
-    assert len(run.on("rel-01", "fleetctl list-machines --no-legend").splitlines()) == 1
+    assert len(run.lab.on("rel-01", "fleetctl list-machines --no-legend").splitlines()) == 1
 
 
-def test_modules_are_packed_and_compiled_once_until_a_source_changes(run: Run) -> None:
+def test_a_backup_is_verified_and_restored(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    a_backup_is_verified_on_a_controller_without_requests(run, monkeypatch)
+    monkeypatch.undo()
+    a_restore_ends_when_fleet_is_back(run)
+
+
+def modules_are_packed_and_compiled_once_until_a_source_changes(run: Run) -> None:
     def packs() -> bool:
-        said = Lab.play(run, "site.yml", more=["-vvvvv"], tree=run.installed, docker_registries=[REGISTRY])
+        said = run.lab.play("site.yml", more=["-vvvvv"], tree=run.installed, docker_registries=[REGISTRY])
         return "Including module_utils file" in said
 
     def compiled() -> set[str]:
         # ls pads the inode numbers to the widest
-        return {line.strip() for line in run.on("rel-01", "ls -i /run/flotilla/bytecode").splitlines()}
+        return {line.strip() for line in run.lab.on("rel-01", "ls -i /run/flotilla/bytecode").splitlines()}
 
     assert not packs()
     before = compiled()
@@ -180,7 +182,7 @@ def test_modules_are_packed_and_compiled_once_until_a_source_changes(run: Run) -
     assert len(compiled() ^ before) == 1
 
 
-def test_module_utils_of_one_playbook_stay_out_of_others(run: Run) -> None:
+def module_utils_of_one_playbook_stay_out_of_others(run: Run) -> None:
     (run.folder / "own/module_utils").mkdir(parents=True)
     look = [{"hosts": "all", "gather_facts": False, "tasks": [{"flotilla.cluster.host_info": {}}]}]
     for name in ("own/look.yml", "look.yml"):
@@ -195,6 +197,11 @@ def test_module_utils_of_one_playbook_stay_out_of_others(run: Run) -> None:
         run.play(os.path.relpath(run.folder / "look.yml", run.installed / "playbooks"))
 
 
+def test_kept_modules_follow_their_sources(run: Run) -> None:
+    modules_are_packed_and_compiled_once_until_a_source_changes(run)
+    module_utils_of_one_playbook_stay_out_of_others(run)
+
+
 def test_no_secret_is_told_and_nothing_else_is_hidden(run: Run) -> None:
     """In all output, however verbose, in Ansible's log, and in what the host keeps."""
     said = run.play("../tests/releases/secrets.yml", tree=ROOT)
@@ -202,13 +209,13 @@ def test_no_secret_is_told_and_nothing_else_is_hidden(run: Run) -> None:
     assert "/etc/systemd/system/site.service of root has mode 0644" in said
     assert "Run etcd, docker and fleet" in run.said
     secrets = {CANARY, *(path.read_text().strip() for path in (run.folder / "pki/etcd-users").iterdir())}
-    keys = run.on("rel-01", "cat /etc/flotilla/pki/*.key") + "".join(
+    keys = run.lab.on("rel-01", "cat /etc/flotilla/pki/*.key") + "".join(
         path.read_text() for path in (run.folder / "pki").glob("*.key")
     )
     secrets.add(base64.b64encode(f"site:{REGISTRY['password']}".encode()).decode())
     # the third line of a key is its public half, which certificates have as well
     secrets |= {line for two in re.findall(r"BEGIN .*PRIVATE KEY-----\n(.+)\n(.+)\n", keys) for line in two}
     assert len(secrets) > 10
-    kept = {"output": run.said, "log": (run.folder / "ansible.log").read_text(), "host": run.on("rel-01", TRACES)}
+    kept = {"output": run.said, "log": (run.folder / "ansible.log").read_text(), "host": run.lab.on("rel-01", TRACES)}
     assert all(kept.values())
     assert {(where, secret) for where, text in kept.items() for secret in secrets if secret in text} == set()

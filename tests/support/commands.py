@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+EXAMPLES = ROOT / "examples/services"
 
 
 def done(*argv: str, cwd: Path = ROOT, timeout: float, check: bool = True, **environment: str) -> tuple[str, str]:

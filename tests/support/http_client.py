@@ -11,6 +11,11 @@ import time
 from support.lab import get
 
 
+def page(address: str, port: int, path: str = "/", seconds: float = 5) -> str:
+    """A page without the white space around it. Raises OSError."""
+    return get(address, port, path, seconds).strip()
+
+
 class Client:
     """Asks an address again and again, whatever becomes of the questions before."""
 
@@ -35,7 +40,7 @@ class Client:
     def _ask(self) -> None:
         begun = time.monotonic()
         try:
-            self.answers.append((begun, get(*self._where).strip()))
+            self.answers.append((begun, page(*self._where)))
         except OSError as exc:
             self.failures.append((begun, str(exc)))
 

@@ -314,6 +314,10 @@ class Lab:
         asked = host or next(filter(self.is_on, self.hosts))
         return self.on(asked, f"fleetctl {arguments}", check=check)
 
+    def unit_files(self) -> list[dict[str, str]]:
+        """Name, hash and desired state of every unit that fleet has."""
+        return list(json.loads(self.fleetctl("list-unit-files --format=json --fields=unit,hash,dstate")))
+
     def revive(self) -> None:
         """Switch on the hosts that are off, and wait until they have booted and fleet lists all hosts."""
         off = [host for host in self.hosts if not self.is_on(host)]

@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from support import go_programs
-from support.deployed import wait
+from support import debian, go_programs
+from support.wait import wait
 
 VERSION = "2.10.3"
 MODULE = "github.com/letsencrypt/pebble/v2"
@@ -41,6 +41,7 @@ class Authority:
 @contextlib.contextmanager
 def authority(address: str, folder: Path, seconds: int) -> Iterator[Authority]:
     """One that hosts reach at this address of the machine, with certificates that live for so many seconds."""
+    debian.install("curl", "openssl")
     programs = go_programs.build(MODULE, VERSION, PROGRAMS)
     trusted, key, roots = folder / "pebble.pem", folder / "pebble.key", folder / "roots.pem"
     words = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=pebble -keyout {key} -out {trusted}".split()

@@ -10,7 +10,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from support.deployed import wait
+from support.wait import wait
 
 FILES = Path(__file__).resolve().parents[2] / "roles/docker/files"
 LIVE = '{\n  "live-restore": true\n}\n'

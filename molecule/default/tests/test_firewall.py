@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 import pytest
 from support.cluster_access import Machine
-from support.deployed import wait
 from support.stranger import HOST4, HOST6, Stranger, beside
+from support.wait import wait
 
 IMAGE = "flotilla/busybox:1"
 # As role service starts a replica: 5432 is for the cluster, and 50001 is published in the kernel's range of ports.

@@ -8,7 +8,7 @@ from __future__ import annotations
 import urllib.request
 
 from support.cluster_access import SECONDS, Machine
-from support.deployed import wait
+from support.wait import wait
 
 
 def rows(machine: Machine, command: str) -> list[list[str]]:

@@ -6,11 +6,15 @@
 from __future__ import annotations
 
 import pytest
-from support.cluster_access import machines_of
-from support.deployed import Cluster
+from support.lab import Lab
 
 
 @pytest.fixture(scope="session")
-def cluster() -> Cluster:
-    """All machines."""
-    return Cluster(machines_of("machines"))
+def lab() -> Lab:
+    return Lab.of_scenario()
+
+
+@pytest.fixture(autouse=True)
+def all_machines(lab: Lab) -> None:
+    """A test may begin while a machine that an earlier one killed is still on its way back."""
+    lab.revive()

@@ -11,69 +11,70 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 import pytest
-from support.cluster_access import Machine
-from support.deployed import Cluster, get, wait
+from support.commands import EXAMPLES
+from support.http_client import page
+from support.lab import Lab, changes
+from support.wait import wait
 
 UNIT = "greeting@1.service"
 
 
 @pytest.fixture(scope="module", autouse=True)
-def greeting(cluster: Cluster) -> Iterator[None]:
-    cluster.play("hello")
+def greeting(lab: Lab) -> Iterator[None]:
+    lab.play(EXAMPLES / "hello.yml")
     yield
-    cluster.play("hello", "-e", "gone=true")
+    lab.play(EXAMPLES / "hello.yml", gone=True)
 
 
-def place_of(cluster: Cluster, asked: Machine) -> Machine:
-    (machine,) = wait("the service active", 60, lambda: cluster.active(UNIT, asked))
+def place_of(lab: Lab, asked: str) -> str:
+    (machine,) = wait("the service active", 60, lambda: lab.active(UNIT, asked))
     return machine
 
 
-def test_a_drained_machine_gets_nothing_until_it_is_used_again(cluster: Cluster) -> None:
-    machine = place_of(cluster, cluster.machines[0])
-    with Watcher(cluster.machines) as watcher:
-        cluster.play("drain", "-e", f"drain_hosts={machine.name}")
+def test_a_drained_machine_gets_nothing_until_it_is_used_again(lab: Lab) -> None:
+    machine = place_of(lab, lab.hosts[0])
+    with Watcher(lab.addresses) as watcher:
+        lab.play("drain.yml", drain_hosts=machine)
     assert (watcher.answers > 0, watcher.missed) == (True, 0), "the one replica was away"
-    other = place_of(cluster, machine)
-    assert other is not machine
-    assert wait("an answer from there", 15, lambda: get(other.address, 8090)) == f"Hello from {other.name}"
-    assert f"{cluster.id_of(machine)[:8]}...\t" in cluster.ctl("list-machines --no-legend")
-    states = cluster.ctl("list-machines --no-legend --fields=ip,state").split()
-    assert states[states.index(machine.address) + 1] == "draining"
-    assert cluster.play("drain", "-e", f"drain_hosts={machine.name}").changed == 0
-    cluster.play("undrain", "-e", f"drain_hosts={machine.name}")
-    states = cluster.ctl("list-machines --no-legend --fields=ip,state").split()
-    assert states[states.index(machine.address) + 1] == "ready"
+    other = place_of(lab, machine)
+    assert other != machine
+    assert wait("an answer from there", 15, lambda: page(lab.address(other), 8090)) == f"Hello from {other}"
+    assert f"{lab.machine_id(machine)[:8]}...\t" in lab.fleetctl("list-machines --no-legend")
+    states = lab.fleetctl("list-machines --no-legend --fields=ip,state").split()
+    assert states[states.index(lab.address(machine)) + 1] == "draining"
+    assert changes(lab.play("drain.yml", drain_hosts=machine)) == 0
+    lab.play("undrain.yml", drain_hosts=machine)
+    states = lab.fleetctl("list-machines --no-legend --fields=ip,state").split()
+    assert states[states.index(lab.address(machine)) + 1] == "ready"
     # what runs stays where it is
-    assert place_of(cluster, machine) is other
+    assert place_of(lab, machine) == other
 
 
-def test_names_that_are_no_machines_are_refused(cluster: Cluster) -> None:
-    refused = cluster.play("drain", "-e", "drain_hosts=nowhere", "fails")
-    assert refused.code != 0
-    assert "nowhere" in refused.output
+def test_names_that_are_no_machines_are_refused(lab: Lab) -> None:
+    refused = lab.play("drain.yml", drain_hosts="nowhere", fails=True)
+    assert "nowhere" in refused
 
 
-def test_the_report_tells_of_machines_and_units(cluster: Cluster) -> None:
-    told = cluster.play("status").output
-    for text in (UNIT, *(text for machine in cluster.machines for text in (machine.name, cluster.id_of(machine)[:8]))):
+def test_the_report_tells_of_machines_and_units(lab: Lab) -> None:
+    told = lab.play("status.yml")
+    for text in (UNIT, *(text for machine in lab.hosts for text in (machine, lab.machine_id(machine)[:8]))):
         assert text in told
 
 
 class Watcher:
     """Asks all machines for the page, and notes how often and for how long none had it."""
 
-    def __init__(self, machines: list[Machine]) -> None:
+    def __init__(self, addresses: list[str]) -> None:
         self.longest = 0.0
         self.answers = self.missed = 0
-        self._machines = machines
+        self._addresses = addresses
         self._end = threading.Event()
         self._thread = threading.Thread(target=self._watch)
 
     def _is_there(self) -> bool:
-        for machine in self._machines:
+        for address in self._addresses:
             with suppress(OSError):
-                get(machine.address, 8090, 1)
+                page(address, 8090, seconds=1)
                 return True
         return False
 
@@ -97,25 +98,25 @@ class Watcher:
         self._thread.join()
 
 
-def boots(cluster: Cluster) -> list[str]:
-    return [machine.host.check_output("cat /proc/sys/kernel/random/boot_id") for machine in cluster.machines]
+def boots(lab: Lab) -> list[str]:
+    return [lab.on(machine, "cat /proc/sys/kernel/random/boot_id") for machine in lab.hosts]
 
 
-def test_machines_reboot_one_at_a_time_and_the_service_goes_on(cluster: Cluster) -> None:
-    before = boots(cluster)
-    assert cluster.play("reboot").changed == 0
-    assert boots(cluster) == before
-    machine = cluster.machines[1]
-    machine.host.check_output("touch /run/reboot-required")
-    cluster.play("reboot")
-    after = boots(cluster)
+def test_machines_reboot_one_at_a_time_and_the_service_goes_on(lab: Lab) -> None:
+    before = boots(lab)
+    assert changes(lab.play("reboot.yml")) == 0
+    assert boots(lab) == before
+    machine = lab.hosts[1]
+    lab.on(machine, "touch /run/reboot-required")
+    lab.play("reboot.yml")
+    after = boots(lab)
     assert [old != new for old, new in zip(before, after, strict=True)] == [False, True, False]
-    with Watcher(cluster.machines) as watcher:
-        cluster.play("reboot", "-e", "reboot_always=true")
-    assert all(old != new for old, new in zip(after, boots(cluster), strict=True))
+    with Watcher(lab.addresses) as watcher:
+        lab.play("reboot.yml", reboot_always=True)
+    assert all(old != new for old, new in zip(after, boots(lab), strict=True))
     assert watcher.answers > 20
     print(f"{watcher.answers} answers, away for {watcher.longest:.1f} s at most")
     # moved before its machine goes, not lost with it: what it takes to stop a container and to start another
     assert watcher.longest < 30
-    assert "draining" not in cluster.ctl("list-machines --no-legend --fields=ip,state")
-    place_of(cluster, cluster.machines[0])
+    assert "draining" not in lab.fleetctl("list-machines --no-legend --fields=ip,state")
+    place_of(lab, lab.hosts[0])

@@ -11,78 +11,88 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from support.deployed import EXAMPLES, Client, Cluster, get, wait
+from support.commands import EXAMPLES
+from support.http_client import Client, page
+from support.lab import Lab, changes
+from support.wait import wait
 
 
-def shows_a_page(cluster: Cluster) -> None:
-    (machine,) = cluster.active("greeting@1.service")
-    assert get(machine.address, 8090) == f"Hello from {machine.name}"
+def containers(lab: Lab) -> dict[str, str]:
+    """All containers of each machine, also those that have ended."""
+    return lab.on_all("docker ps --all --format '{{.Names}}' | sort")
 
 
-def shows_three_pages(cluster: Cluster) -> None:
-    texts = {get(machine.address, 8091) for machine in cluster.machines}
-    copies = {f"Replica {number} on {cluster.active(f'pages@{number}.service')[0].name}" for number in (1, 2, 3)}
+def shows_a_page(lab: Lab) -> None:
+    (machine,) = lab.active("greeting@1.service")
+    assert page(lab.address(machine), 8090) == f"Hello from {machine}"
+
+
+def shows_three_pages(lab: Lab) -> None:
+    texts = {page(lab.address(machine), 8091) for machine in lab.hosts}
+    copies = {f"Replica {number} on {lab.active(f'pages@{number}.service')[0]}" for number in (1, 2, 3)}
     assert texts == copies
 
 
-def ships_lines(cluster: Cluster) -> None:
-    assert len(cluster.active("shipper.service")) == len(cluster.machines)
-    for machine in cluster.machines:
+def ships_lines(lab: Lab) -> None:
+    assert len(lab.active("shipper.service")) == len(lab.hosts)
+    for machine in lab.hosts:
         # the shipper passes on what is written after it has begun to look
-        ship = f"echo a line of {machine.name} >>/var/log/dpkg.log; grep -q {machine.name} /var/lib/shipped/all"
-        wait("a line in the shipper's file", 15, lambda here=machine, words=ship: here.host.run(words).rc == 0)
-
-
-def runs_again_and_again(cluster: Cluster) -> None:
-    (machine,) = cluster.active("cleanup.timer")
-
-    def runs() -> int:
-        return len(machine.host.file("/var/lib/cleanup/runs").content_string.splitlines())
-
-    before = wait("the first run", 15, runs)
-    wait("another run", 15, lambda: runs() > before)
-    assert not any(
-        other.host.file("/var/lib/cleanup/runs").exists for other in cluster.machines if other is not machine
-    )
-
-
-def keeps_its_data(cluster: Cluster) -> None:
-    (machine,) = cluster.active("counter@1.service")
-    starts = "docker run --rm --volume=counter:/data flotilla/busybox:1 wc -l /data/starts"
-    before = int(machine.host.check_output(starts).split()[0])
-    cluster.ctl("restart counter@1", machine)
-    wait("one start more", 20, lambda: int(machine.host.check_output(starts).split()[0]) == before + 1)
-    assert [found.name for found in cluster.active("counter@1.service")] == [machine.name]
-
-
-def shows_its_version(cluster: Cluster) -> None:
-    assert [get(machine.address, 8092) for machine in cluster.machines] == ["Version 1"] * 3
-
-
-def greets_from_each_machine(cluster: Cluster) -> None:
-    assert len(cluster.active("agent.service")) == len(cluster.machines)
-    texts = {get(machine.address, 8085) for machine in cluster.machines}
-    copies = {
-        f"Hello from replica {number} on {cluster.active(f'web@{number}.service')[0].name}" for number in (1, 2, 3)
-    }
-    assert texts == copies
-
-
-def answers_everywhere(cluster: Cluster) -> None:
-    texts = {f"Replica {number} on {cluster.active(f'site@{number}.service')[0].name}" for number in (1, 2, 3)}
-    for machine in cluster.machines:
-        found: set[str] = set()
+        ship = f"echo a line of {machine} >>/var/log/dpkg.log; grep -q {machine} /var/lib/shipped/all"
         wait(
-            f"all copies through {machine.name}",
+            "a line in the shipper's file",
             15,
-            lambda here=machine, seen=found: seen.add(get(here.address, 8088)) or seen == texts,
+            lambda here=machine, script=ship: lab.on(here, f"{script} && echo found"),
         )
 
 
-def sells_what_its_database_has(cluster: Cluster) -> None:
-    for machine in cluster.machines:
+def runs_again_and_again(lab: Lab) -> None:
+    (machine,) = lab.active("cleanup.timer")
+
+    def runs() -> int:
+        return len(lab.on(machine, "cat /var/lib/cleanup/runs").splitlines())
+
+    before = wait("the first run", 15, runs)
+    wait("another run", 15, lambda: runs() > before)
+    assert not any(lab.on(other, "ls /var/lib/cleanup/runs", check=False) for other in lab.hosts if other != machine)
+
+
+def keeps_its_data(lab: Lab) -> None:
+    (machine,) = lab.active("counter@1.service")
+    starts = "docker run --rm --volume=counter:/data flotilla/busybox:1 wc -l /data/starts"
+    before = int(lab.on(machine, starts).split()[0])
+    lab.fleetctl("restart counter@1", machine)
+    wait("one start more", 20, lambda: int(lab.on(machine, starts).split()[0]) == before + 1)
+    assert lab.active("counter@1.service") == [machine]
+
+
+def shows_its_version(lab: Lab) -> None:
+    assert [page(lab.address(machine), 8092) for machine in lab.hosts] == ["Version 1"] * 3
+
+
+def greets_from_each_machine(lab: Lab) -> None:
+    assert len(lab.active("agent.service")) == len(lab.hosts)
+    texts = {page(lab.address(machine), 8085) for machine in lab.hosts}
+    copies = {f"Hello from replica {number} on {lab.active(f'web@{number}.service')[0]}" for number in (1, 2, 3)}
+    assert texts == copies
+
+
+def answers_everywhere(lab: Lab) -> None:
+    texts = {f"Replica {number} on {lab.active(f'site@{number}.service')[0]}" for number in (1, 2, 3)}
+    for machine in lab.hosts:
+        found: set[str] = set()
         wait(
-            "its stock", 15, lambda here=machine: get(here.address, 8093, path="cgi-bin/stock") == "The shop has apples"
+            f"all copies through {machine}",
+            15,
+            lambda here=machine, seen=found: seen.add(page(lab.address(here), 8088)) or seen == texts,
+        )
+
+
+def sells_what_its_database_has(lab: Lab) -> None:
+    for machine in lab.hosts:
+        wait(
+            "its stock",
+            15,
+            lambda here=machine: page(lab.address(here), 8093, path="/cgi-bin/stock") == "The shop has apples",
         )
 
 
@@ -105,45 +115,44 @@ def test_an_example_is_short(path: Path) -> None:
 
 
 @pytest.mark.parametrize("example", EXAMPLES_AND_WORDS)
-def test_an_example_comes_and_goes(cluster: Cluster, example: str) -> None:
-    works, words = EXAMPLES_AND_WORDS[example]
-    before, containers = cluster.unit_files(), cluster.containers()
-    told = cluster.play(example, "--check", "--diff", *words)
-    assert told.changed >= 1
-    assert "+ExecStart=" in told.output
-    assert cluster.unit_files() == before
-    assert cluster.play(example, *words).changed >= 1
-    works(cluster)
-    again = cluster.play(example, *words)
-    assert again.changed == 0, again.output
-    assert cluster.play(example, "--check", *words).changed == 0
-    assert cluster.play(example, "-e", "gone=true").changed >= 1
-    assert cluster.unit_files() == before
-    assert cluster.containers() == containers
+def test_an_example_comes_and_goes(lab: Lab, example: str) -> None:
+    works, arguments = EXAMPLES_AND_WORDS[example]
+    before, running = lab.unit_files(), containers(lab)
+    told = lab.play(EXAMPLES / f"{example}.yml", more=["--check", "--diff", *arguments])
+    assert changes(told) >= 1
+    assert "+ExecStart=" in told
+    assert lab.unit_files() == before
+    assert changes(lab.play(EXAMPLES / f"{example}.yml", more=arguments)) >= 1
+    works(lab)
+    again = lab.play(EXAMPLES / f"{example}.yml", more=arguments)
+    assert changes(again) == 0, again
+    assert changes(lab.play(EXAMPLES / f"{example}.yml", more=["--check", *arguments])) == 0
+    assert changes(lab.play(EXAMPLES / f"{example}.yml", gone=True)) >= 1
+    assert lab.unit_files() == before
+    assert containers(lab) == running
 
 
-def test_an_update_goes_from_copy_to_copy_and_back_when_it_fails(cluster: Cluster) -> None:
-    cluster.play("rolling")
-    addresses = [machine.address for machine in cluster.machines]
-    told = cluster.play("rolling", "--check", "--diff", "-e", "version=2")
-    assert "Version 2" in told.output
+def test_an_update_goes_from_copy_to_copy_and_back_when_it_fails(lab: Lab) -> None:
+    lab.play(EXAMPLES / "rolling.yml")
+    addresses = lab.addresses
+    told = lab.play(EXAMPLES / "rolling.yml", more=["--check", "--diff"], version="2")
+    assert "Version 2" in told
     assert shown(addresses) == ["Version 1"] * 3
     with Asked(addresses, 8092) as asked:
-        cluster.play("rolling", "-e", "version=2")
+        lab.play(EXAMPLES / "rolling.yml", version="2")
     assert shown(addresses) == ["Version 2"] * 3
     # never more than one of the three is away
     assert asked.most_down <= 1
-    failed = cluster.play("rolling", "-e", "version=3", "-e", "page=/missing", "-e", "service_timeout=30", "fails")
-    assert failed.code != 0
-    assert "its journal ends with:" in failed.output
-    assert "The units were rolled back." in failed.output
+    failed = lab.play(EXAMPLES / "rolling.yml", version="3", page="/missing", service_timeout=30, fails=True)
+    assert "its journal ends with:" in failed
+    assert "The units were rolled back." in failed
     assert shown(addresses) == ["Version 2"] * 3
-    assert cluster.play("rolling", "-e", "version=2").changed == 0
-    cluster.play("rolling", "-e", "gone=true")
+    assert changes(lab.play(EXAMPLES / "rolling.yml", version="2")) == 0
+    lab.play(EXAMPLES / "rolling.yml", gone=True)
 
 
 def shown(addresses: list[str]) -> list[str]:
-    return [wait(f"an answer of {address}", 10, lambda here=address: get(here, 8092)) for address in addresses]
+    return [wait(f"an answer of {address}", 10, lambda here=address: page(here, 8092)) for address in addresses]
 
 
 class Asked:
@@ -163,7 +172,7 @@ class Asked:
     def _up(self) -> Iterator[str]:
         for address in self._addresses:
             try:
-                yield get(address, self._port, 2)
+                yield page(address, self._port, seconds=2)
             except OSError:
                 continue
 
@@ -176,98 +185,101 @@ class Asked:
         self._thread.join()
 
 
-def test_a_service_with_data_waits_for_its_machine(cluster: Cluster) -> None:
-    cluster.play("stateful")
-    (machine,) = cluster.active("counter@1.service")
-    others = [other for other in cluster.machines if other is not machine]
-    cluster.hosts("kill", machine.name)
+def test_a_service_with_data_waits_for_its_machine(lab: Lab) -> None:
+    lab.play(EXAMPLES / "stateful.yml")
+    (machine,) = lab.active("counter@1.service")
+    others = lab.others(machine)
+    lab.kill(machine)
     try:
         wait(
             "fleet without the machine",
             60,
-            lambda: len(cluster.ctl("list-machines --no-legend", others[0]).splitlines()) == 2,
+            lambda: len(lab.fleetctl("list-machines --no-legend", others[0]).splitlines()) == 2,
         )
         time.sleep(5)
-        assert cluster.active("counter@1.service", others[0]) == []
-        assert cluster.id_of(machine)[:8] in cluster.ctl(
+        assert lab.active("counter@1.service", others[0]) == []
+        assert lab.machine_id(machine)[:8] in lab.fleetctl(
             "list-unit-files --no-legend --fields=unit,target,reason", others[0]
         )
     finally:
-        cluster.hosts("start", machine.name)
-    wait("the service where it was", 60, lambda: cluster.active("counter@1.service", others[0]) == [machine])
-    cluster.play("stateful", "-e", "gone=true")
-    cluster.play("stateful")
-    assert cluster.active("counter@1.service") == [machine], "its data are there"
-    assert cluster.play("stateful").changed == 0
-    cluster.play("stateful", "-e", "gone=true")
+        lab.start(machine)
+    wait("the service where it was", 60, lambda: lab.active("counter@1.service", others[0]) == [machine])
+    lab.play(EXAMPLES / "stateful.yml", gone=True)
+    lab.play(EXAMPLES / "stateful.yml")
+    assert lab.active("counter@1.service") == [machine], "its data are there"
+    assert changes(lab.play(EXAMPLES / "stateful.yml")) == 0
+    lab.play(EXAMPLES / "stateful.yml", gone=True)
 
 
-def test_a_client_of_the_proxy_hardly_sees_that_a_machine_is_lost(cluster: Cluster) -> None:
-    cluster.play("proxy")
-    answers_everywhere(cluster)
-    asked, victim = cluster.machines[0], cluster.machines[1]
-    try:
-        with Client(asked.address, 8088) as client:
-            time.sleep(2)
-            killed = time.monotonic()
-            cluster.hosts("kill", victim.name)
-            wait("one copy less in what is announced", 30, lambda: announced(cluster) == 2)
-            seconds = time.monotonic() - killed
-            time.sleep(3)
-    finally:
-        cluster.hosts("start", victim.name)
-    before = [text for begun, text in client.answers if begun < killed]
-    after = [text for begun, text in client.answers if begun > killed + seconds]
-    assert any(text.endswith(f"on {victim.name}") for text in before)
-    assert after
-    assert not any(text.endswith(f"on {victim.name}") for text in after)
-    assert len(client.answers) > 40
-    assert len(client.failures) <= 2, client.failures
-    print(f"{len(client.answers)} answers, {len(client.failures)} failures, withdrawn after {seconds:.1f} s")
-    wait("the copy announced again", 60, lambda: announced(cluster) == 3)
-    answers_everywhere(cluster)
+def announced(lab: Lab) -> int:
+    return len(lab.fleetctl("list-announced --no-legend").splitlines())
 
 
-def announced(cluster: Cluster) -> int:
-    return len(cluster.ctl("list-announced --no-legend").splitlines())
+@pytest.fixture(scope="class")
+def proxy(lab: Lab) -> Iterator[None]:
+    lab.play(EXAMPLES / "proxy.yml")
+    yield
+    lab.play(EXAMPLES / "proxy.yml", gone=True)
 
 
-def test_a_copy_that_turns_sick_or_is_stopped_is_asked_no_more(cluster: Cluster) -> None:
-    cluster.play("proxy")
-    wait("all copies announced", 30, lambda: announced(cluster) == 3)
-    (machine,) = cluster.active("site@1.service")
-    # the server lives on and answers with nothing but 404
-    machine.host.check_output("docker exec site-1 rm /www/index.html")
-    wait("one copy less, being sick", 20, lambda: announced(cluster) == 2)
-    machine.host.check_output("systemctl restart site@1.service")
-    wait("all copies again", 30, lambda: announced(cluster) == 3)
-    begun = time.monotonic()
-    cluster.ctl("stop site@2")
-    assert announced(cluster) == 2
-    assert time.monotonic() - begun < 15
-    cluster.ctl("start site@2")
-    wait("all copies again", 30, lambda: announced(cluster) == 3)
+@pytest.mark.usefixtures("proxy")
+class TestProxy:
+    def test_a_client_of_the_proxy_hardly_sees_that_a_machine_is_lost(self, lab: Lab) -> None:
+        answers_everywhere(lab)
+        asked, victim = lab.hosts[0], lab.hosts[1]
+        try:
+            with Client(lab.address(asked), 8088) as client:
+                time.sleep(2)
+                killed = time.monotonic()
+                lab.kill(victim)
+                wait("one copy less in what is announced", 30, lambda: announced(lab) == 2)
+                seconds = time.monotonic() - killed
+                time.sleep(3)
+        finally:
+            lab.start(victim)
+        before = [text for begun, text in client.answers if begun < killed]
+        after = [text for begun, text in client.answers if begun > killed + seconds]
+        assert any(text.endswith(f"on {victim}") for text in before)
+        assert after
+        assert not any(text.endswith(f"on {victim}") for text in after)
+        assert len(client.answers) > 40
+        assert len(client.failures) <= 2, client.failures
+        print(f"{len(client.answers)} answers, {len(client.failures)} failures, withdrawn after {seconds:.1f} s")
+        wait("the copy announced again", 60, lambda: announced(lab) == 3)
+        answers_everywhere(lab)
 
+    def test_a_copy_that_turns_sick_or_is_stopped_is_asked_no_more(self, lab: Lab) -> None:
+        wait("all copies announced", 30, lambda: announced(lab) == 3)
+        (machine,) = lab.active("site@1.service")
+        # the server lives on and answers with nothing but 404
+        lab.on(machine, "docker exec site-1 rm /www/index.html")
+        wait("one copy less, being sick", 20, lambda: announced(lab) == 2)
+        lab.on(machine, "systemctl restart site@1.service")
+        wait("all copies again", 30, lambda: announced(lab) == 3)
+        begun = time.monotonic()
+        lab.fleetctl("stop site@2")
+        assert announced(lab) == 2
+        assert time.monotonic() - begun < 15
+        lab.fleetctl("start site@2")
+        wait("all copies again", 30, lambda: announced(lab) == 3)
 
-def test_without_etcd_the_proxy_goes_on(cluster: Cluster) -> None:
-    """Continues with what the test before has left."""
-    machine = cluster.machines[0]
-    config = "/run/flotilla-proxy-front/haproxy.cfg"
-    # the test before has just restarted one
-    wait("three replicas", 30, lambda: machine.host.file(config).content_string.count("server site-") == 3)
-    before = machine.host.file(config).content_string
-    for member in cluster.machines[1:]:
-        member.host.check_output("systemctl stop etcd")
-    try:
-        time.sleep(8)
-        assert machine.host.file(config).content_string == before
-        assert get(machine.address, 8088).startswith("Replica ")
-        machine.host.check_output("systemctl restart front.service")
-        wait("an answer of a proxy that was started without etcd", 15, lambda: get(machine.address, 8088))
-        assert machine.host.file(config).content_string == before
-    finally:
-        for member in cluster.machines[1:]:
-            member.host.check_output("systemctl start etcd")
-    wait("all copies announced", 30, lambda: announced(cluster) == 3)
-    answers_everywhere(cluster)
-    cluster.play("proxy", "-e", "gone=true")
+    def test_without_etcd_the_proxy_goes_on(self, lab: Lab) -> None:
+        machine = lab.hosts[0]
+        config = "/run/flotilla-proxy-front/haproxy.cfg"
+        # another test may have just restarted one
+        wait("three replicas", 30, lambda: lab.on(machine, f"cat {config}").count("server site-") == 3)
+        before = lab.on(machine, f"cat {config}")
+        for member in lab.hosts[1:]:
+            lab.on(member, "systemctl stop etcd")
+        try:
+            time.sleep(8)
+            assert lab.on(machine, f"cat {config}") == before
+            assert page(lab.address(machine), 8088).startswith("Replica ")
+            lab.on(machine, "systemctl restart front.service")
+            wait("an answer of a proxy that was started without etcd", 15, lambda: page(lab.address(machine), 8088))
+            assert lab.on(machine, f"cat {config}") == before
+        finally:
+            for member in lab.hosts[1:]:
+                lab.on(member, "systemctl start etcd")
+        wait("all copies announced", 30, lambda: announced(lab) == 3)
+        answers_everywhere(lab)
