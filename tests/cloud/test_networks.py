@@ -22,9 +22,10 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import doc
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import model as models
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import netboot
 from ansible_collections.flotilla.cluster.plugins.module_utils._cloud import render as renderers
+from support import debian
 from support.commands import ROOT
 
-from .test_dialects import cloud_init_path, unpacked
+from .test_dialects import cloud_init_path
 
 SERVERS = ["192.0.2.53", "192.0.2.54"]
 #: An interface, and the gateway by which the kernel must reach each address.
@@ -113,7 +114,7 @@ def boot(folder: Path, case: str, script: str, *packages: str) -> str:
     (folder / "files").mkdir(exist_ok=True)
     (folder / "files/boot.sh").write_text(f"{ROUTER}\n{script}\n{asks}")
     unshare = ["unshare", "--net", "--mount", "--uts", "--pid", "--fork", "--kill-child"]
-    trees = [unpacked(name) for name in ("dnsmasq-base", *packages)]
+    trees = [debian.unpack(name) for name in ("dnsmasq-base", *packages)]
     command = [*unshare, "sh", "-euc", MACHINE, "sh", *map(str, trees)]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=180, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

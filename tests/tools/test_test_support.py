@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ast
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -40,10 +41,12 @@ def test_ends(lab): lab.rename(lab.with_name("gone"))
 
 
 def nodes() -> Iterator[tuple[str, ast.AST]]:
-    """All that the tests' files have, each with the file's path."""
+    """The syntax nodes of the tests' files, each with the file's path."""
     for path in (*ROOT.glob("tests/*/**/*.py"), *ROOT.glob("molecule/**/*.py")):
-        if not path.is_relative_to(ROOT / "tests/output"):
-            yield from ((str(path.relative_to(ROOT)), node) for node in ast.walk(ast.parse(path.read_text())))
+        text = path.read_text()
+        # parsing all of them takes seconds
+        if re.search(r"^class .*\bLab\b|\.sleep\(", text, re.MULTILINE) and ROOT / "tests/output" not in path.parents:
+            yield from ((str(path.relative_to(ROOT)), node) for node in ast.walk(ast.parse(text)))
 
 
 def test_there_is_one_lab_and_one_wait() -> None:
