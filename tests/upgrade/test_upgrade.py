@@ -1,0 +1,115 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""A cluster in use is upgraded from the previous release, as docs/operations.md tells users to: ``make test-upgrade``.
+
+changelogs/previous-release.yml names the commit of that release; UPGRADE_FROM names another one.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+from support.collection import install
+from support.commands import ROOT, done
+from support.lab import Lab, get, unchanged
+from support.wait import wait
+
+VERSION = yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
+PREVIOUS = yaml.safe_load((ROOT / "changelogs/previous-release.yml").read_text())["commit"]
+SHOP = Path(__file__).with_name("shop.yml")
+PASSWORD = secrets.token_hex(8)
+STOCK = secrets.token_hex(8)
+UNIT = """[Service]
+ExecStartPre=-/usr/bin/docker rm --force plain
+ExecStart=/usr/bin/docker run --name plain flotilla/busybox:1 sleep 100000
+"""
+# Each start of a unit has a new InvocationID, and each start of a container a new StartedAt.
+STARTS = (
+    "systemctl show --property Id,InvocationID etcd.service docker.service containerd.service"
+    " $(fleetctl list-units --no-legend --fields unit | sort -u);"
+    " docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{.Id}} {{.State.StartedAt}}' | sort"
+)
+FLEETD_VERSION = r"""
+import re, socket
+with socket.socket(socket.AF_UNIX) as api:
+    api.connect("/run/fleet.sock")
+    api.sendall(b"GET /fleet/v1/machines HTTP/1.0\r\n\r\n")
+    print(re.search(r"Server: fleetd/(\S+)", api.makefile().read())[1])
+"""
+
+
+@pytest.fixture
+def previous(tmp_path: Path) -> Path:
+    """The sources of the previous release, from git's history."""
+    commit = os.environ.get("UPGRADE_FROM", PREVIOUS)
+    archive, tree = tmp_path / "previous.tar", tmp_path / "previous"
+    _, error = done("git", "archive", "--output", str(archive), commit, timeout=120, check=False)
+    assert not error, f"commit {commit} is not in this clone; in a shallow one, run 'git fetch --unshallow': {error}"
+    tree.mkdir()
+    done("tar", "--extract", "--file", str(archive), cwd=tree, timeout=120)
+    return tree
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> Iterator[Lab]:
+    with Lab(tmp_path, "upgrade", "up-", packages="installed") as made:
+        made.environment["ANSIBLE_CONFIG"] = str(ROOT / "ansible.cfg")
+        made.environment["ANSIBLE_COLLECTIONS_PATH"] = str(tmp_path / "collections")
+        yield made
+
+
+def wait_for_the_shop(lab: Lab, version: str) -> None:
+    """Wait until the proxy of every machine serves this version, with the secret and the data of the volume."""
+    expected = [[version, PASSWORD, STOCK]] * len(lab.hosts)
+
+    def check() -> bool:
+        assert [get(address, 8093, "/cgi-bin/page").split() for address in lab.addresses] == expected
+        return True
+
+    wait(f"version {version} of the shop", 60, check)
+
+
+def fleet_versions(lab: Lab) -> set[str]:
+    """The versions of fleetctl, and of the fleetd that runs, on all machines."""
+    said = lab.on_all("fleetctl version </dev/null | cut -d' ' -f3; python3 -", stdin=FLEETD_VERSION)
+    assert all(len(text.split()) == 2 for text in said.values()), said
+    return {version for text in said.values() for version in text.split()}
+
+
+def test_an_upgrade_restarts_no_container_and_keeps_all_data(previous: Path, lab: Lab, tmp_path: Path) -> None:
+    installed = install(tmp_path / "collections", previous)
+    lab.play("site.yml", tree=installed)
+    lab.play(SHOP, tree=installed, version="one", password=PASSWORD)
+    lab.on(lab.hosts[0], "cat >plain.service && fleetctl start plain.service", stdin=UNIT)
+    wait("the plain unit's container", 60, lambda: "plain" in "".join(lab.on_all("docker ps").values()))
+    (store,) = lab.active("store@1.service")
+    lab.on(store, f"echo {STOCK} >$(docker volume inspect --format '{{{{.Mountpoint}}}}' store)/stock")
+    lab.etcdctl(f"put /shop/stock {STOCK}")
+    wait_for_the_shop(lab, "one")
+    old_versions = fleet_versions(lab)
+    starts, units = lab.on_all(STARTS), lab.fleetctl("list-units")
+    assert "".join(starts.values()).count("\n/") == 4, f"not four containers: {starts}"
+
+    install(tmp_path / "collections")
+    assert not unchanged(lab.play("site.yml", tree=installed)), f"fleet {old_versions} was not replaced"
+    assert fleet_versions(lab) == {VERSION}
+    assert unchanged(lab.play("site.yml", tree=installed))
+    lab.play("status.yml", tree=installed)
+    wait_for_the_shop(lab, "one")
+    assert lab.on_all(STARTS) == starts
+    assert lab.fleetctl("list-units") == units
+    assert lab.etcdctl("get --print-value-only /shop/stock").strip() == STOCK
+
+    # A new release may write a service's units differently, so only the second deployment has to change nothing.
+    lab.play(SHOP, tree=installed, version="one", password=PASSWORD)
+    wait_for_the_shop(lab, "one")
+    assert unchanged(lab.play(SHOP, tree=installed, version="one", password=PASSWORD))
+    lab.play(SHOP, tree=installed, version="two", password=PASSWORD)
+    wait_for_the_shop(lab, "two")
