@@ -16,9 +16,6 @@ releases:
       - description: Bring a running host to the description of its first boot.
         name: cloud_config_apply
         namespace: ''
-      - description: Decide what each host of a cluster gets.
-        name: cluster_plan
-        namespace: ''
       - description: Users, roles and permissions of an etcd cluster.
         name: etcd_auth
         namespace: ''
@@ -84,14 +81,23 @@ releases:
         namespace: ''
     objects:
       role:
+        - description: Check hosts and install what every role needs.
+          name: bootstrap
+          namespace: null
         - description: What machines read at their first boot.
           name: cloud_config
           namespace: null
         - description: A private discovery service for new etcd clusters.
           name: discovery
           namespace: null
+        - description: Run docker, or podman in its place.
+          name: docker
+          namespace: null
         - description: An etcd cluster with mutual TLS.
           name: etcd
+          namespace: null
+        - description: Restrict the cluster's ports to its hosts.
+          name: firewall
           namespace: null
         - description: The fleet daemon and its client.
           name: fleet
@@ -102,56 +108,13 @@ releases:
         - description: Keys and certificates of a cluster.
           name: pki
           namespace: null
+        - description: Deploy services made of containers.
+          name: service
+          namespace: null
     plugins:
       filter:
-        - description: Keys and certificates that were made on the controller, as
-            files of a machine's first boot.
-          name: cloud_config_keys
-          namespace: null
         - description: The descriptions of many machines, from the inventory.
           name: cloud_config_machines
-          namespace: null
-        - description: Turn descriptions of services into a description of a machine's
-            first boot.
-          name: cloud_config_services
-          namespace: null
-        - description: Names and addresses of hosts, by the rule that all roles follow.
-          name: cluster_members
-          namespace: null
-        - description: Puts together what etcd, fleet, docker and the hosts say of
-            a cluster.
-          name: cluster_status
-          namespace: null
-        - description: Decide which hosts join a cluster of etcd, and which members
-            leave it.
-          name: etcd_scale_plan
-          namespace: null
-        - description: Say why a discovery token does not do, before or after a cluster
-            is formed with it.
-          name: etcd_token_problems
-          namespace: null
-        - description: Decide whether and how the members of etcd go to another version.
-          name: etcd_upgrade_plan
-          namespace: null
-        - description: What a server needs so that machines install themselves from
-            the network.
-          name: netboot_plan
-          namespace: null
-        - description: Rules that keep ports for those who are named.
-          name: nft_ruleset
-          namespace: null
-        - description: Packages that are missing or have another version than the
-            one asked for.
-          name: packages_due
-          namespace: null
-        - description: Turn descriptions of services into those of their absence.
-          name: reset_services
-          namespace: null
-        - description: Hosts on which a unit still has to restart.
-          name: restarts_due
-          namespace: null
-        - description: Decide which units run the services described.
-          name: service_plan
           namespace: null
       inventory:
         - description: The machines of a cluster, grouped by their metadata.
@@ -168,14 +131,254 @@ releases:
         - description: All keys of etcd that begin with a prefix.
           name: etcd_prefix
           namespace: null
-        - description: Texts of files that may be missing.
-          name: file_texts
-          namespace: null
-        - description: Texts of a role's files and templates.
-          name: rendered
-          namespace: null
         - description: Name this run of Ansible, so that a later one can tell that
             it has ended.
           name: this_run
           namespace: null
     release_date: '2026-12-19'
+  2.0.0:
+    changes:
+      breaking_changes:
+        - All playbooks fail if their groups have no host, are misspelt, or are left
+          out by ``--limit``. They used to exit with 0.
+        - Most tasks have new names, and many messages are reworded. Check scripts
+          that use ``--start-at-task`` or match the output.
+        - '``etcd_backup.yml`` keeps only the newest 30 snapshots in ``etcd_backup_fetch_to``.
+          Set ``etcd_backup_fetch_keep=0`` to keep all.'
+        - docker role - ``docker_repository_fingerprint`` must have 40 digits, because
+          apt itself now enforces it.
+        - firewall role - it no longer closes ``fleet_listen``, ``docker_listen``,
+          or published ports from 32768 to 60999. To keep them closed, list them in
+          ``firewall_ports`` and ``firewall_container_ports``.
+        - firewall role - the firewall is on by default. ``site.yml`` closes etcd
+          and the ports of replicas to hosts outside the cluster, and etcd to containers.
+          List other clients in ``firewall_allowed``, or set ``firewall_enabled=false``.
+        - fleet role - ``fleet_agent_ttl`` is ``5s`` by default, not ``30s``. Units
+          of a dead machine move within about ten seconds, and units with ``OnPartition=stop``
+          stop when their machine has not reached etcd for five seconds. Set it higher
+          on an unreliable network.
+        - fleet role - a global unit with ``Type=oneshot`` that has finished on a
+          machine does not run again when that machine boots. Set ``RemainAfterExit=yes``
+          for what every boot needs.
+        - fleet role - fleetd no longer waits for docker when a machine boots. Give
+          ``After=docker.service`` to your own units that need docker.
+        - fleet_unit - fails if a launched unit has no machine, unless ``allow_downtime``
+          is set.
+        - fleetctl - ``destroy``, and commands for global units, wait until they are
+          done unless ``--no-block`` is given. ``stop`` and ``unload`` of a misspelt
+          name, and ``submit --replace`` of a launched unit, exit with 1.
+        - fleetctl, fleet_machine, ``drain.yml``, ``undrain.yml`` and ``reboot.yml``
+          - fail if a unit is down afterwards. The module's option ``allow_downtime``
+          accepts that.
+        - service role - ``health.from_image``, and ``service_healthy`` in a compose
+          file, fail if the image has no health check.
+        - service role - a deployment fails, without a rollback, if a replica still
+          waits for a lost or drained machine at its end. Set ``service_allow_downtime=true``
+          to get a warning instead.
+        - service role - machines reach each other's replicas at the TCP ports 62100
+          to 62999, and renew certificates at port 2382. Allow both between the machines
+          if you have a firewall of your own. Running containers keep their ports
+          until they restart.
+        - service role - proxies drop ``X-Forwarded-*``, ``Forwarded``, ``X-Real-IP``
+          and similar headers that a client sends. If a load balancer or CDN is in
+          front, list it in ``trusted_proxies``.
+      bugfixes:
+        - Plays no longer give machines new keys or passwords when files in ``.pki``
+          are missing, damaged or from another cluster. That locked fleetd out of
+          etcd, or made the secrets of all services unreadable. The preflight now
+          names the files and stops.
+        - Quadlets - every named volume and writable folder counts as data, and keeps
+          its unit on the machine that has it.
+        - Roles no longer remove a package of the machine to install one that they
+          need, as happened to ``busybox``.
+        - With ansible-core 2.21, tasks of the roles ``etcd`` and ``service`` could
+          run on the controller instead of on their host.
+        - '``etcd_backup.yml`` could delete the snapshot that it had just saved.'
+        - '``etcd_scale.yml`` can replace the leader, and a member that still answers.
+          It also opens the firewall for a new host before that joins.'
+        - '``reset.yml`` also removes the services of the roles ``discovery`` and
+          ``netboot``, and leaves no copy of fleet''s secrets.'
+        - cloud_config - gateways outside the address's prefix, link-local IPv6 gateways,
+          and routes and name servers beside DHCP work in every format. Documents
+          for cloud-init that have these change, and so does their instance-id.
+        - cloud_config role - no member gets documents when the discovery token cannot
+          be fetched. They had a placeholder or an old token.
+        - etcd role - a member whose disk is mounted late starts as soon as the disk
+          is there.
+        - etcd role - a new cluster with more members than Ansible has forks failed
+          to start.
+        - fleet role - a machine that was drained, removed and added again is no longer
+          drained.
+        - fleet role - a unit could wait forever when systemd merged or cancelled
+          its job.
+        - fleet role - a unit with the same name as one of the machine's own is refused
+          there. Destroying it stopped the machine's unit.
+        - fleet role - after ``etcd_restore.yml`` or ``etcd_recover.yml``, fleetd
+          could miss changes until etcd had reached its old revision.
+        - fleet role - after a power cut, units wait a minute for their own machine
+          instead of all starting on the first one that boots.
+        - fleet role - units with ``OnPartition=stop`` could run twice when fleetd
+          crashed and then hung while it started.
+        - service role - a container that somebody else had made was removed when
+          a service needed its name.
+        - service role - a misspelt ``service_list``, ``service_proxies`` or ``service_compose``
+          removed the deployment's units.
+        - service role - a replica whose final backup fails stays on its machine with
+          its data, and the drain or deployment fails. It used to move and restore
+          an older backup. A replica also waits while its repository lacks its newest
+          backup, and one that started empty does not prune the earlier backups.
+        - service role - a sticky service that was removed and deployed again could
+          start with an empty volume on another machine.
+      major_changes:
+        - Compose files and Swarm's stack files run on the cluster, with the playbook
+          ``compose.yml`` or ``service_compose`` of role ``service``. Images with
+          ``build`` are built on one machine and copied to the others.
+        - Podman's Quadlets are units of fleet. ``fleetctl start FOLDER/`` and the
+          playbook ``quadlets.yml`` run a folder of them.
+        - With the playbook ``from_git.yml``, the cluster deploys a branch of a git
+          repository whenever it changes, and takes back a version that fails.
+        - pki role - machines renew their certificates by themselves, without restarting
+          a service. To enable this on a cluster that does not do so yet, run ``rotate_certs.yml
+          -e rotate_certs_authorities=true`` once.
+        - service role - ``backup`` saves volumes with restic. With ``restore``, a
+          replica whose machine is lost starts on another one with its last backup.
+          The playbook ``volume_restore.yml`` restores an earlier backup.
+        - service role - an update or a drain starts the new replica, and waits until
+          it is healthy, before it stops the old one. Replicas that write to a volume
+          are the exception.
+        - service role - containers reach other services by name on any machine (``uses``).
+          Passwords and other files are stored encrypted in the cluster (``files``,
+          ``secret_environment``).
+        - service role - proxies serve HTTPS, with certificates from an ACME authority
+          such as Let's Encrypt, or with your own.
+      minor_changes:
+        - The collection no longer needs ``community.crypto``, nor the Python package
+          ``netaddr``. ``meta/execution-environment.yml`` names all that the controller
+          needs, including system packages.
+        - The example inventory is now ``examples/inventory/hosts.yml``, and part
+          of the installed collection.
+        - The playbook ``recover_secrets.yml`` rebuilds a lost ``.pki`` from the machines,
+          and ``rotate_secrets.yml`` replaces the secrets that machines share. Neither
+          restarts a unit.
+        - The preflight of ``site.yml`` warns of misspelt variables, such as ``fleet_metdata``.
+        - '``etcd_backup.yml`` defragments a database of which half is unused.'
+        - '``site.yml`` adds the user as whom Ansible logs in to the group ``fleet``,
+          if that user has sudo without a password. It also writes ``fleetctl.conf``,
+          with which ``fleetctl --cluster`` reaches the cluster from your own computer.'
+        - bootstrap role - ``bootstrap_package_names`` gives the names of packages
+          on a distribution that the roles do not know.
+        - docker role - images that services no longer use are removed after a week.
+          Old versions of etcd and fleet are removed, too.
+        - etcd_auth - changes passwords (``update_password``), and removes users and
+          roles (``state``).
+        - etcd_cluster_info - returns ``restart_order``, the members with the leader
+          last.
+        - etcd_snapshot - ``keep`` and ``keep_patterns`` remove old snapshots.
+        - fleet role - ``[X-Fleet]`` has the new keys ``StartFirst`` and ``UpdateBy``.
+          Changing where a unit may run does not restart it.
+        - fleet role - machines take turns with ``unattended-upgrades``, and reboot
+          one at a time within ``fleet_reboot_window``.
+        - fleet role - the cluster reports what needs attention in ``fleetctl notices``,
+          at logins, in ``/metrics``, and through ``fleet_notify_command``. ``examples/monitoring``
+          has Prometheus with alerts and a dashboard.
+        - fleetctl - new commands ``events``, ``exec``, ``explain``, ``list-files``,
+          ``notices``, ``top``, ``volumes`` and ``web``, which shows the cluster in
+          a browser.
+        - fleetctl - shows and accepts host names for machines. A service's name stands
+          for all its replicas, and ``journal`` merges their logs.
+        - pki role - new certificate authorities are valid for 30 years, not 10, and
+          ``site.yml`` renews them in the last third of that time. ``etcd_check.yml``
+          reports one that expires within a year, not within 90 days.
+        - service role - a change of ``service_proxies`` reloads HAProxy instead of
+          restarting it.
+        - service role - a port that another program or deployment uses is refused
+          before anything changes, and a container that docker refuses fails the play
+          within seconds, with docker's message.
+        - service role - new keys ``after``, ``once``, ``health.start_period`` and
+          ``health.from_image``. ``announce`` takes several ports.
+      release_summary: 'The cluster now runs whole applications: compose files and
+        Quadlets, with names for services, secrets, HTTPS, backups and updates
+
+        without downtime. It renews its certificates, reboots its machines and reports
+        problems by itself. The collection and fleet now share
+
+        one version number.
+
+
+        To upgrade, read the breaking changes, install this version, and run ``site.yml``
+        before any other playbook. Units and containers keep
+
+        running. The next deployment may replace the replicas of a service once, by
+        a rolling update. Clones called themselves 1.0.0 until this
+
+        release, so yours may have some of these changes already.
+
+        '
+      removed_features:
+        - All filters except ``cloud_config_machines``, and the lookups ``file_texts``,
+          ``file_tree``, ``kept_passwords``, ``rendered`` and ``value_problems``.
+          They were made for the collection's own roles. In place of ``service_plan``,
+          run role ``service`` with ``--check --diff``; in place of ``cluster_members``,
+          use ``fleet_machine_info`` or ``etcd_cluster_info``.
+        - etcd_role, etcd_user - use the options ``roles`` and ``users`` of ``etcd_auth``,
+          where ``new_password`` is called ``password``.
+        - fleet role - it no longer installs CoreOS's original fleet. Remove ``fleet_source``
+          and the variables ``fleet_release_*``.
+        - service role - proxies can no longer be nginx. Remove ``program`` from ``service_proxies``,
+          and rewrite a ``template`` for HAProxy.
+      security_fixes:
+        - Removing a stolen machine from the inventory does not revoke its access.
+          The new playbook ``revoke.yml`` does, and also replaces the secrets that
+          machines share. Run it once if you have ever lost a machine that was not
+          reset. If you ran an earlier ``revoke.yml``, run ``rotate_secrets.yml``.
+        - Tasks on the controller never use sudo, whatever ``ansible_become`` says.
+        - With more hosts than Ansible has forks, a machine that had left the cluster
+          kept its user in etcd.
+        - '``etcd_backup.yml`` with a relative ``etcd_backup_fetch_to`` put snapshots,
+          which hold secrets, into the collection''s folder ``playbooks``. Delete
+          any that are there. The copy on the controller is now private from its first
+          byte.'
+        - '``from_git.yml`` could deploy another branch or tag whose name ended like
+          that of the named branch. With ``git_signers``, it now also refuses a commit
+          that does not descend from the running one, unless ``git_rollback`` allows
+          it. Run ``from_git.yml`` again to update a job that exists.'
+        - firewall role - a host on the same network could reach services through
+          the proxy for names, or at a container's own address. The rules are now
+          also restored after ``flush ruleset``.
+        - image_build - a failed build no longer prints its build arguments.
+        - pki role - a ``pki_host_directory`` that holds private files of other programs
+          is refused. It used to be opened to all users.
+        - service role - backups and restores no longer follow symbolic links that
+          a container has put into its volumes.
+        - service role - values of variables in ``command``, ``entrypoint``, ``healthcheck``,
+          labels, ``logging.options`` and ``driver_opts`` of a compose file no longer
+          appear in unit files. Deploy such files again.
+    fragments:
+      - 2.0.0.yml
+    modules:
+      - description: Decide what each host of a cluster gets.
+        name: cluster_plan
+        namespace: ''
+      - description: Make one decision about a host, for the roles of this collection.
+        name: decision
+        namespace: ''
+      - description: Set the password of etcd's user root without knowing the old
+          one.
+        name: etcd_root_password
+        namespace: ''
+      - description: Store passwords and other files for units of a fleet.
+        name: fleet_file
+        namespace: ''
+      - description: Build a container image on one host from a folder of the controller.
+        name: image_build
+        namespace: ''
+    plugins:
+      connection:
+        - description: Run tasks on the controller as the user who runs Ansible.
+          name: controller
+          namespace: null
+      lookup:
+        - description: The folder in which hosts have keys and certificates by default.
+          name: default_pki_directory
+          namespace: null
+    release_date: '2026-12-26'

@@ -22,25 +22,25 @@ plugin_routing:
   modules:
     etcd_role:
       tombstone:
-        removal_version: 1.0.0
+        removal_version: 2.0.0
         warning_text: Use flotilla.cluster.etcd_auth, with the same options for an entry of its option roles.
     etcd_user:
       tombstone:
-        removal_version: 1.0.0
+        removal_version: 2.0.0
         warning_text: >-
           Use flotilla.cluster.etcd_auth, with the same options for an entry of its option users, but new_password is
           called password, and update_password is on_create by default.
   lookup:
     file_tree:
       tombstone:
-        removal_version: 1.0.0
+        removal_version: 2.0.0
         warning_text: Use ansible.builtin.fileglob and ansible.builtin.file.
   filter:
     cluster_members:
       tombstone:
-        removal_version: 1.0.0
+        removal_version: 2.0.0
         warning_text: flotilla.cluster.fleet_machine_info and flotilla.cluster.etcd_cluster_info return addresses.
     service_plan:
       tombstone:
-        removal_version: 1.0.0
+        removal_version: 2.0.0
         warning_text: Run role flotilla.cluster.service with --check --diff to see the units that it would make.

@@ -6,14 +6,67 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
+import pytest
+import release
 import yaml
+from support.commands import ROOT, done
 
 import flotilla_fleet
 
-ROOT = Path(__file__).resolve().parent.parent.parent
+VERSION = yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
+FILES = (
+    "galaxy.yml",
+    "fleet/flotilla_fleet/__init__.py",
+    "changelogs/changelog.yaml",
+    "changelogs/previous-release.yml",
+)
 
 
 def test_fleet_has_the_version_of_the_collection() -> None:
-    assert flotilla_fleet.__version__ == yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
+    assert flotilla_fleet.__version__ == VERSION
+
+
+def test_the_changelog_ends_with_the_previous_release_and_this_one() -> None:
+    releases = yaml.safe_load((ROOT / "changelogs/changelog.yaml").read_text())["releases"]
+    previous = yaml.safe_load((ROOT / "changelogs/previous-release.yml").read_text())["version"]
+    assert sorted(releases, key=release.numbers)[-2:] == [previous, VERSION], "run make release"
+
+
+def git(folder: Path, *arguments: str) -> str:
+    identity = ("-c", "user.name=Test", "-c", "user.email=test@flotilla.example")
+    return done("git", *identity, *arguments, cwd=folder, timeout=60)[0].strip()
+
+
+@pytest.fixture
+def clone(tmp_path: Path) -> Path:
+    """A repository with the files that a release changes. One more commit follows that of the release."""
+    for name in FILES:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, tmp_path / name)
+    git(tmp_path, "init")
+    git(tmp_path, "add", "--all")
+    git(tmp_path, "commit", "--message", "The release")
+    git(tmp_path, "commit", "--message", "Later work", "--allow-empty")
+    return tmp_path
+
+
+def test_a_new_version_is_set_and_the_release_before_is_recorded_once(clone: Path) -> None:
+    for _run in range(2):
+        release.begin(clone, "99.0.0")
+        previous = yaml.safe_load((clone / "changelogs/previous-release.yml").read_text())
+        assert previous == {"version": VERSION, "commit": git(clone, "rev-parse", "HEAD~")}
+    assert yaml.safe_load((clone / "galaxy.yml").read_text())["version"] == "99.0.0"
+    assert '__version__ = "99.0.0"' in (clone / "fleet/flotilla_fleet/__init__.py").read_text()
+
+
+@pytest.mark.parametrize(
+    ("version", "message"), [("v99", "three numbers"), ("1.9.0", "give a higher one"), ("99.0.0", "not committed")]
+)
+def test_a_refused_release_changes_nothing(clone: Path, version: str, message: str) -> None:
+    (clone / "changelogs/changelog.yaml").write_text("edited")
+    with pytest.raises(release.ReleaseError, match=message):
+        release.begin(clone, version)
+    assert git(clone, "diff", "--name-only") == "changelogs/changelog.yaml"

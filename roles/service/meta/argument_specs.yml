@@ -2,6 +2,7 @@
 argument_specs:
   main:
     short_description: Deploy services made of containers
+    version_added: 1.0.0
     description:
       - Runs container images as replicated services, with rolling updates and automatic rollback.
       - An update moves to the next replica once the previous one is up. Services that are no longer listed are removed once all
