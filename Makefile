@@ -49,7 +49,7 @@ lint-yaml:
 
 # Playbooks that others import are loaded with an inventory, and that of local hosts may not be there.
 lint-ansible:
-	ANSIBLE_INVENTORY=inventories/example/hosts.yml $(BIN)/ansible-lint -q
+	ANSIBLE_INVENTORY=examples/inventory/hosts.yml $(BIN)/ansible-lint -q
 
 lint-docs:
 	$(BIN)/antsibull-changelog lint
@@ -227,7 +227,7 @@ bench-page: venv apt-lists chromium ## the page of fleetctl web with 300 machine
 	@$(BIN)/python tests/bench/bench_page.py
 
 ##@ Upkeep
-.PHONY: venv lock docs
+.PHONY: venv lock docs site release
 venv: ## make .venv from requirements/dev.txt
 	@tools/venv.sh
 
@@ -238,3 +238,9 @@ lock: venv ## make requirements/dev.txt from dev.in (UPGRADE=1: with the newest 
 
 docs: venv ## write what documentation takes from the sources: roles' variables, fleetctl's commands, compose keys
 	@$(BIN)/python tools/write_docs.py
+
+site: venv ## build the documentation site in _site/html; fails on a dead link or anchor
+	@$(BIN)/python tools/build_site.py
+
+release: venv ## fold changelogs/fragments into the changelog (VERSION=2.1.0: begin that release, and set the version)
+	@$(BIN)/python tools/release.py $(VERSION)

@@ -45,8 +45,11 @@ build_ignore:
   - site-service.yml
   - "*.tar.gz"
   - Makefile
+  - _site
   - ansible.cfg
   - changelogs/.plugin-cache.yaml
+  - changelogs/fragments
+  - changelogs/previous-release.yml
   - findings
   - fleet/build
   - "fleet/*.egg-info"

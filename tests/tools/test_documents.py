@@ -17,13 +17,14 @@ import yaml
 from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
 from run_ansible_test import is_ignored
+from support.markdown import dead_links, links
 
 from flotilla_fleet.ctl.commands import COMMANDS
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = sorted(
     str(path.relative_to(ROOT))
-    for pattern in ("README.md", "docs/*.md", "roles/*/README.md", "vagrant/README.md", "tests/faults/README.md")
+    for pattern in ("*.md", "docs/*.md", "roles/*/README.md", "vagrant/README.md", "tests/faults/README.md")
     for path in ROOT.glob(pattern)
 )
 TARGETS = set(re.findall(r"^([a-z-]+):.*##", (ROOT / "Makefile").read_text(), re.MULTILINE))
@@ -32,7 +33,6 @@ ROLES = {path.parent.name for path in ROOT.glob("roles/*/tasks")}
 PLUGINS = {path.stem for path in ROOT.glob("plugins/*/[a-z]*.py")}
 MADE = (
     "inventories/local",
-    "inventories/production",
     "tests/output",
     "vagrant/boxes",
     "vagrant/seeds",
@@ -59,25 +59,27 @@ def code(document: str) -> str:
     )
 
 
-def anchors(document: str) -> set[str]:
-    """The names that GitHub gives to headings."""
-    headings = re.findall(r"^#+ (.+)$", text_of(document), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
 @pytest.fixture(params=DOCUMENTS)
 def document(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 
 
 def test_links_lead_somewhere(document: str) -> None:
-    for link in re.findall(r"\]\(([^)\s]+)\)", text_of(document)):
-        if re.match(r"[a-z]+:", link):
-            continue
-        name, _hash, anchor = link.partition("#")
-        target = (ROOT / document).parent / name if name else ROOT / document
-        assert target.exists(), link
-        assert not anchor or anchor in anchors(str(target.resolve().relative_to(ROOT))), link
+    assert dead_links(ROOT / document, ROOT) == []
+
+
+def test_the_contents_list_every_page() -> None:
+    """The site's navigation is made from it."""
+    listed = {(ROOT / "docs" / link).resolve() for link in links(ROOT / "docs/README.md")}
+    pages = {ROOT / page for page in DOCUMENTS if not page.startswith("tests/")}
+    assert pages - listed == {ROOT / "docs/README.md"}, "add the page to docs/README.md"
+
+
+def test_the_readme_stays_short() -> None:
+    """Details belong in docs/."""
+    readme = (ROOT / "README.md").read_bytes()
+    assert len(readme) <= 12_101
+    assert readme.count(b"\n") <= 228
 
 
 def test_make_has_the_targets(document: str) -> None:
@@ -92,7 +94,7 @@ def test_files_are_there(document: str) -> None:
 
 def test_names_in_the_collection_are_there(document: str) -> None:
     names = set(re.findall(r"\bflotilla\.cluster\.([a-z]\w*)", code(document)))
-    assert names <= PLAYBOOKS | ROLES | PLUGINS
+    assert names <= PLAYBOOKS | ROLES | PLUGINS | {"extensions"}
 
 
 def test_playbooks_are_there(document: str) -> None:
@@ -152,7 +154,7 @@ def run(program: str, *arguments: str) -> str:
 
 
 def test_the_readmes_inventory_and_playbook_work(tmp_path: Path) -> None:
-    inventory, playbook = blocks("README.md", "yaml")
+    inventory, playbook, *_others = blocks("README.md", "yaml")
     (tmp_path / "inventory.yml").write_text(inventory)
     groups: dict[str, Any] = json.loads(run("ansible-inventory", "-i", str(tmp_path / "inventory.yml"), "--list"))
     hosts = ["node-1", "node-2", "node-3"]

@@ -18,7 +18,7 @@ from .hosts import Cluster, Controller, Host
 from .packages import Plan as Installation
 from .settings import Bootstrap
 
-#: Steps of site.yml before the services, in their order; each is a file C(playbooks/tasks/site_STEP.yml).
+#: Steps of site.yml before the services, in their order; each has one of the files playbooks/tasks/site_*.yml.
 STEPS = ("install", "certificates", "members")
 
 

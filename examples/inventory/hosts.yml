@@ -1,6 +1,6 @@
 ---
-# Three machines of your own. Copy this folder to inventories/production, put in names and addresses, then, in a clone:
-#   .venv/bin/ansible-playbook -i inventories/production playbooks/site.yml
+# Three machines of your own. Copy this file into your project, put in names and addresses, and run:
+#   ansible-playbook -i hosts.yml flotilla.cluster.site
 # ssh must get in as root, or as a user with sudo (ansible_user, ansible_become: true below).
 all:
   vars:
