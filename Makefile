@@ -185,7 +185,7 @@ test-etcd-%: venv base
 
 # Every target test-* that is not a stage of make test. Each file of test-etcd has hosts of its own, and so a result of its own.
 SLOW_SUITES = $(filter-out $(STAGES) test-all test-etcd,$(shell sed -n 's/^\(test-[a-z-]*\):.*\#\#.*/\1/p' Makefile)) \
-	$(patsubst tests/daytwo/test_%.py,test-etcd-%,$(wildcard tests/daytwo/test_*.py)) soak chaos
+	$(patsubst tests/daytwo/test_%.py,test-etcd-%,$(wildcard tests/daytwo/test_*.py)) soak chaos site
 
 .PHONY: test-all
 test-all: venv ## every slow suite that has not passed on this code, for hours (SUITES='test-git ...', AGAIN=1); see tests/results.csv
@@ -239,7 +239,7 @@ lock: venv ## make requirements/dev.txt from dev.in (UPGRADE=1: with the newest 
 docs: venv ## write what documentation takes from the sources: roles' variables, fleetctl's commands, compose keys
 	@$(BIN)/python tools/write_docs.py
 
-site: venv ## build the documentation site in _site/html; fails on a dead link or anchor
+site: venv ## build the documentation site in _site; fails on a dead link or anchor
 	@$(BIN)/python tools/build_site.py
 
 release: venv ## fold changelogs/fragments into the changelog (VERSION=2.1.0: begin that release, and set the version)

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Builds the documentation site in _site/html: ``make site``.
+"""Builds the documentation site in _site: ``make site``.
 
 Sphinx renders the Markdown pages, in the order of docs/README.md, with the examples and with what antsibull-docs
 extracts from modules, plugins and roles. A dead link or anchor within the site fails the build. Links to other sites
@@ -16,6 +16,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -71,16 +72,16 @@ def write_sources(source: Path) -> None:
         readme.write(f"\n{navigation((source / 'docs/README.md').read_text(), more)}\n")
 
 
-def main() -> int:
-    shutil.rmtree(SITE, ignore_errors=True)
-    source = SITE / "collections/ansible_collections/flotilla/cluster"
+def build(work: Path) -> int:
+    """Build the site, with an empty folder for intermediate files. Returns the exit status."""
+    source = work / "collections/ansible_collections/flotilla/cluster"
     write_sources(source)
     (source / "collection").mkdir(mode=0o755)
     environment = {
         **os.environ,
         "PATH": f"{PROGRAMS}{os.pathsep}{os.environ['PATH']}",
         # Only the copy: ansible-doc would read every collection of .venv.
-        "ANSIBLE_COLLECTIONS_PATH": str(SITE / "collections"),
+        "ANSIBLE_COLLECTIONS_PATH": str(work / "collections"),
         "ANSIBLE_COLLECTIONS_SCAN_SYS_PATH": "false",
     }
     extract = ["antsibull-docs", "collection", "--use-current", "--squash-hierarchy", "--fail-on-error"]
@@ -94,14 +95,20 @@ def main() -> int:
     ]
     for command in (
         [*extract, "--dest-dir", str(source / "collection"), "flotilla.cluster"],
-        [*render, "--doctree-dir", str(SITE / "doctrees"), str(source), str(SITE / "html")],
+        [*render, "--doctree-dir", str(work / "doctrees"), str(source), str(SITE)],
     ):
         if subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, check=False).returncode:
             print(f"site: {command[0]} failed. The files that it names are copies of those in {ROOT}.", file=sys.stderr)
             return 1
-    shutil.copy(SITE / "html/README.html", SITE / "html/index.html")
-    print(f"site: open {SITE / 'html/index.html'}")
+    shutil.copy(SITE / "README.html", SITE / "index.html")
+    print(f"site: open {SITE / 'index.html'}")
     return 0
+
+
+def main() -> int:
+    shutil.rmtree(SITE, ignore_errors=True)
+    with tempfile.TemporaryDirectory() as work:
+        return build(Path(work))
 
 
 if __name__ == "__main__":

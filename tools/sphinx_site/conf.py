@@ -31,6 +31,9 @@ html_copy_source = False
 
 ANSIBLE = "https://docs.ansible.com/ansible/latest"
 PAGES_OF_ANSIBLE = {
+    "action_plugins": "plugins/action.html",
+    "ansible_configuration_settings": "reference_appendices/config.html",
+    "common_return_values": "reference_appendices/common_return_values.html",
     "general_precedence_rules": "reference_appendices/general_precedence.html",
 }
 
@@ -41,6 +44,8 @@ def link_to_ansible(
     """Link what antsibull-docs names in Ansible's own documentation. intersphinx would need the network for that."""
     target = reference["reftarget"]
     page = PAGES_OF_ANSIBLE.get(target)
+    if reference["reftype"] == "envvar" and target.startswith("ANSIBLE_"):
+        page = f"reference_appendices/config.html#envvar-{target}"
     if plugin := re.fullmatch(r"ansible_collections\.(?!flotilla\.)(\w+)\.(\w+)\.(\w+)", target):
         page = f"collections/{'/'.join(plugin.groups())}.html"
     return nodes.reference("", "", text, refuri=f"{ANSIBLE}/{page}") if page else None
