@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""pebble, the ACME authority for tests, and its DNS server, built from the Go module and run on this machine."""
+"""pebble, the ACME authority for tests, and its DNS server, run on this machine."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import contextlib
 import json
 import os
 import subprocess
+import urllib.parse
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -35,14 +36,19 @@ class Authority:
     def lead_to(self, address: str) -> None:
         """Have all names lead to this address, as the authority sees it."""
         body = json.dumps({"ip": address}).encode()
-        urllib.request.urlopen(f"http://127.0.0.1:{DNS_CONTROL}/set-default-ipv4", body, timeout=5).close()
+        control = f"http://{urllib.parse.urlsplit(self.url).hostname}:{DNS_CONTROL}"
+        urllib.request.urlopen(f"{control}/set-default-ipv4", body, timeout=30).close()
 
 
 @contextlib.contextmanager
-def authority(address: str, folder: Path, seconds: int) -> Iterator[Authority]:
-    """One that hosts reach at this address of the machine, with certificates that live for so many seconds."""
+def authority(address: str, folder: Path, seconds: int | None = None) -> Iterator[Authority]:
+    """Run an authority that hosts reach at this address of the machine.
+
+    :arg seconds: the lifetime of its certificates. Debian's pebble is too old to set one, so with this argument a newer
+        one is built with Go.
+    """
     debian.install("curl", "openssl")
-    programs = go_programs.build(MODULE, VERSION, PROGRAMS)
+    programs = go_programs.build(MODULE, VERSION, PROGRAMS) if seconds else debian.unpack("pebble") / "usr/bin"
     trusted, key, roots = folder / "pebble.pem", folder / "pebble.key", folder / "roots.pem"
     words = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=pebble -keyout {key} -out {trusted}".split()
     subprocess.run([*words, "-addext", f"subjectAltName=IP:{address}"], check=True, capture_output=True)
@@ -58,10 +64,13 @@ def authority(address: str, folder: Path, seconds: int) -> Iterator[Authority]:
         "profiles": {"default": {"description": "for tests", "validityPeriod": seconds}},
     }
     (folder / "pebble.json").write_text(json.dumps({"pebble": settings}))
-    off = [f"-{server}=" for server in ("http01", "https01", "tlsalpn01", "doh", "defaultIPv6")]
+    # the options differ between versions
+    usage = subprocess.run([programs / "pebble-challtestsrv", "-h"], capture_output=True, text=True, check=False).stderr
+    wanted = dict.fromkeys(("http01", "https01", "tlsalpn01", "doh", "defaultIPv6"), "")
+    wanted |= {"dnsserver": f"{address}:{DNS}", "dns01": f"{address}:{DNS}", "management": f"{address}:{DNS_CONTROL}"}
     commands = [
-        ["pebble-challtestsrv", f"-dnsserver=127.0.0.1:{DNS}", f"-management=127.0.0.1:{DNS_CONTROL}", *off],
-        ["pebble", f"-config={folder}/pebble.json", f"-dnsserver=127.0.0.1:{DNS}"],
+        ["pebble-challtestsrv", *(f"-{name}={value}" for name, value in wanted.items() if f"-{name}" in usage.split())],
+        ["pebble", f"-config={folder}/pebble.json", f"-dnsserver={address}:{DNS}"],
     ]
     environment = {**os.environ, "PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "0"}
     with (folder / "pebble.log").open("w") as log, contextlib.ExitStack() as stack:
@@ -70,5 +79,5 @@ def authority(address: str, folder: Path, seconds: int) -> Iterator[Authority]:
             stack.callback(process.wait)
             stack.callback(process.terminate)
         fetch = f"curl -sf --cacert {trusted} https://{address}:{CONTROL}/roots/0 -o {roots}".split()
-        wait("pebble's root certificate", 15, lambda: subprocess.run(fetch, check=False).returncode == 0)
+        wait("pebble's root certificate", 120, lambda: subprocess.run(fetch, check=False).returncode == 0)
         yield Authority(f"https://{address}:{PORT}/dir", trusted, roots)
