@@ -1,0 +1,129 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The units and files that role service makes of each example and test application, as text.
+
+tests/recordings/ holds them, tests/tools/test_recordings.py compares them, and ``make recordings`` runs this file to
+rewrite them. Only ``_plan`` knows the planner's functions: when those move, it changes and the recordings do not.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+from ansible.parsing.dataloader import DataLoader
+from ansible_collections.flotilla.cluster.plugins.module_utils._unit.records import FILES
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import compose, service
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
+from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
+from compose.images import IMAGES
+
+from support import docker_compose
+from support.commands import ROOT
+
+FOLDER = ROOT / "tests/recordings"
+ROLE = "flotilla.cluster.service"
+#: What the examples ask their users for.
+VARIABLES = {
+    "domain": "shop.example",
+    "service_compose_variables": {"COUNTER_PASSWORD": "example"},
+    "shop_acme_url": "https://acme.example/directory",
+    "shop_variables": {
+        "VERSION": "1",
+        "DB_PASSWORD": "example",
+        "BACKUP_TARGET": "rest:https://backup.example/shop",
+        "BACKUP_PASSWORD": "example",
+    },
+    "ansible_play_hosts_all": ["core-01"],
+    "hostvars": {"core-01": {"fleet_listen": "192.0.2.11:49153"}},
+}
+#: The ports and volumes of images, as ``docker image inspect`` gives them. Other images have none.
+INSPECTED = {name: {"ports": image.ports, "volumes": image.volumes} for image in IMAGES for name in image.names}
+
+
+def sources() -> dict[str, Path]:
+    """The playbooks and compose files that are recorded, by the file names of their recordings."""
+    playbooks = [path for path in ROOT.glob("examples/*/*.yml") if f"role: {ROLE}\n" in path.read_text()]
+    # no example has backups
+    playbooks.append(ROOT / "molecule/default/shop/deploy.yml")
+    deployed = {path.parent for path in playbooks}
+    files = [*ROOT.glob("examples/*/compose.yaml"), *ROOT.glob("tests/compose/apps/*/compose.yaml")]
+    found = {f"{path.parent.name}-{path.stem}.txt": path for path in playbooks}
+    return found | {f"{path.parent.name}-compose.txt": path for path in files if path.parent not in deployed}
+
+
+def _variables(source: Path) -> dict[str, Any]:
+    """The variables with which a playbook calls the role, or with which playbooks/compose.yml would."""
+    if source.name == "compose.yaml":
+        return {"service_compose": [source.name]}
+    (play,) = DataLoader().load_from_file(str(source), trusted_as_template=True)
+    (role,) = play["roles"]
+    return {**play.get("vars", {}), **role["vars"]}
+
+
+def _plan(variables: Mapping[str, Any], folder: Path) -> service.Plan:
+    """Decide as roles/service/tasks does for a first deployment to a machine that has nothing."""
+    host = planned.host(beside="service", **variables, playbook_dir=str(folder), ansible_search_path=[str(folder)])
+    known = (host, planned.cluster(host), Disk(str(folder), keep=False))
+    values = host.values
+    assert not host.errors.get("service"), host.errors
+    gathered = {host.name: {"__service_machine": {"stdout_lines": [host.facts["machine_id"]]}}}
+    composed = {}
+    if values["service_compose"]:
+        given = (values["service_compose"], str(folder), values["service_group"], values["service_compose_variables"])
+        more = {"proxies": values["service_proxies"], "gathered": gathered}
+        unknown = compose.plan(*known, *given, **more).unknown
+        images = {name: INSPECTED.get(name, {"ports": None, "volumes": None}) for name in unknown}
+        read = compose.plan(*known, *given, images=images, **more)
+        assert not read.problems, read.problems
+        composed = vars(read)
+    first = service.plan(*known, [], composed, gathered=gathered, asked=True)
+    # a real version is a hash with the cluster's key
+    stored = [{"name": file["name"], "path": f"{FILES}/{file['name']}@{'0' * 16}"} for file in first.files]
+    plan = service.plan(*known, [], composed, files=stored, gathered=gathered, asked=True)
+    assert not plan.problems, plan.problems
+    return plan
+
+
+def _text(plan: service.Plan) -> str:
+    """Units in the order in which they are submitted, then files; a repeated unit text is named and not shown."""
+    parts, first_with = [], {}
+    for unit in plan.units:
+        first = first_with.setdefault(unit["content"], unit["name"])
+        parts.append(("unit", unit, unit["content"] if first == unit["name"] else f"(the same as {first})\n"))
+    parts += [("file", file, file["content"]) for file in [*plan.files, *plan.last_files]]
+    lines = []
+    for kind, entry, content in parts:
+        others = {key: value for key, value in entry.items() if key not in ("name", "content")}
+        ending = "" if content.endswith("\n") else "\n(no newline at the end)\n"
+        lines.append(f"==> {kind} {entry['name']} {json.dumps(others, sort_keys=True)}\n{content}{ending}")
+    return "\n".join(lines)
+
+
+def record(source: Path) -> str:
+    """The recording of a playbook or compose file. It is the same in any environment and checkout."""
+    environment = {"PATH": str(docker_compose.folder())}
+    with tempfile.TemporaryDirectory() as scratch, mock.patch.dict(os.environ, environment, clear=True):
+        folder = Path(scratch, source.parent.name)
+        shutil.copytree(source.parent, folder, ignore=shutil.ignore_patterns("__pycache__"))
+        # modes are part of a built image's tag, and git leaves them to the umask
+        for path in folder.rglob("*"):
+            path.chmod(0o755 if path.stat().st_mode & 0o100 else 0o644)
+        plan = _plan({**VARIABLES, **_variables(folder / source.name)}, folder)
+    return f"# {source.relative_to(ROOT)}, written by make recordings\n\n{_text(plan).replace(scratch, '/srv')}"
+
+
+if __name__ == "__main__":
+    recorded = {name: record(source) for name, source in sources().items()}
+    for old in FOLDER.glob("*.txt"):
+        old.unlink()
+    for name, text in recorded.items():
+        (FOLDER / name).write_text(text)
