@@ -26,10 +26,14 @@ ssh: ## open a shell on a local host (HOST=core-01), or run one command there (C
 	@python3 tools/hosts.py ssh --cluster local $(HOST) $${CMD:+"$$CMD"}
 
 ##@ Tests
-.PHONY: test lint pytest test-page units sanity integration molecule releases base apt-lists chromium
-STAGES := lint pytest test-page units sanity integration molecule releases test-faults-quick
+.PHONY: check test lint pytest test-page units sanity integration molecule releases base apt-lists chromium
+check: venv ## linters and the tests of what has changed, without root (BASE=COMMIT: changed since that commit)
+	@$(BIN)/python tools/check.py --base '$(BASE)'
+
+STAGES := lint pytest test-page integration molecule releases test-faults-quick
+# These two only compute, on a copy of the checkout, while most of the others wait for hosts and timers.
 test: venv ## all of the stages below, up to the first that fails (KEEP_GOING=1: to the last)
-	@tools/stages.sh $(STAGES)
+	@BESIDE='sanity units' tools/stages.sh $(STAGES)
 
 LINTERS := lint-python lint-types lint-yaml lint-ansible lint-docs
 .PHONY: $(LINTERS)
@@ -55,8 +59,10 @@ lint-docs:
 	$(BIN)/antsibull-changelog lint
 	$(BIN)/antsibull-docs lint-collection-docs --plugin-docs --validate-collection-refs=self .
 
+# Whole files, so that their fixtures are made once; in the order of testpaths, which begins with the slowest.
+PARALLEL := --numprocesses=2 --dist=loadfile --no-loadscope-reorder
 pytest: venv apt-lists ## plain pytest: fleet, tools, roles' documentation, and the unit tests of plugins
-	$(BIN)/pytest
+	$(BIN)/pytest $(PARALLEL)
 
 test-page: venv apt-lists chromium ## the page of fleetctl web in a real browser (PICTURE=docs/web.png: draw the README's)
 	$(BIN)/pytest tests/page
@@ -64,18 +70,19 @@ test-page: venv apt-lists chromium ## the page of fleetctl web in a real browser
 units: venv ## ansible-test units: modules on the oldest Python here
 	@$(BIN)/python tools/run_ansible_test.py units
 
-sanity: venv ## ansible-test sanity: every Python here
+sanity: venv ## ansible-test sanity: on the oldest Python here and that of .venv
 	@$(BIN)/python tools/run_ansible_test.py sanity
 
-integration: venv apt-lists base ## plain pytest with root's powers: modules on a real etcd and fleet, local hosts
-	$(BIN)/pytest tests/integration
+integration: venv apt-lists ## modules on a real etcd, the distribution's, and a real fleet
+	$(BIN)/pytest $(PARALLEL) tests/integration -m 'not slow'
 
-molecule: venv base ## the Molecule scenario: a cluster of three made, checked, hurt and removed
+molecule: venv base ## the Molecule scenario: three hosts become a cluster, and run a shop through an update, a rollback and a dead machine
 	$(BIN)/molecule test --scenario-name default
 
-# the newest release is whatever the package index has today, which must not break a build
+# the newest release is whatever the package index has today, which must not break a build.
+# The stage molecule has run the pinned one: here it is only searched for secrets.
 releases: venv base ## plays with the oldest ansible-core and the pinned one, and a search for their secrets
-	$(BIN)/pytest tests/releases -k 'not newest'
+	$(BIN)/pytest tests/releases -k 'not newest and (not pinned or no_secret)'
 
 # once a machine, some minutes, which Ansible and pytest would not show
 base:
@@ -88,6 +95,14 @@ apt-lists:
 chromium:
 	@command -v chromium-headless-shell chromium >/dev/null || DEBIAN_FRONTEND=noninteractive \
 		apt-get -qq -y --no-install-recommends install chromium-headless-shell fonts-inter >/dev/null
+
+.PHONY: test-integration test-pythons
+test-integration: venv apt-lists base ## modules on etcd 3.5 to 3.7 and upstream's fleet, built with Go; tools/hosts.py; the Vagrantfile
+	$(BIN)/pytest tests/integration -m slow
+
+test-pythons: venv ## ansible-test sanity and units on every Python here
+	@$(BIN)/python tools/run_ansible_test.py sanity --every-python
+	@$(BIN)/python tools/run_ansible_test.py units --every-python
 
 .PHONY: test-faults test-faults-quick
 # what the quick part measures is not how fast a busy machine is: it waits for long
@@ -227,7 +242,7 @@ bench-page: venv apt-lists chromium ## the page of fleetctl web with 300 machine
 	@$(BIN)/python tests/bench/bench_page.py
 
 ##@ Upkeep
-.PHONY: venv lock docs site release
+.PHONY: venv lock docs recordings site release
 venv: ## make .venv from requirements/dev.txt
 	@tools/venv.sh
 
@@ -238,6 +253,9 @@ lock: venv ## make requirements/dev.txt from dev.in (UPGRADE=1: with the newest 
 
 docs: venv ## write what documentation takes from the sources: roles' variables, fleetctl's commands, compose keys
 	@$(BIN)/python tools/write_docs.py
+
+recordings: venv ## rewrite tests/recordings: the units and files that examples and test applications give
+	@PYTHONPATH=.collections:tools:tests $(BIN)/python -m support.recordings
 
 site: venv ## build the documentation site in _site; fails on a dead link or anchor
 	@$(BIN)/python tools/build_site.py

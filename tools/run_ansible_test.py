@@ -177,24 +177,31 @@ def pip_bootstrap(home: Path) -> Iterator[None]:
                     script.unlink()
 
 
-def commands(stage: str, pythons: Sequence[str], extra: Sequence[str]) -> list[list[str]]:
+def commands(stage: str, pythons: Sequence[str], extra: Sequence[str], every: bool = False) -> list[list[str]]:
     """The calls of ansible-test that make up a stage.
 
     :arg stage: "sanity" or "units".
     :arg pythons: versions at hand, oldest first.
     :arg extra: arguments given by the caller, for each call.
+    :arg every: use all of the versions, and not only the oldest and the one that runs this program.
     """
-    if stage == "sanity":
+    start = ["ansible-test", stage, "--color", "no"]
+    if stage == "units":
+        # plain pytest runs them on this program's Python, as part of the same `make test`
+        return [[*start, "--venv", "--python", version, *extra] for version in (pythons if every else pythons[:1])]
+    if every or extra:
         # checks what depends on a version with each one, and the rest once
-        return [["ansible-test", "sanity", "--color", "no", *extra]]
-    # plain pytest runs them on the newest, as part of the same `make test`
-    return [["ansible-test", "units", "--color", "no", "--venv", "--python", pythons[0], *extra]]
+        return [[*start, *extra]]
+    own = f"{sys.version_info.major}.{sys.version_info.minor}"
+    oldest = [*start, "--python", pythons[0], "--test", "compile", "--test", "import"]
+    return [[*start, "--python", own], *([oldest] if pythons[0] != own else [])]
 
 
 def main() -> int:
     """Runs one stage; returns the exit code of the first call that failed, or 0."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("stage", choices=["sanity", "units"])
+    parser.add_argument("--every-python", action="store_true", help="not only the oldest and the one of .venv")
     parser.add_argument("extra", nargs="*", help="arguments for ansible-test, after --")
     arguments = parser.parse_args()
 
@@ -210,7 +217,7 @@ def main() -> int:
         copy_files(ROOT, files, tree)
         environment = {**os.environ, "PATH": make_path(pythons, Path(sys.executable).parent, path, links)}
         say(f"{len(files)} files, Python {', '.join(pythons)}")
-        for command in commands(arguments.stage, list(pythons), arguments.extra):
+        for command in commands(arguments.stage, list(pythons), arguments.extra, arguments.every_python):
             say(" ".join(command))
             begun = time.monotonic()
             code = subprocess.run(command, cwd=tree, env=environment, check=False).returncode

@@ -1,32 +1,48 @@
 #!/usr/bin/env bash
-# Runs targets of the Makefile as stages: tools/stages.sh lint pytest ...
-# Heads each with one line, tells its time, stops at the first that fails unless KEEP_GOING is set, and ends with a
-# table and the counts. Exit code 1 when a stage failed.
+# Runs targets of the Makefile as stages: BESIDE='sanity units' tools/stages.sh lint pytest ...
+# The arguments run one after the other. The stages in BESIDE run meanwhile, at the lowest priority, on the processor time
+# that the others leave; their output is shown when they have ended. No further stage starts after a failure, unless
+# KEEP_GOING is set. Ends with a table of results and times. Exit status 1 unless all stages passed.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 
-now() { date +%s.%N; }
-since() { awk -v a="$1" -v b="$(now)" 'BEGIN {printf "%.1f s", b - a}'; }
+read -ra beside <<<"${BESIDE:-}"
+results=$(mktemp -d) background='' begun=$SECONDS
+trap '[[ -z $background ]] || kill -- "-$background" 2>/dev/null; rm -rf "$results"' EXIT
 
-passed=0 failed=0 skipped=0 table=() begun=$(now)
-for stage in "$@"; do
-    if ((failed)) && [[ -z ${KEEP_GOING:-} ]]; then
-        skipped=$((skipped + 1))
-        table+=("$(printf '%-10s skipped' "$stage")")
-        continue
-    fi
+# run STAGE [COMMAND...]: make the stage, through COMMAND if there is one, and leave its verdict in $results/STAGE
+run() {
+    local stage=$1 start=$SECONDS verdict=passed
+    shift
+    [[ ! -e $results/failed || -n ${KEEP_GOING:-} ]] || return 0
     printf '\n=== %s\n' "$stage"
-    start=$(now)
-    if make --no-print-directory "$stage" </dev/null; then
-        verdict=passed passed=$((passed + 1))
-    else
-        verdict=FAILED failed=$((failed + 1))
-    fi
-    printf '=== %s: %s in %s\n' "$stage" "$verdict" "$(since "$start")"
-    table+=("$(printf '%-10s %s %10s' "$stage" "$verdict" "$(since "$start")")")
-done
+    "$@" make --no-print-directory "$stage" </dev/null || { verdict=FAILED && : >"$results/failed"; }
+    printf '=== %s: %s in %d s\n' "$stage" "$verdict" $((SECONDS - start))
+    printf '%s %5d s\n' "$verdict" $((SECONDS - start)) >"$results/$stage"
+}
 
-printf '\n=== summary, %s in all\n' "$(since "$begun")"
-printf '%s\n' "${table[@]}"
+# in a process group of its own, so that all of it can be ended
+set -m
+for stage in "${beside[@]}"; do run "$stage" nice -n 19; done >"$results/output" 2>&1 &
+background=$!
+set +m
+
+for stage in "$@"; do run "$stage"; done
+[[ ${#beside[@]} = 0 ]] || printf '\n=== the stages that ran beside the others: %s\n' "${beside[*]}"
+wait "$background"
+background=''
+cat "$results/output"
+
+passed=0 failed=0 skipped=0
+printf '\n=== summary, %d s in all\n' $((SECONDS - begun))
+for stage in "$@" "${beside[@]}"; do
+    result=$(cat "$results/$stage" 2>/dev/null)
+    printf '%-18s %s\n' "$stage" "${result:-skipped}"
+    case $result in
+        passed*) passed=$((passed + 1)) ;;
+        FAILED*) failed=$((failed + 1)) ;;
+        *) skipped=$((skipped + 1)) ;;
+    esac
+done
 printf 'stages: %d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
-((failed == 0))
+((failed + skipped == 0))

@@ -31,7 +31,7 @@ from support.secure_etcd import SecureCluster
 from support.wait import wait
 
 pytestmark = pytest.mark.etcd
-MINORS = ["3.4", *VERSIONS]
+MINORS = ["3.4", *(pytest.param(minor, marks=pytest.mark.slow) for minor in VERSIONS)]
 ROOT = Path(__file__).resolve().parents[2]
 
 Run = Callable[..., dict[str, t.Any]]

@@ -21,6 +21,7 @@ from support.wait import wait
 pytestmark = [
     pytest.mark.hosts,
     pytest.mark.root,
+    pytest.mark.slow,
 ]
 
 PROGRAM = Path(__file__).resolve().parents[2] / "tools" / "hosts.py"

@@ -22,6 +22,7 @@ from support.wait import wait
 pytestmark = [
     pytest.mark.hosts,
     pytest.mark.root,
+    pytest.mark.slow,
 ]
 
 PLAYBOOK = Path(__file__).with_name("upstream.yml")

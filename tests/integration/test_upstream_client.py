@@ -24,7 +24,7 @@ from test_wire import Pki
 from test_wire import https as https
 from test_wire import pki as pki
 
-pytestmark = pytest.mark.etcd
+pytestmark = [pytest.mark.etcd, pytest.mark.slow]
 
 CERTIFICATES = {"ca": ("ca", "crt"), "cert": ("client", "crt"), "key": ("client", "key")}
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"

@@ -23,6 +23,7 @@ import pytest
 from support import debian
 from support.commands import ROOT, done
 
+pytestmark = pytest.mark.slow
 STUB = Path(__file__).with_name("vagrant_stub.rb")
 
 OLD_CONFIG = """

@@ -11,7 +11,6 @@ import re
 import sys
 from pathlib import Path
 
-import pytest
 import yaml
 from support.commands import ROOT, done
 from support.playbooks import steps
@@ -42,14 +41,9 @@ def test_one_variable_delegates_to_the_controller_by_default() -> None:
     assert {name for name in local if name in targets} == {"cloud_config_server"}
 
 
-@pytest.mark.parametrize(
-    ("variables", "options"),
-    [({"ansible_become": True}, []), ({}, ["--become"]), ({}, ["-e", "ansible_become=true"])],
-    ids=["inventory", "option", "extra-vars"],
-)
-def test_documents_are_written_and_releases_fetched_without_sudo(
-    tmp_path: Path, variables: dict[str, bool], options: list[str]
-) -> None:
+def test_documents_are_written_and_releases_fetched_without_sudo(tmp_path: Path) -> None:
+    """The inventory, an option and an extra variable all ask for sudo; the run fails if any of them takes effect."""
+    variables, options = {"ansible_become": True}, ["--become", "-e", "ansible_become=true"]
     programs = tmp_path / "bin"
     programs.mkdir()
     # xorriso's fifth argument is the image

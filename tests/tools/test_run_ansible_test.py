@@ -130,3 +130,15 @@ def test_units_run_on_the_oldest_python(versions: list[str]) -> None:
     (call,) = tool.commands("units", versions, ["-v"])
     assert call[call.index("--python") + 1] == versions[0]
     assert call[-1] == "-v"
+
+
+def test_sanity_runs_once_and_imports_on_the_oldest_python_too() -> None:
+    whole, oldest = tool.commands("sanity", ["3.9", "3.10"], [])
+    assert whole[-2:] == ["--python", "{}.{}".format(*sys.version_info)]
+    assert oldest[-6:] == ["--python", "3.9", "--test", "compile", "--test", "import"]
+
+
+def test_every_python_can_be_asked_for() -> None:
+    assert [call[-1] for call in tool.commands("units", ["3.9", "3.11"], [], every=True)] == ["3.9", "3.11"]
+    (call,) = tool.commands("sanity", ["3.9", "3.11"], [], every=True)
+    assert "--python" not in call
