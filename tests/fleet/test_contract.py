@@ -10,10 +10,11 @@ had done by the time of a request is played by ``BEFORE``.
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -232,31 +233,27 @@ def _check(answer: Answer, recorded: dict[str, Any]) -> None:
 
 
 @pytest.fixture(scope="module")
-def store() -> MemoryStore:
-    return MemoryStore()
+def answers(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Answer]:
+    """Our answer to each recorded request, by case. The requests build on each other, so all are sent in order."""
+    store, found = MemoryStore(), {}
+    with Server(store, tmp_path_factory.mktemp("contract") / "fleet.sock") as server:
+        for recorded in EXCHANGES:
+            if before := BEFORE.get(recorded["case"]):
+                server.run(functools.partial(before, store))
+            body, content_type = recorded.get("body"), recorded.get("content_type")
+            found[recorded["case"]] = server.call(
+                recorded["method"],
+                _long(recorded["target"]),
+                _long(body) if body is not None else None,
+                (content_type,) if content_type else (),
+            )
+    assert len(found) == len(EXCHANGES), "two cases have the same name"
+    return found
 
 
-@pytest.fixture(scope="module")
-def server(store: MemoryStore, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    with Server(store, tmp_path_factory.mktemp("contract") / "fleet.sock") as running:
-        yield running
-
-
-# One test a case so that a failure names it; they share the store and must run in this order.
 @pytest.mark.parametrize("recorded", EXCHANGES, ids=lambda recorded: str(recorded["case"]))
-def test_exchange(recorded: dict[str, Any], server: Server, store: MemoryStore) -> None:
-    before = BEFORE.get(recorded["case"])
-    if before:
-        server.run(lambda: before(store))
-    body = recorded.get("body")
-    content_type = recorded.get("content_type")
-    answer = server.call(
-        recorded["method"],
-        _long(recorded["target"]),
-        _long(body) if body is not None else None,
-        (content_type,) if content_type else (),
-    )
-    _check(answer, recorded)
+def test_exchange(recorded: dict[str, Any], answers: dict[str, Answer]) -> None:
+    _check(answers[recorded["case"]], recorded)
 
 
 def test_every_difference_and_special_case_is_a_recorded_one() -> None:

@@ -60,7 +60,7 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
     yield from running_etcd(tmp_path_factory.mktemp("auth"))
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def secure(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecureCluster]:
     yield from running_secure_cluster(tmp_path_factory.mktemp("secure"), 1)
 
@@ -104,24 +104,24 @@ def test_certificates_without_a_common_name_and_a_user_get_in(secure: SecureClus
     assert cluster["healthy"] is True
 
 
-def test_a_half_done_call_is_finished_and_a_new_machine_gets_its_user(etcd: EtcdProcess, run_module: Run) -> None:
+def test_a_half_done_call_is_finished_and_a_new_machine_gets_its_user(server: EtcdProcess, run_module: Run) -> None:
     first = wanted(IDS[:1])
     half = {**first, "users": first["users"][:2], "enabled": False}
-    assert run_module("etcd_auth", endpoints=[etcd.url], **half)["changed"] is True
-    assert run_module("etcd_auth", endpoints=[etcd.url], **first)["changes"][-1] == "authentication is switched on"
-    assert run_module("etcd_auth", endpoints=[etcd.url], **first)["changed"] is False
-    more = run_module("etcd_auth", endpoints=[etcd.url], **wanted())["changes"]
+    assert run_module("etcd_auth", endpoints=[server.url], **half)["changed"] is True
+    assert run_module("etcd_auth", endpoints=[server.url], **first)["changes"][-1] == "authentication is switched on"
+    assert run_module("etcd_auth", endpoints=[server.url], **first)["changed"] is False
+    more = run_module("etcd_auth", endpoints=[server.url], **wanted())["changes"]
     assert f"user fleet-machine-{IDS[2]} is new" in more
     # a permission that was added by hand is taken away
     extra = {"name": "fleet-api", "permissions": [{"key": "/", "prefix": True, "access": "readwrite"}]}
-    run_module("etcd_auth", endpoints=[etcd.url], **{**wanted(), "roles": [extra]})
+    run_module("etcd_auth", endpoints=[server.url], **{**wanted(), "roles": [extra]})
     assert (
         "role fleet-api may no longer READWRITE /*"
-        in run_module("etcd_auth", endpoints=[etcd.url], **wanted())["changes"]
+        in run_module("etcd_auth", endpoints=[server.url], **wanted())["changes"]
     )
 
 
-def test_users_of_machines_that_left_are_removed(etcd: EtcdProcess, run_module: Run) -> None:
+def test_users_of_machines_that_left_are_removed(server: EtcdProcess, run_module: Run) -> None:
     """Not of those that are named or present, and nobody's that fleet has not made."""
     others = ["fleet-machine-web", f"fleet-machine-{IDS[0]}-old", "app"]
     made = wanted()
@@ -130,11 +130,11 @@ def test_users_of_machines_that_left_are_removed(etcd: EtcdProcess, run_module: 
     made["users"] += [{"name": name, "password": secret(name)} for name in others]
     made["roles"] += [{"name": name, "permissions": []} for name in others if name != another]
     made["roles"] += [role for role in fleet_etcd_roles(["d" * 32], "/u/") if role["name"] == another]
-    assert "msg" not in run_module("etcd_auth", endpoints=[etcd.url], **made)
-    access = {"endpoints": [etcd.url], "username": "root", "password": secret("root"), "prefix": PREFIX}
+    assert "msg" not in run_module("etcd_auth", endpoints=[server.url], **made)
+    access = {"endpoints": [server.url], "username": "root", "password": secret("root"), "prefix": PREFIX}
     presence = Keys(PREFIX).presence(IDS[1])
     root = {"username": "root", "password": secret("root")}
-    run_module("etcd_kv", endpoints=[etcd.url], **root, keys={presence: "{"})
+    run_module("etcd_kv", endpoints=[server.url], **root, keys={presence: "{"})
     assert run_module("fleet_etcd_users", **access, machines=[IDS[0], IDS[2]])["changed"] is False
     predicted = run_module(
         "fleet_etcd_users", **access, machines=[IDS[0]], _ansible_check_mode=True, _ansible_diff=True
@@ -142,22 +142,26 @@ def test_users_of_machines_that_left_are_removed(etcd: EtcdProcess, run_module: 
     assert predicted["removed"] == [IDS[2]]
     gone = f"fleet-machine-{IDS[2]}"
     assert predicted["diff"] == {"before": f"user {gone}\nrole {gone}\n", "after": ""}
-    assert run_module("etcd_auth", endpoints=[etcd.url], **made)["changed"] is False, "check mode has changed something"
+    assert run_module("etcd_auth", endpoints=[server.url], **made)["changed"] is False, (
+        "check mode has changed something"
+    )
     keys = Keys(PREFIX)
     kept = [keys.drain(IDS[0]), keys.metadata(IDS[1], "rack")]
     outlived = [keys.drain(IDS[2]), keys.metadata(IDS[2], "rack"), keys.drain("e" * 32)]
-    run_module("etcd_kv", endpoints=[etcd.url], **root, keys=dict.fromkeys(kept + outlived, "{}"))
+    run_module("etcd_kv", endpoints=[server.url], **root, keys=dict.fromkeys(kept + outlived, "{}"))
     done = run_module("fleet_etcd_users", **access, machines=[IDS[0]])
     assert (done["changed"], done["removed"]) == (True, [IDS[2], "e" * 32])
-    left = run_module("etcd_kv_info", endpoints=[etcd.url], **root, prefixes=[keys.all("drain"), keys.all("metadata")])
+    left = run_module(
+        "etcd_kv_info", endpoints=[server.url], **root, prefixes=[keys.all("drain"), keys.all("metadata")]
+    )
     assert sorted(left["data"]) == sorted(kept)
     assert run_module("fleet_etcd_users", **access, machines=[IDS[0]]) == {**done, "changed": False, "removed": []}
-    refused = run_module("etcd_kv_info", endpoints=[etcd.url], keys=["/x"], username=gone, password=secret(gone))
+    refused = run_module("etcd_kv_info", endpoints=[server.url], keys=["/x"], username=gone, password=secret(gone))
     assert "authentication failed" in refused["msg"]
-    again = run_module("etcd_auth", endpoints=[etcd.url], **made)["changes"]
+    again = run_module("etcd_auth", endpoints=[server.url], **made)["changes"]
     assert again[0] == f"role {gone} is new"
     assert not [text for text in again if gone not in text], "more was removed than what fleet had made"
-    run_module("etcd_kv", endpoints=[etcd.url], **root, keys=[presence], state="absent")
+    run_module("etcd_kv", endpoints=[server.url], **root, keys=[presence], state="absent")
     wrong = run_module("fleet_etcd_users", **access, machines=["core-01"])
     assert "'core-01', which is not a machine id" in wrong["msg"]
 

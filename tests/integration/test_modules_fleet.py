@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import sys
-import time
 import typing as t
 from collections.abc import Iterator
 from pathlib import Path
@@ -93,9 +92,11 @@ def test_a_job_that_its_timer_has_started_holds_up_nobody(cluster: Cluster, run_
     made = run_module("fleet_unit", endpoint=cluster.endpoint, units=[job])["units"][0]
     machine = cluster.machines[made["machine_id"][0]]
     cluster.do(machine.systemd.start("backup.service"))
-    end = time.monotonic() + 10
-    while run_module("fleet_unit_info", endpoint=cluster.endpoint)["units"][0]["states"][0]["active"] != "active":
-        assert time.monotonic() < end
+
+    def state() -> str:
+        return str(run_module("fleet_unit_info", endpoint=cluster.endpoint)["units"][0]["states"][0]["active"])
+
+    wait("the job is active", 10, lambda: state() == "active")
     again = run_module("fleet_unit", endpoint=cluster.endpoint, units=[job], timeout=1)
     assert again.get("msg", "") == ""
     assert again["changed"] is False
