@@ -25,6 +25,7 @@ from run_ansible_test import copy_files, is_ignored, project_files
 
 ROOT = Path(__file__).resolve().parent.parent
 SITE = ROOT / "_site"
+SETTINGS = ROOT / "tools/sphinx_site"
 PROGRAMS = Path(sys.executable).parent
 LEXERS = {".yml": "yaml+jinja", ".yaml": "yaml", ".py": "python", ".json": "json", ".service": "systemd"}
 """Pygments' lexer for an example, by the suffix of its file."""
@@ -84,14 +85,15 @@ def build(work: Path) -> int:
         "ANSIBLE_COLLECTIONS_PATH": str(work / "collections"),
         "ANSIBLE_COLLECTIONS_SCAN_SYS_PATH": "false",
     }
-    extract = ["antsibull-docs", "collection", "--use-current", "--squash-hierarchy", "--fail-on-error"]
+    antsibull = ["antsibull-docs", "--config-file", str(SETTINGS / "antsibull-docs.cfg")]
+    extract = [*antsibull, "collection", "--use-current", "--squash-hierarchy", "--fail-on-error"]
     render = [
         "sphinx-build",
         "--quiet",
         "--nitpicky",
         "--fail-on-warning",
         "--conf-dir",
-        str(ROOT / "tools/sphinx_site"),
+        str(SETTINGS),
     ]
     for command in (
         [*extract, "--dest-dir", str(source / "collection"), "flotilla.cluster"],

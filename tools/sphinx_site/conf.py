@@ -51,5 +51,13 @@ def link_to_ansible(
     return nodes.reference("", "", text, refuri=f"{ANSIBLE}/{page}") if page else None
 
 
+def fit_to_theme(_app: Sphinx, page: str, source: list[str]) -> None:
+    """Shorten the title of a page of antsibull-docs for the sidebar, and remove its table of contents: Furo has one."""
+    if page.startswith("collection/"):
+        text = re.sub(r"(?m)^\.\. contents::\n(?: +:.*\n)*", "", source[0])
+        source[0] = re.sub(r"(?m)^flotilla\.cluster\.(.+?) -- (.+)\n(\++)$", r"\1\n\3\n\n\2.", text)
+
+
 def setup(app: Sphinx) -> None:
+    app.connect("source-read", fit_to_theme)
     app.connect("missing-reference", link_to_ansible)
