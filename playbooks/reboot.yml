@@ -27,7 +27,7 @@
     - name: Find the etcd members
       ansible.builtin.import_role:
         name: flotilla.cluster.etcd
-        tasks_from: know
+        tasks_from: read_inventory
         rolespec_validate: false
 
     - name: Check whether the machine needs a reboot

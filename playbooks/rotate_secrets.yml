@@ -35,6 +35,13 @@
   strategy: linear
   any_errors_fatal: true
   tasks:
+    - name: Require all roles, as a machine that is left out would not get the new secrets
+      ansible.builtin.assert:
+        that: __flotilla_plan.left_out | length == 0
+        fail_msg: No secret was replaced. Run rotate_secrets.yml again without --tags and --skip-tags.
+        quiet: true
+      run_once: true
+
     - name: Replace it, unless the user has given plays another login
       ansible.builtin.include_tasks: tasks/rotate_root.yml
       when:

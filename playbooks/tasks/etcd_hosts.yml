@@ -20,7 +20,7 @@
     name: flotilla.cluster.firewall
     tasks_from: load
     rolespec_validate: false
-  when: __flotilla_plan.hosts[inventory_hostname].due.firewall
+  when: "'firewall' in __flotilla_plan.hosts[inventory_hostname].due"
 
 - name: etcd_hosts | Create keys and certificates
   ansible.builtin.include_role:

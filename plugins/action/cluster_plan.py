@@ -14,7 +14,7 @@ from ansible.plugins.action import ActionBase
 
 from ..plugin_utils import _cache
 from ..plugin_utils._output import hidden
-from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight
+from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight, tags
 from ..plugin_utils._plan.etcd_programs import Release
 from ..plugin_utils._plan.hosts import Cluster, Host
 from ..plugin_utils._vault import Vault
@@ -133,21 +133,25 @@ class ActionModule(ActionBase):
         # ansible-core 2.18 makes "" of a template that gives none
         only = [name for name in asked["only"] or () if name] or None
         options = etcd.Options(None, asked["upgrade"], only, asked["first_boot"], not asked["refuse"])
+        left_out: list[str] = []
+        if variables.get("__flotilla_by_tags"):
+            given = (variables["ansible_run_tags"], variables["ansible_skip_tags"], action._task.get_play().tags)
+            left_out = tags.left_out(asked["roles"], *given)
         warnings: list[str] = []
         # A mirror is asked once: a later plan that got another answer would count on packages that nobody installed.
         mirrors = dict((variables.get("__flotilla_plan") or {}).get("mirrors") or {})
         try:
-            plan = cluster.plan(hosts, disk, asked["roles"], current, options)
+            plan = cluster.plan(hosts, disk, asked["roles"], current, options, left_out)
             if asked["refuse"] and any(host.etcd and host.etcd.undecided for host in plan.hosts.values()):
                 wanted = next(host.etcd.wanted for host in plan.hosts.values() if host.etcd)
                 if wanted.url not in mirrors:
                     warnings = unobtainable(wanted)
                     mirrors[wanted.url] = not warnings
                 options = dataclasses.replace(options, obtainable=mirrors[wanted.url])
-                plan = cluster.plan(hosts, disk, asked["roles"], current, options)
+                plan = cluster.plan(hosts, disk, asked["roles"], current, options, left_out)
             # A play that only reports has not checked that no host has other secrets.
             if asked["refuse"] and not plan.problems and disk.commit():
-                plan = cluster.plan(hosts, disk, asked["roles"], current, options)
+                plan = cluster.plan(hosts, disk, asked["roles"], current, options, left_out)
             if asked["by_group"] and asked["refuse"] and not plan.problems:
                 self._write_way(hosts, disk, variables["hostvars"], variables["inventory_hostname"])
         except (OSError, ValueError) as error:
@@ -163,7 +167,9 @@ class ActionModule(ActionBase):
                 "hosts": {name: dataclasses.asdict(host) for name, host in plan.hosts.items()},
                 "users": dataclasses.asdict(plan.users) if plan.users else None,
                 "users_later": plan.users_later,
-                "steps": plan.steps,
+                "steps": [dataclasses.asdict(step) for step in plan.steps],
+                "outlines": {name: dataclasses.asdict(outline) for name, outline in plan.outlines.items()},
+                "left_out": left_out,
                 "mirrors": mirrors,
             }
         )

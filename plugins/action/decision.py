@@ -24,7 +24,7 @@ ABOUT = [
     *("build", "cloud_config", "compose", "demo", "discovery", "drain", "etcd_backup", "etcd_check", "etcd_recover"),
     *("etcd_replace", "etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages"),
     *("python", "quadlets", "reboot", "reset", "revocation", "rotation", "secret_recovery", "secret_rotation"),
-    *("groups", "service", "service_packages", "status", "volume_restore"),
+    *("groups", "service", "service_packages", "site", "status", "volume_restore"),
 ]
 
 

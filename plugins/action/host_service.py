@@ -6,10 +6,9 @@
 
 from __future__ import annotations
 
-from ansible.plugins.action import normal
-
 from ..plugin_utils._cache import CachedAction
+from ..plugin_utils._output import ProgressAction
 
 
-class ActionModule(CachedAction, normal.ActionModule):
-    """Runs the module, from the caches."""
+class ActionModule(CachedAction, ProgressAction):
+    """Runs the module, from the caches, and reports progress while it waits."""

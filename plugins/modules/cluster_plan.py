@@ -96,9 +96,18 @@ mirrors:
   returned: success
   type: dict
 steps:
-  description: Those steps of C(site.yml) before the services that any host needs.
+  description: The steps of C(site.yml) up to the start of the services that any host needs, each with its hosts.
+  returned: success
+  type: list
+  elements: dict
+outlines:
+  description: What the last steps and the summary of C(site.yml) need to know, by host. Its form can change as well.
+  returned: success
+  type: dict
+left_out:
+  description: Those of O(roles) that the tags of a C(site.yml) run leave out. Empty in other playbooks.
   returned: success
   type: list
   elements: str
-  sample: [install, certificates]
+  sample: [docker]
 """

@@ -28,8 +28,8 @@ options:
     choices:
       [build, cloud_config, compose, demo, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace,
        etcd_restore, etcd_scale, etcd_token, etcd_upgrade, from_git, groups, netboot, packages, python, quadlets,
-       reboot, reset, revocation, rotation, secret_recovery, secret_rotation, service, service_packages, status,
-       volume_restore]
+       reboot, reset, revocation, rotation, secret_recovery, secret_rotation, service, service_packages, site,
+       status, volume_restore]
     required: true
   given:
     description: What the function has to know beside variables, by the names of its arguments.

@@ -184,12 +184,6 @@ pending:
   type: list
   elements: str
   sample: []
-follow_up:
-  description:
-    - Whether one of the O(services) leaves something to the play. It has to restart, it is not ready yet, or users of
-      etcd were removed whose passwords the play may keep.
-  returned: success, with O(services)
-  type: bool
 not_ready:
   description: The checks that never passed and their last answers.
   returned: when the unit did not become ready
@@ -265,8 +259,7 @@ def results_of(module: AnsibleModule, services: t.Sequence[runs.Service], instal
     """The module's result."""
     results = {service.name: service.result(module.check_mode, module._diff) for service in services}
     pending = [name for name, one in results.items() if one["restart_pending"]]
-    unsettled = any(not one["ready"] or one.get("etcd_auth", {}).get("removed") for one in results.values())
-    together = {"services": results, "pending": pending, "follow_up": bool(pending) or unsettled}
+    together = {"services": results, "pending": pending}
     diff = list(installed.diff) if module._diff else []
     diff += [part for one in results.values() for part in one.pop("diff", [])]
     return {

@@ -35,6 +35,9 @@ find /tmp /var/tmp /var/log /root/.ansible /run/systemd/system /run/flotilla/byt
 cat /proc/[0-9]*/cmdline
 } 2>/dev/null | tr -cd '[:print:]\n'"""
 
+# Ansible's defaults, which our ansible.cfg changes
+DEFAULT_OUTPUT = {"ANSIBLE_DISPLAY_SKIPPED_HOSTS": "true", "ANSIBLE_CALLBACK_RESULT_FORMAT": "json"}
+
 USER = pwd.getpwnam("nobody")
 # The user gets one capability, to read: Python and the checkout may be below /root. no-new-privs disables any sudo.
 AS_USER = (
@@ -62,6 +65,7 @@ class Run:
         self.lab = Lab(folder, "releases", "rel-", 1, packages="installed", variables=variables)
         self.folder = folder
         self.said = ""
+        self.first_run = ""
 
     @property
     def installed(self) -> Path:
@@ -107,8 +111,16 @@ def run(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
         made.install()
         with made.lab:
             made.hand_over()
-            made.play("site.yml", docker_registries=[REGISTRY])
+            made.first_run = made.play("site.yml", environment=DEFAULT_OUTPUT, docker_registries=[REGISTRY])
             yield made
+
+
+def test_site_skips_no_task_and_ends_with_a_summary(run: Run) -> None:
+    again = run.play("site.yml", environment=DEFAULT_OUTPUT, docker_registries=[REGISTRY])
+    for said, changes in ((run.first_run, "  - fleet.service started (rel-01)"), (again, "Changed: nothing")):
+        assert "\nskipping: " not in said
+        for line in ("Machines: 1 (rel-01), listed by fleet", changes, "Next:"):
+            assert f'\n        "{line}",\n' in said
 
 
 def test_a_service_is_deployed(run: Run) -> None:
@@ -207,7 +219,7 @@ def test_no_secret_is_told_and_nothing_else_is_hidden(run: Run) -> None:
     said = run.play("../tests/releases/secrets.yml", tree=ROOT)
     assert "Say 4 words that are no secret" in said
     assert "/etc/systemd/system/site.service of root has mode 0644" in said
-    assert "Run etcd, docker and fleet" in run.said
+    assert "Configure and start the services" in run.said
     secrets = {CANARY, *(path.read_text().strip() for path in (run.folder / "pki/etcd-users").iterdir())}
     keys = run.lab.on("rel-01", "cat /etc/flotilla/pki/*.key") + "".join(
         path.read_text() for path in (run.folder / "pki").glob("*.key")

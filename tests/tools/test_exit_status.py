@@ -130,7 +130,7 @@ def test_every_play_is_linear_whatever_ansible_is_configured_to_be() -> None:
 
 @pytest.mark.parametrize(("role", "strategy"), [("etcd", "free"), ("service", "host_pinned")])
 def test_a_role_that_plans_for_all_hosts_refuses_another_strategy(tmp_path: Path, role: str, strategy: str) -> None:
-    entry_point = {"etcd": "know", "service": "read"}[role]
+    entry_point = {"etcd": "read_inventory", "service": "read"}[role]
     included = {"name": f"flotilla.cluster.{role}", "tasks_from": entry_point, "rolespec_validate": False}
     variables = {"__service_stored": {"units": []}, "__service_present": {"machines": []}}
     tasks = [{"ansible.builtin.include_role": included, "vars": variables}]

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 import yaml
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.cluster import STEPS
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.steps import FINISH, SETUP
 from support.commands import ROOT, done
 
 pytestmark = pytest.mark.root
@@ -103,9 +103,13 @@ def test_a_host_sets_no_variables_of_roles(tmp_path: Path) -> None:
 
 def test_hosts_let_in_one_that_joins_before_it_needs_them() -> None:
     """On all hosts, whatever is missing on them."""
-    files = [ROOT / f"playbooks/tasks/site_{step}.yml" for step in STEPS]
-    order = [task["when"] for file in files for task in yaml.safe_load(file.read_text())]
-    assert order.index("__site.due.firewall") < order.index("__site.due.start")
+    order = [step.name for step in SETUP]
+    assert order.index("admit") < order.index("firewall") < order.index("bootstrap_mode")
+
+
+def test_every_step_of_site_has_its_task_file() -> None:
+    for step in (*SETUP, *FINISH):
+        assert (ROOT / (f"roles/{step.role}" if step.role else "playbooks") / f"tasks/{step.tasks}.yml").is_file()
 
 
 SYSTEMCTL = """#!/bin/sh
@@ -152,10 +156,12 @@ def test_one_host_without_its_packages_fails_alone_and_dead_repositories_are_nam
     (tmp_path / "apt-get").write_text(APT_GET)
     (tmp_path / "apt-get").chmod(0o755)
     install = tmp_path / "role/tasks/install.yml"
-    install.write_text(install.read_text().replace("ansible.builtin.apt:", "apt_stub:"))
+    for file in install.parent.glob("install_apt*.yml"):
+        file.write_text(file.read_text().replace("module: ansible.builtin.apt", "module: apt_stub"))
     wanted = "{{ 'nowhere' if inventory_hostname == 'bad' else 'there' }}"
     variables = {
         "__flotilla_look": {"host": {"packages": {}}},
+        "__bootstrap_apt_options": {},
         "__bootstrap_install": {"missing": [wanted], "by": "apt", "update_lists": False},
     }
     said = run(

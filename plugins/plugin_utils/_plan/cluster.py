@@ -7,57 +7,16 @@
 from __future__ import annotations
 
 import dataclasses
-import itertools
 import typing as t
 
 from .. import _variables
-from . import docker, etcd, firewall, fleet, member, packages, pki, preflight, secrets
+from . import docker, etcd, firewall, fleet, member, packages, pki, preflight, secrets, steps, tags
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host
 from .packages import Plan as Installation
 from .settings import Bootstrap
-
-#: Steps of site.yml before the services, in their order; each has one of the files playbooks/tasks/site_*.yml.
-STEPS = ("install", "certificates", "members")
-
-
-@dataclasses.dataclass(frozen=True)
-class Due:
-    """What site.yml has to do for one host beside its services, in the order in which it does.
-
-    :ivar fetch: download the release of etcd to the controller
-    :ivar token: judge the discovery token that was given
-    :ivar base: install packages, or name the host
-    :ivar service_packages: install what services need on other machines
-    :ivar firewall: load or remove its rules before the services, which need those of other hosts
-    :ivar repository: install docker from its own repository
-    :ivar venv: make a virtual environment for fleet
-    :ivar sign: have certificates signed
-    :ivar keep: install them at once, as a cluster that is there is asked with them
-    :ivar release: install a release of etcd
-    :ivar start: find out how members of etcd start
-    :ivar finish: something after the services, whatever these will say
-    """
-
-    fetch: bool
-    token: bool
-    base: bool
-    service_packages: bool
-    firewall: bool
-    repository: bool
-    venv: bool
-    sign: bool
-    keep: bool
-    release: bool
-    start: bool
-    finish: bool
-
-    @property
-    def steps(self) -> list[str]:
-        """Those of site.yml before the services that have anything to do."""
-        install = (self.fetch, self.token, self.base, self.service_packages, self.firewall, self.repository, self.venv)
-        return list(itertools.compress(STEPS, (any(install), self.sign, self.release or self.start)))
+from .site import Outline
 
 
 @dataclasses.dataclass(frozen=True)
@@ -70,6 +29,7 @@ class HostPlan:
     :ivar hostname: a new name, "" when it keeps its own
     :ivar etcd_access: how modules reach etcd from there
     :ivar prepare: whether anything is to be done before the services
+    :ivar due: names of the steps of steps.SETUP that it needs
     :ivar certificates: what was signed for the host, to be installed with the services; {} when that is done before
     :ivar services: as M(flotilla.cluster.host_service) takes them
     """
@@ -80,7 +40,7 @@ class HostPlan:
     hostname: str
     etcd_access: Access
     prepare: bool
-    due: Due
+    due: list[str]
     certificates: dict[str, t.Any]
     services: list[dict[str, t.Any]]
     pki: pki.Plan | None
@@ -95,7 +55,8 @@ class Plan:
     """Everything that is wrong, each in one sentence, what each host gets, and fleet's users of etcd.
 
     :ivar warnings: sentences about what will be wrong one day
-    :ivar steps: those of site.yml that any host needs; all hosts take them, so that they keep their order
+    :ivar steps: those of site.yml up to the start of the services that any host needs
+    :ivar outlines: what the end of site.yml needs to know, by host
     :ivar users_later: whether role fleet makes the users after the services, as no member does with its own
     """
 
@@ -103,7 +64,8 @@ class Plan:
     hosts: dict[str, HostPlan]
     users: fleet.Users | None
     warnings: list[str]
-    steps: list[str]
+    steps: list[steps.Step]
+    outlines: dict[str, Outline]
     users_later: bool
 
 
@@ -161,6 +123,12 @@ class _Parts:
     def present(self) -> list[t.Any]:
         parts = (self.pki, self.etcd, self.docker, self.fleet, self.firewall, self.member)
         return [part for part in parts if part is not None]
+
+    def without(self, roles: t.Collection[str]) -> _Parts:
+        """Return the same without the decisions of these roles."""
+        names = [*(role for role in roles if role != "bootstrap"), *(["member"] if "fleet" in roles else [])]
+        nothing: dict[str, t.Any] = dict.fromkeys(names)
+        return dataclasses.replace(self, **nothing)
 
 
 def _parts(
@@ -253,23 +221,17 @@ def _secret_problems(
     return secrets.problems(found)
 
 
-def _due(host: Host, parts: _Parts, fetches: bool, forms: bool, base: bool, of_services: bool) -> Due:
-    own, values = parts.etcd, host.values
-    sign = bool(parts.pki and parts.pki.due)
-    return Due(
-        fetch=bool(own and own.release_due and fetches),
-        token=bool(own and own.token_judged and values["etcd_discovery_token"]),
-        base=base,
-        service_packages=of_services,
-        firewall=bool(parts.firewall and parts.firewall.due),
-        repository=bool(parts.docker and parts.docker.repository and parts.docker.repository.due),
-        venv=bool(parts.fleet and parts.fleet.venv),
-        sign=sign,
-        keep=sign and not forms,
-        release=bool(own and own.release_due),
-        start=bool(own and own.unclear),
-        finish=bool((own and own.token_left) or (parts.fleet and parts.fleet.coreos_due)),
-    )
+def _due_in_roles(host: Host, parts: _Parts) -> dict[str, object]:
+    """Map the steps that depend on a single role's decision to a value that is true if the host needs them."""
+    return {
+        "token": parts.etcd and parts.etcd.token_judged and host.values["etcd_discovery_token"],
+        "admit": parts.firewall and parts.firewall.admit,
+        "firewall": parts.firewall and parts.firewall.due,
+        "repository": parts.docker and parts.docker.repository and parts.docker.repository.due,
+        "venv": parts.fleet and parts.fleet.venv,
+        "release": parts.etcd and parts.etcd.release_due,
+        "bootstrap_mode": parts.etcd and parts.etcd.unclear,
+    }
 
 
 def _host_plan(
@@ -289,22 +251,63 @@ def _host_plan(
     hostname = asked.hostname if base and asked.hostname != host.facts.get("hostname") else ""
     release = parts.etcd and parts.etcd.release
     fetches = bool(release and not cluster.check_mode and not controller.exists(release.archive))
-    due = _due(host, parts, fetches, forms, bool(missing or hostname), bool(of_services))
+    installation = packages.installation(host, missing, cluster.check_mode)
+    services = _services(host, parts, together)
+    signs = bool(parts.pki and parts.pki.due)
+    installs = signs and not cluster.check_mode
+    # On a new cluster the task that runs the services installs the certificates, too.
+    with_services = forms and bool(services)
+    due = {
+        "download": parts.etcd and parts.etcd.release_due and fetches,
+        "package_lists": missing and installation.by == "apt" and installation.update_lists,
+        installation.by: missing,
+        "hostname": hostname,
+        "service_packages": of_services,
+        "sign": signs,
+        "certificates": installs and not with_services,
+        **_due_in_roles(host, parts),
+    }
+    setup = [name for name, needed in due.items() if needed]
     return HostPlan(
         packages=missing,
-        installation=packages.installation(host, missing, cluster.check_mode),
+        installation=installation,
         service_packages=of_services,
         hostname=hostname,
         etcd_access=parts.access,
-        prepare=bool(due.steps),
-        due=due,
-        certificates=parts.pki.installation if parts.pki and forms and due.sign and not cluster.check_mode else {},
-        services=_services(host, parts, together),
+        prepare=bool(setup),
+        due=[*setup, "services"] if services else setup,
+        certificates=parts.pki.installation if parts.pki and with_services and installs else {},
+        services=services,
         pki=parts.pki,
         etcd=parts.etcd,
         docker=parts.docker,
         fleet=parts.fleet,
         firewall=parts.firewall,
+    )
+
+
+def _steps(plans: t.Mapping[str, HostPlan]) -> list[steps.Step]:
+    """Return the steps up to the start of the services. The heading of an installation names the packages."""
+    found = []
+    for step in steps.needed(steps.SETUP, {name: one.due for name, one in plans.items()}):
+        installing = [plans[name] for name in step.hosts if plans[name].installation.by == step.name]
+        names = ", ".join(dict.fromkeys(package for one in installing for package in one.packages))
+        found.append(dataclasses.replace(step, title=f"{step.title}: {names}") if names else step)
+    return found
+
+
+def _outline(own: HostPlan, makes_users: bool, check_mode: bool) -> Outline:
+    finish = {
+        "delete_token": own.etcd and own.etcd.token_left and not check_mode,
+        "users": makes_users,
+        "coreos" if own.fleet and own.fleet.coreos_wanted else "coreos_absent": own.fleet and own.fleet.coreos_due,
+    }
+    return Outline(
+        member=own.etcd is not None,
+        etcd_release=own.etcd.release.version if own.etcd and own.etcd.release else "",
+        machine=own.fleet is not None,
+        finish=[name for name, needed in finish.items() if needed],
+        warnings=[text for service in own.services for text in service.get("warnings", ())],
     )
 
 
@@ -314,11 +317,13 @@ def plan(
     roles: t.Collection[str],
     current: str = "",
     options: etcd.Options = etcd.DEFAULT,
+    left_out: t.Collection[str] = (),
 ) -> Plan:
     """Decide about all hosts of the play that were looked at.
 
     :arg roles: names of roles that the play runs; C(bootstrap) stands for checks of the hosts themselves
     :arg current: a host that the play runs them on, "" when each host gets what its groups say
+    :arg left_out: those of the roles that the tags leave out; they are checked like the others, and change nothing
     """
     hosts = [cluster.hosts[name] for name in cluster.playing if cluster.hosts[name].facts]
     base = "bootstrap" in roles
@@ -353,6 +358,9 @@ def plan(
     else:
         problems = preflight.together((name, text) for name, texts in wrong.items() for text in texts)
     of_secrets = _secret_problems(parts, cluster, controller, options.first_boot)
+    problems = problems or tags.problems(((host, parts[host.name]) for host in hosts), list(roles), left_out)
+    parts = {name: part.without(left_out) for name, part in parts.items()}
+    users, base = None if "fleet" in left_out else users, base and "bootstrap" not in left_out
     at_rest = any(part.etcd is not None and part.etcd.at_rest for part in parts.values())
     together = _together(parts, cluster, users)
     warnings = [text for part in parts.values() if part.pki for text in part.pki.warnings]
@@ -362,15 +370,14 @@ def plan(
         host.name: _host_plan(host, parts[host.name], cluster, controller, at_rest, together, base) for host in hosts
     }
     users_later = bool(users and users.concerned and not (together and together.users))
-    if users_later:
-        # One machine sees to the users even when nothing else is left to do: those of machines that left have to go.
-        first = plans[machines[0].name]
-        plans[machines[0].name] = dataclasses.replace(first, due=dataclasses.replace(first.due, finish=True))
+    # One machine sees to the users even when nothing else is left to do: those of machines that left have to go.
+    maker = machines[0].name if users_later else ""
     return Plan(
         problems + of_secrets,
         plans,
         users,
         list(dict.fromkeys(warnings + (of_secrets if options.report else []))),
-        steps=sorted({step for one in plans.values() for step in one.due.steps}, key=STEPS.index),
+        steps=_steps(plans),
+        outlines={name: _outline(one, name == maker, cluster.check_mode) for name, one in plans.items()},
         users_later=users_later,
     )

@@ -27,6 +27,7 @@ REMOVED = removed({"name": UNIT, "files": [{"path": RULES}, {"path": PROGRAM}, {
 
 # A comment in the rules with a host's name and addresses, for plays that do not inspect that host.
 _RECORD = re.compile(r"^# host (\S+): (.*)$", re.MULTILINE)
+_PROTECTION = re.compile(r"^    set (?:hosts[46]|own_ports|replica_ports) \{$.*?^    \}$", re.MULTILINE | re.DOTALL)
 # Loads the commands $2 and appends them to the rules, unless these have the record $1. Prints only after a change.
 _ADMIT = (
     f'test -e {RULES} && ! grep -qxF "$1" {RULES} || exit 0; PATH=$PATH:/usr/sbin;'
@@ -248,6 +249,17 @@ def _rules(host: Host, cluster: Cluster, hosts: t.Mapping[str, list[str]], open_
             if name.startswith("br-") and not OF_DOCKER.match(name) and name != _bridge(host)
         ),
     }
+
+
+def lacks_protection(host: Host, wanted: Plan) -> bool:
+    """Whether a host's rules differ from the wanted ones in the cluster's hosts or in the ports that they close.
+
+    Other differences, such as the addresses of allowed clients, do not keep the cluster's programs from starting.
+    """
+    if wanted.service is REMOVED:
+        return False
+    present, rules = host.path("firewall_rules")["text"], wanted.service["files"][0]["content"]
+    return _PROTECTION.findall(present) != _PROTECTION.findall(rules)
 
 
 def plan(

@@ -59,6 +59,7 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "etcd_role": "/etc/flotilla/etcdctl.env",
             "docker_role": "/usr/lib/flotilla/fleet",
             "fleet_role": "/usr/lib/flotilla/fleet",
+            "docker_configured": "/etc/systemd/system/docker.service.d/flotilla-leftovers.conf",
             "fleet_at_boot": "/etc/systemd/system/multi-user.target.wants/fleet.service",
             "fleet_coreos": "/usr/local/lib/systemd/system/fleet-coreos.service",
             "firewall_rules": RULES,

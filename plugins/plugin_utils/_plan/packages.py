@@ -17,7 +17,7 @@ class Plan:
     """What a host is to get.
 
     :ivar missing: the packages that it lacks, by the names of its distribution
-    :ivar by: C(apt), C(package) for any other manager, or C(nobody) where check mode cannot ask apt
+    :ivar by: C(apt), C(package) for any other manager, or C(simulated) where check mode cannot ask apt
     :ivar update_lists: whether apt's lists are too old to install from
     """
 
@@ -35,7 +35,7 @@ def installation(host: Host, missing: list[str], check_mode: bool) -> Plan:
     blind = check_mode and "python3-apt" not in host.packages
     age = host.facts.get("apt_cache_age")
     old = age is None or age > host.values["bootstrap_apt_cache_valid"]
-    return Plan([], missing, "nobody" if blind else "apt", old)
+    return Plan([], missing, "simulated" if blind else "apt", old)
 
 
 def plan(host: Host, cluster: Cluster, _controller: Controller) -> Plan:

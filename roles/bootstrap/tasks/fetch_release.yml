@@ -13,11 +13,13 @@
 
 # One host at a time: the first one's download serves all that want the same archive.
 - name: fetch_release | Download the release to the controller and verify it
-  ansible.builtin.get_url:
-    url: "{{ 'file://' ~ bootstrap_release.url if bootstrap_release.url is match('/') else bootstrap_release.url }}"
-    dest: "{{ bootstrap_release.archive }}"
-    checksum: "sha256:{{ bootstrap_release.sha256 }}"
-    mode: "0644"
+  flotilla.cluster.with_progress:
+    module: ansible.builtin.get_url
+    options:
+      url: "{{ 'file://' ~ bootstrap_release.url if bootstrap_release.url is match('/') else bootstrap_release.url }}"
+      dest: "{{ bootstrap_release.archive }}"
+      checksum: "sha256:{{ bootstrap_release.sha256 }}"
+      mode: "0644"
   register: __bootstrap_fetched
   # the next task says it in one sentence
   failed_when: false
@@ -26,10 +28,11 @@
     ansible_connection: flotilla.cluster.controller
   throttle: 1
 
-- name: fetch_release | Fail without an archive that has the right checksum
-  ansible.builtin.fail:
-    msg: >-
+- name: fetch_release | Require an archive that has the right checksum
+  ansible.builtin.assert:
+    that: __bootstrap_fetched.state | default('') == 'file' and 'did not match' not in __bootstrap_fetched.msg
+    quiet: true
+    fail_msg: >-
       cannot get an archive with the SHA-256 {{ bootstrap_release.sha256 }} at {{ bootstrap_release.url }}
       ({{ __bootstrap_fetched.msg }}): nothing was installed; correct {{ bootstrap_release.name }}_release_url or
       {{ bootstrap_release.name }}_release_sha256, or check that the controller can reach the mirror
-  when: __bootstrap_fetched.state | default('') != 'file' or 'did not match' in __bootstrap_fetched.msg

@@ -1,8 +1,10 @@
 ---
 # Entry point for whoever needs new package lists. apt keeps the old ones of a repository that gives none.
 - name: update | Update package lists
-  ansible.builtin.command:
-    argv: [apt-get, update, --error-on=any]
+  flotilla.cluster.with_progress:
+    module: ansible.builtin.command
+    options:
+      argv: [apt-get, update, --error-on=any]
   environment:
     LC_ALL: C.UTF-8
   register: __bootstrap_updated

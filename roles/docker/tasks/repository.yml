@@ -20,14 +20,16 @@
         rolespec_validate: false
 
     - name: repository | Install docker
-      ansible.builtin.apt:
-        name: "{{ __docker_plan.repository.due }}"
-        state: latest # noqa: package-latest of what the preferences allow, which is the version that is asked for
-        install_recommends: false
-        allow_downgrade: "{{ docker_version != '' or docker_containerd_version != '' }}"
-        # Nothing starts before it is configured; a docker that runs is restarted, and its containers live on.
-        policy_rc_d: "{{ 101 if 'docker-ce' not in __flotilla_look.host.packages else omit }}"
-        lock_timeout: 300
+      flotilla.cluster.with_progress:
+        module: ansible.builtin.apt
+        options:
+          name: "{{ __docker_plan.repository.due }}"
+          state: latest # of what the preferences allow, which is the version that is asked for
+          install_recommends: false
+          allow_downgrade: "{{ docker_version != '' or docker_containerd_version != '' }}"
+          # Nothing starts before it is configured; a docker that runs is restarted, and its containers live on.
+          policy_rc_d: "{{ 101 if 'docker-ce' not in __flotilla_look.host.packages else omit }}"
+          lock_timeout: 300
       register: __docker_apt
       # Told below. Not by a rescue: with any_errors_fatal the hosts without a failure would go there, too.
       failed_when: false

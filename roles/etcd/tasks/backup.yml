@@ -1,7 +1,7 @@
 ---
 # Entry point: a verified snapshot on one host of the play, older ones removed, and a copy on the controller if wanted.
 - name: backup | Find the members
-  ansible.builtin.include_tasks: know.yml
+  ansible.builtin.include_tasks: read_inventory.yml
   when: __etcd_upgrading is not defined
 
 - name: backup | Find reachable hosts

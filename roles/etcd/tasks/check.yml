@@ -1,7 +1,7 @@
 ---
 # Entry point: fails before certificates, quota or disk run out, and tells each finding in a sentence. Changes nothing.
 - name: check | Find the members
-  ansible.builtin.include_tasks: know.yml
+  ansible.builtin.include_tasks: read_inventory.yml
   when: __etcd_upgrading is not defined
 
 - name: check | Inspect each host

@@ -4,11 +4,6 @@
   ansible.builtin.include_tasks: plan.yml
   when: __flotilla_roles is not defined
 
-- name: fetch | Download the archive to the controller
-  ansible.builtin.include_role:
-    name: flotilla.cluster.bootstrap
-    tasks_from: fetch_release
-    rolespec_validate: false
-  vars:
-    bootstrap_release: "{{ __etcd_plan.release | combine({'name': 'etcd'}) }}"
+- name: fetch | Download the release, unless etcd comes from the distribution
+  ansible.builtin.include_tasks: download.yml
   when: __etcd_plan.release is not none

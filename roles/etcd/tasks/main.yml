@@ -6,7 +6,7 @@
   ansible.builtin.import_tasks: install.yml
 
 - name: Decide whether the member forms or joins a cluster, and reject data loss
-  ansible.builtin.include_tasks: closer.yml
+  ansible.builtin.include_tasks: bootstrap_mode.yml
   when: __etcd_plan.unclear
 
 - name: Configure and run the member
@@ -14,5 +14,12 @@
     services: ["{{ __etcd_plan.service }}"]
   register: __flotilla_services # noqa: var-naming[no-role-prefix] a play may run several roles' services in one task
 
-- name: Roll members that need a restart, and delete the discovery token
-  ansible.builtin.import_tasks: after.yml
+- name: Restart members one at a time
+  ansible.builtin.include_tasks: roll.yml
+  when: "'etcd.service' in __flotilla_services.pending"
+
+- name: Delete the discovery token
+  ansible.builtin.include_tasks: discovered.yml
+  when:
+    - __etcd_plan.token_left
+    - not ansible_check_mode

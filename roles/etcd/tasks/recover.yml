@@ -1,7 +1,7 @@
 ---
 # The majority is gone for good: one survivor becomes a cluster of one, the others join it anew.
 - name: recover | Inspect all hosts
-  ansible.builtin.include_tasks: whole.yml
+  ansible.builtin.include_tasks: require_all.yml
 
 - name: recover | Recover
   module_defaults:

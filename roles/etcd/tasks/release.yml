@@ -9,7 +9,7 @@
   ansible.builtin.include_tasks: gate.yml
 
 - name: release | Fetch the release
-  ansible.builtin.include_tasks: fetch.yml
+  ansible.builtin.include_tasks: download.yml
   when:
     - not __etcd_unpacked.stat.exists
     - not ansible_check_mode

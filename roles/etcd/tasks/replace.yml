@@ -1,7 +1,7 @@
 ---
 # A host of the group has lost its data, or is a new one under an old name.
 - name: replace | Inspect all hosts
-  ansible.builtin.include_tasks: whole.yml
+  ansible.builtin.include_tasks: require_all.yml
 
 - name: replace | Replace the etcd member
   module_defaults:

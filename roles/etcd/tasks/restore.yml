@@ -2,7 +2,7 @@
 # Makes the whole cluster anew from one snapshot. The data are made beside the old ones while the cluster still runs, so
 # that whatever cannot be done is found out before anything stops.
 - name: restore | Inspect all hosts
-  ansible.builtin.include_tasks: whole.yml
+  ansible.builtin.include_tasks: require_all.yml
 
 - name: restore | Plan the restored cluster, and require confirmation
   flotilla.cluster.decision:

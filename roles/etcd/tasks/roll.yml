@@ -12,7 +12,7 @@
 
     # All hosts that are due go through the same list, so that each waits for those before it.
     - name: roll | Restart the next member
-      ansible.builtin.include_tasks: roll_member.yml
+      ansible.builtin.include_tasks: roll_next.yml
       loop: "{{ __etcd_whole.restart_order }}"
       loop_control:
         loop_var: __etcd_rolling

@@ -1,6 +1,5 @@
 ---
 - name: roll_member | Restart one member and wait for a healthy cluster
-  when: __etcd_plan.by_host[inventory_hostname].name == __etcd_rolling
   any_errors_fatal: true
   block:
     # Others elect a leader only when they miss the old one; asked to, they have a new one at once.

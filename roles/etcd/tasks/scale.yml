@@ -2,7 +2,7 @@
 # Makes the members those of the inventory: hosts that are no members join one by one, members that are no hosts of the
 # group leave if they are named.
 - name: scale | Inspect all hosts
-  ansible.builtin.include_tasks: whole.yml
+  ansible.builtin.include_tasks: require_all.yml
 
 - name: scale | Change the members
   module_defaults:

@@ -5,7 +5,7 @@
     __etcd_upgrading: true
 
 - name: upgrade | Inspect all members
-  ansible.builtin.include_tasks: whole.yml
+  ansible.builtin.include_tasks: require_all.yml
 
 - name: upgrade | Upgrade to the target version
   module_defaults:
@@ -41,7 +41,7 @@
         __etcd_flushed: true
 
     - name: upgrade | Upgrade the next member
-      ansible.builtin.include_tasks: roll_member.yml
+      ansible.builtin.include_tasks: roll_next.yml
       loop: "{{ __etcd_whole.restart_order | select('in', __etcd_step.due) }}"
       loop_control:
         loop_var: __etcd_rolling

@@ -1,12 +1,6 @@
 ---
-# Before its own rules are written, which mark it as known: a run that was killed in between does this again.
-- name: load | Let a new host through the firewall of hosts that are not in the play
-  ansible.builtin.include_tasks: admit.yml
-  loop: "{{ __flotilla_plan.hosts[inventory_hostname].firewall.admit }}"
-  loop_control:
-    loop_var: __firewall_admission
-    label: "{{ __firewall_admission.host }}"
+- name: load | Let a new host through the firewall of other hosts
+  ansible.builtin.import_tasks: admit_all.yml
 
-- name: load | Load the rules now and at each boot, or remove them
-  flotilla.cluster.host_service:
-    services: ["{{ __flotilla_plan.hosts[inventory_hostname].firewall.service }}"]
+- name: load | Load the host's own rules
+  ansible.builtin.import_tasks: rules.yml

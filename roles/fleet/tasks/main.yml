@@ -23,5 +23,16 @@
     services: ["{{ __fleet_plan.service }}"]
   register: __flotilla_services # noqa: var-naming[no-role-prefix] a play may run several roles' services in one task
 
-- name: Create etcd users, wait for fleet, and install CoreOS compatibility
-  ansible.builtin.import_tasks: after.yml
+- name: Update fleet's users in etcd
+  ansible.builtin.include_tasks: users.yml
+  when: __flotilla_plan.users_later
+
+- name: Wait for fleet
+  ansible.builtin.include_tasks: wait.yml
+  when:
+    - not __flotilla_services.services['fleet.service'].ready
+    - not ansible_check_mode
+
+- name: Install or remove CoreOS compatibility
+  ansible.builtin.include_tasks: "{{ 'coreos' if __fleet_plan.coreos_wanted else 'coreos_absent' }}.yml"
+  when: __fleet_plan.coreos_due

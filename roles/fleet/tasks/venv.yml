@@ -17,12 +17,14 @@
 
 # The folder's name changes with the list, so an environment is made once and never changed.
 - name: venv | Install the packages
-  ansible.builtin.pip:
-    requirements: "{{ __fleet_plan.venv }}.txt"
-    virtualenv: "{{ __fleet_plan.venv }}"
-    virtualenv_command: /usr/bin/python3 -m venv
-    umask: "0022"
-    extra_args: "--require-hashes --no-deps --only-binary :all:"
+  flotilla.cluster.with_progress:
+    module: ansible.builtin.pip
+    options:
+      requirements: "{{ __fleet_plan.venv }}.txt"
+      virtualenv: "{{ __fleet_plan.venv }}"
+      virtualenv_command: /usr/bin/python3 -m venv
+      umask: "0022"
+      extra_args: "--require-hashes --no-deps --only-binary :all:"
   register: __fleet_venv
 
 # fleetd runs on in the one that its program names until it restarts.

@@ -775,7 +775,7 @@ def test_several_services_come_up_in_one_call(two: Two) -> None:
     again = two.run()
     assert not again["changed"]
     assert not any(one["changed"] for one in again["services"].values())
-    assert (again["pending"], again["follow_up"]) == ([], False)
+    assert again["pending"] == []
     assert two.world.systemd.calls == []
 
 
@@ -783,7 +783,7 @@ def test_restarts_that_are_still_due_are_named(two: Two) -> None:
     two.run()
     later = {"files": [{**two.services[1]["files"][0], "content": UNIT_TEXT + "# new\n"}], "restart": "defer"}
     result = two.run({}, later)
-    assert (result["pending"], result["follow_up"]) == (["other.service"], True)
+    assert result["pending"] == ["other.service"]
 
 
 def test_only_the_service_that_changed_restarts_and_is_shown(two: Two) -> None:
@@ -825,7 +825,6 @@ def test_others_come_up_when_one_does_not(two: Two) -> None:
 
 def test_without_waiting_it_is_said_whether_it_is_ready(two: Two, tmp_path: Path) -> None:
     result = two.run({}, {"ready": [{"type": "command", "argv": ["false"]}], "wait": False})
-    assert result["follow_up"]
     assert result["services"][UNIT]["ready"]
     assert not result["services"]["other.service"]["ready"]
     # what runs already may be late once
@@ -957,9 +956,9 @@ def access(monkeypatch: pytest.MonkeyPatch) -> t.Any:
 
 
 def test_users_that_were_removed_are_left_to_the_play(two: Two, access: t.Any) -> None:
-    assert two.run({"etcd_auth": ACCESS}, {})["follow_up"]
+    assert two.run({"etcd_auth": ACCESS}, {})["services"][UNIT]["etcd_auth"]["removed"]
     access.answer = access.answer._replace(removed=[])
-    assert not two.run({"etcd_auth": ACCESS}, {})["follow_up"]
+    assert not two.run({"etcd_auth": ACCESS}, {})["services"][UNIT]["etcd_auth"]["removed"]
 
 
 def test_users_are_made_once_the_unit_is_ready(world: World, access: t.Any) -> None:

@@ -42,7 +42,7 @@ def test_a_new_cluster():
         assert names(plan) == ["etcd.service", "docker.service", "fleet.service", *ON_ALL_HOSTS]
         assert plan.prepare
         # certificates come with the services
-        assert (plan.due.sign, plan.due.keep) == (True, False)
+        assert ("sign" in plan.due, "certificates" in plan.due) == (True, False)
         assert {"docker.io", "python3-aiohttp"} <= set(plan.packages)
         # its first member makes the users of fleet as soon as it answers
         assert ("etcd_auth" in plan.services[0]) is (name == "core-01")
@@ -62,7 +62,8 @@ def test_where_members_take_turns_fleet_makes_its_users_afterwards():
     hosts = decided(dataclasses.replace(three(), forks=2))
     assert not any("etcd_auth" in plan.services[0] or plan.services[2]["wait"] for plan in hosts.values())
     # also in a run that changes nothing else, or a machine that left would keep its user
-    assert [plan.due.finish for plan in hosts.values()] == [True, False, False]
+    outlines = plans.plan(dataclasses.replace(three(), forks=2), Memory(), ROLES).outlines
+    assert [outline.finish for outline in outlines.values()] == [["users"], [], []]
 
 
 @pytest.mark.parametrize(("member", "later"), [("core-01", False), ("core-02", True)])
@@ -273,39 +274,52 @@ def test_a_time_to_reissue_by_makes_certificates_due():
     assert decided(cluster(settled(pki_reissue_before="2026-11-23T18:00:00Z")))["core-01"].pki.due
 
 
-def due_for(one: Host, disk: Memory | None = None, **more: t.Any) -> tuple[set[str], list[str]]:
+def due_for(one: Host, disk: Memory | None = None, **more: t.Any) -> list[str]:
+    """Return the names of the steps that a cluster's only host takes, other than running its services."""
     plan = plans.plan(cluster(one, **more), disk or Memory(), ROLES)
     assert plan.problems == []
-    return {name for name, due in dataclasses.asdict(plan.hosts[one.name].due).items() if due}, plan.steps
+    assert plan.steps[-1].name == "services"
+    return [step.name for step in plan.steps[:-1]] + plan.outlines[one.name].finish
 
 
 @pytest.mark.parametrize(
-    ("seen", "variables", "due", "steps"),
+    ("seen", "variables", "due"),
     [
-        ({}, {}, set(), []),
-        ({"hostname": "old"}, {"bootstrap_hostname": "core-01"}, {"base"}, ["install"]),
-        ({}, {"firewall_allowed": ["192.0.2.7"]}, {"firewall"}, ["install"]),
-        ({}, {"firewall_enabled": False}, {"firewall"}, ["install"]),
-        ({}, {"fleet_python": "venv"}, {"venv"}, ["install"]),
-        ({"seals": {}}, {}, {"sign", "keep"}, ["certificates"]),
-        ({}, {"etcd_source": "release"}, {"fetch", "release"}, ["install", "members"]),
-        ({}, {"fleet_coreos_compat": True}, {"finish"}, []),
+        ({}, {}, []),
+        ({"hostname": "old"}, {"bootstrap_hostname": "core-01"}, ["hostname"]),
+        ({}, {"firewall_allowed": ["192.0.2.7"]}, ["firewall"]),
+        ({}, {"firewall_enabled": False}, ["firewall"]),
+        ({}, {"fleet_python": "venv"}, ["venv"]),
+        ({"seals": {}}, {}, ["sign", "certificates"]),
+        ({}, {"etcd_source": "release"}, ["download", "release"]),
+        ({}, {"fleet_coreos_compat": True}, ["coreos"]),
     ],
 )
-def test_only_what_is_due_is_done(seen, variables, due, steps):
-    assert due_for(settled(1, seen, **variables)) == (due, steps)
+def test_only_what_is_due_is_done(seen, variables, due):
+    assert due_for(settled(1, seen, **variables)) == due
+
+
+def test_a_step_lists_the_hosts_that_need_it_and_the_packages_that_it_installs():
+    lacking = host(2, {"apt_cache_age": 1})
+    complete = host(1, {"packages": dict.fromkeys(decided(three())["core-01"].packages, "1")})
+    first = plans.plan(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:2]
+    assert [(step.name, step.hosts) for step in first] == [
+        ("package_lists", ["core-03"]),
+        ("apt", ["core-02", "core-03"]),
+    ]
+    assert first[1].title.count("docker.io") == 1
 
 
 def test_a_release_is_fetched_once_and_not_in_check_mode():
     one = settled(etcd_source="release")
     archive = decided(cluster(one))["core-01"].etcd.release.archive
-    assert due_for(one, Memory(**{archive: "there"})) == due_for(one, check_mode=True) == ({"release"}, ["members"])
+    assert due_for(one, Memory(**{archive: "there"})) == due_for(one, check_mode=True) == ["release"]
 
 
 def test_a_token_is_judged_first_where_it_was_given():
     asked = {"etcd_bootstrap": "discovery", "etcd_discovery_url": "https://d.example", "etcd_source": "distribution"}
-    assert due_for(host(**asked))[0] & {"token", "start"} == {"start"}
-    assert "token" in due_for(host(**asked, etcd_discovery_token=f"https://d.example/{'ab' * 16}"))[0]
+    assert {*due_for(host(**asked))} & {"token", "bootstrap_mode"} == {"bootstrap_mode"}
+    assert "token" in due_for(host(**asked, etcd_discovery_token=f"https://d.example/{'ab' * 16}"))
 
 
 def having(number: int, *paths: str) -> Host:

@@ -159,7 +159,7 @@ def test_the_rules_can_go_whatever_else_is_asked():
 def test_switched_off_it_is_removed_from_hosts_that_have_it():
     for seen, due in (({}, False), (having(firewall_rules="table"), True)):
         plan = plans.plan(three(seen, firewall_enabled=False), Memory(), SITE).hosts["core-01"]
-        assert (plan.due.firewall, plan.firewall.service) == (due, firewall.REMOVED)
+        assert ("firewall" in plan.due, plan.firewall.service) == (due, firewall.REMOVED)
         assert firewall.REMOVED not in plan.services
         assert "nftables" not in plan.packages
     # a play that runs the role itself asks for it by that
@@ -191,11 +191,11 @@ def test_a_repair_of_etcd_leaves_the_rules_when_a_machine_is_known_by_name_only(
     known = {one.name: one for one in (member, machine)}
     hosts = dataclasses.replace(cluster(member), hosts=known, groups={"etcd": ["core-01"], "machines": list(known)})
     repair = plans.plan(hosts, Memory(), ["bootstrap", "pki", "etcd", "firewall"])
-    assert (repair.problems, repair.hosts["core-01"].due.firewall) == ([], False)
+    assert (repair.problems, "firewall" in repair.hosts["core-01"].due) == ([], False)
     assert "would be shut out" in "".join(plans.plan(hosts, Memory(), SITE).problems)
 
 
 @pytest.mark.parametrize(("seen", "due"), [({}, False), (having(firewall_rules="table"), True)])
 def test_a_repair_of_etcd_updates_rules_and_does_not_introduce_them(seen: dict[str, t.Any], due: bool) -> None:
     repair = plans.plan(cluster(host(1, seen), host(2), host(3)), Memory(), ["bootstrap", "pki", "etcd", "firewall"])
-    assert {plan.due.firewall for plan in repair.hosts.values()} == {due}
+    assert {"firewall" in plan.due for plan in repair.hosts.values()} == {due}

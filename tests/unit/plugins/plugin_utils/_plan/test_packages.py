@@ -17,7 +17,7 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memo
         ({"apt_cache_age": 100}, False, "apt", False),
         ({"apt_cache_age": 101}, False, "apt", True),
         ({"apt_cache_age": None}, False, "apt", True),
-        ({"apt_cache_age": 1}, True, "nobody", False),
+        ({"apt_cache_age": 1}, True, "simulated", False),
         ({"apt_cache_age": 1, "packages": {"python3-apt": "2"}}, True, "apt", False),
         ({"package_format": "rpm"}, True, "package", False),
     ],

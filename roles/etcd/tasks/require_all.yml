@@ -1,6 +1,6 @@
 ---
 # Entry point of what changes members or their data: all hosts of the group take part, and the cluster is whole.
-- name: whole | Require all members in the play
+- name: require_all | Require all members in the play
   ansible.builtin.fail:
     msg: >-
       {{ __etcd_left_out | join(', ') }} of the group {{ etcd_group }} is not in this play: run it without --limit,
@@ -10,5 +10,5 @@
   vars:
     __etcd_left_out: "{{ groups[etcd_group] | reject('in', ansible_play_hosts_all) }}"
 
-- name: whole | Inspect the hosts and plan all members
+- name: require_all | Inspect the hosts and plan all members
   ansible.builtin.include_tasks: plan.yml

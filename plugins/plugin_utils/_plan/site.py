@@ -1,0 +1,273 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The end of site.yml: the steps that follow the start of the services, and the summary.
+
+The summary is shown only after those steps have succeeded. It says nothing about a host or a role that the run has
+left out, and calls nothing healthy that no task has waited for.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import shlex
+import textwrap
+import typing as t
+
+from ...module_utils._etcd.versions import parse
+from . import steps
+from .groups import DEFAULTS
+from .hosts import Cluster, Controller, Host
+from .steps import Step
+
+WIDTH = 110
+MOST_NAMES = 6
+#: Steps that change every host that takes them, and what they change.
+CHANGES = {
+    "apt": "packages installed",
+    "package": "packages installed",
+    "simulated": "packages installed",
+    "hostname": "host name set",
+    "service_packages": "packages for services installed",
+    "firewall": "firewall rules updated",
+    "repository": "docker installed from its own repository",
+    "release": "etcd release installed",
+    "restart": "etcd.service restarted, one member at a time",
+}
+#: Steps that may or may not have changed something; only their own tasks tell.
+UNCERTAIN = ("admit", "venv", "sign", "bootstrap_mode", "delete_token", "users", "passwords", "coreos", "coreos_absent")
+
+
+@dataclasses.dataclass(frozen=True)
+class Outline:
+    """The little that the end of the play needs of a host's plan, which is large and holds secrets.
+
+    :ivar member: whether the run has applied role etcd to the host
+    :ivar etcd_release: the version of its etcd, "" for the distribution's package
+    :ivar machine: whether the run has applied role fleet to it
+    :ivar finish: names of the steps after the services that it needs, whatever the services report
+    :ivar warnings: about its services, one sentence each
+    """
+
+    member: bool
+    etcd_release: str
+    machine: bool
+    finish: list[str]
+    warnings: list[str]
+
+
+@dataclasses.dataclass(frozen=True)
+class Unit:
+    """What the module host_service has reported about one service, or predicted in check mode.
+
+    :ivar change: "started", "restarted" or "updated"; "" for none
+    :ivar removed_users: whether users of etcd were removed, of machines that left the inventory
+    """
+
+    name: str
+    change: str
+    ready: bool
+    restart_pending: bool
+    removed_users: bool
+
+    @classmethod
+    def of(cls, name: str, result: t.Mapping[str, t.Any]) -> Unit:
+        """Read one entry of the module's return value "services"."""
+        change = next((word for word in ("started", "restarted") if result[word]), "updated" * result["changed"])
+        removed = bool(result.get("etcd_auth", {}).get("removed"))
+        return cls(name, change, result["ready"], result["restart_pending"], removed)
+
+
+@dataclasses.dataclass(frozen=True)
+class Run:
+    """What is known of a run when its services have been started.
+
+    :ivar outlines: of all hosts in the play, by name
+    :ivar units: by host
+    :ivar taken: the steps so far
+    :ivar signed: the hosts that got new certificates
+    :ivar new_authorities: names of the CAs that were created or renewed
+    :ivar left_out: the roles that the tags have left out
+    :ivar warnings: of the preflight, one sentence each
+    """
+
+    outlines: dict[str, Outline]
+    units: dict[str, list[Unit]]
+    taken: list[Step]
+    signed: list[str]
+    new_authorities: list[str]
+    left_out: list[str]
+    warnings: list[str]
+
+
+@dataclasses.dataclass(frozen=True)
+class SitePlan:
+    """The steps that are left, of which the last shows the summary, and the lines of the summary."""
+
+    problems: list[str]
+    steps: list[Step]
+    summary: list[str]
+
+
+def _remaining(run: Run, check_mode: bool) -> list[Step]:
+    due = {name: {*outline.finish, "summary"} for name, outline in run.outlines.items()}
+    first_machine = next((name for name, outline in run.outlines.items() if outline.machine), "")
+    for name, units in run.units.items():
+        for unit in units:
+            if unit.name == "etcd.service" and unit.restart_pending:
+                due[name].add("restart")
+            if unit.name == "fleet.service" and not unit.ready and not check_mode:
+                due[name].add("wait")
+            if unit.removed_users and first_machine:
+                due[first_machine].add("passwords")
+    return steps.needed(steps.FINISH, due)
+
+
+def _names(hosts: t.Sequence[str]) -> str:
+    more = f" and {len(hosts) - MOST_NAMES + 1} more" if len(hosts) > MOST_NAMES else ""
+    return ", ".join(hosts[: MOST_NAMES - 1] if more else hosts) + more
+
+
+def _by_hosts(facts: t.Iterable[tuple[str, str]]) -> list[str]:
+    """Turn pairs of a host and a text into one line for each text, with its hosts."""
+    hosts: dict[str, list[str]] = {}
+    for name, text in facts:
+        hosts.setdefault(text, []).append(name)
+    return [f"{text} ({_names(names)})" for text, names in hosts.items()]
+
+
+def _state(group: t.Sequence[str], applied: t.Sequence[str], checked: str, check_mode: bool) -> str:
+    """Say how many hosts of a group the run has found in the state "checked"."""
+    if check_mode or not applied:
+        return "not checked"
+    if len(applied) == len(group):
+        return checked if len(group) == 1 else f"all {checked}"
+    return f"{len(applied)} {checked}, {len(group) - len(applied)} not checked"
+
+
+def _etcd_line(run: Run, cluster: Cluster, group: t.Sequence[str]) -> str:
+    members = [name for name, outline in run.outlines.items() if outline.member]
+    found = (parse(run.outlines[one].etcd_release or cluster.hosts[one].version("etcd-server")) for one in members)
+    versions = " and ".join(".".join(map(str, version)) for version in sorted(set(filter(None, found))))
+    version = f"version {versions} {'planned' if cluster.check_mode else 'installed'}, " if versions else ""
+    state = _state(group, members, "healthy", cluster.check_mode)
+    return f"etcd members: {len(group)} ({_names(group)}), {version}{state}"
+
+
+def _machines_line(run: Run, cluster: Cluster, group: t.Sequence[str]) -> str:
+    machines = [name for name, outline in run.outlines.items() if outline.machine]
+    state = _state(group, machines, "listed by fleet", cluster.check_mode)
+    return f"Machines: {len(group)} ({_names(group)}), {state}" if group else "Machines: none"
+
+
+def _changes(run: Run, remaining: t.Sequence[Step]) -> list[str]:
+    def of_steps(some: t.Iterable[Step]) -> list[tuple[str, str]]:
+        return [(name, CHANGES[step.name]) for step in some if step.name in CHANGES for name in step.hosts]
+
+    certificates = [(name, "certificates signed") for name in run.signed]
+    units = [(name, f"{one.name} {one.change}") for name, own in run.units.items() for one in own if one.change]
+    return _by_hosts([*of_steps(run.taken), *certificates, *units, *of_steps(remaining)])
+
+
+def _attention(run: Run, host: Host, cluster: Cluster) -> list[str]:
+    found = [*run.warnings, *_by_hosts((name, text) for name, one in run.outlines.items() for text in one.warnings)]
+    found += _by_hosts(
+        (name, f"{unit.name} runs with its old settings until you restart it")
+        for name, units in run.units.items()
+        for unit in units
+        if unit.restart_pending and unit.name != "etcd.service"
+    )
+    if run.new_authorities and not cluster.check_mode:
+        found.append(f"New CAs are in {host.values['pki_directory']}. Every later run needs that folder: keep it safe.")
+    members, machines = (cluster.group(host.values[name]) for name in ("etcd_group", "fleet_group"))
+    if len(members) < 3 <= len({*members, *machines}):
+        found.append("The cluster stops working if a single etcd member fails. With three members it survives that.")
+    return found
+
+
+def _next(run: Run, host: Host, cluster: Cluster, inventories: t.Sequence[str], changes: bool) -> list[str]:
+    options = [word for source in inventories for word in ("-i", source)]
+    for variable in ("etcd_group", "fleet_group"):
+        options += ["-e", f"{variable}={host.values[variable]}"] if host.values[variable] != DEFAULTS[variable] else []
+    command = shlex.join(["ansible-playbook", *options])
+    if cluster.check_mode and changes:
+        return ["Apply these changes: run the same command without --check."]
+    if run.left_out:
+        return ["Apply the other roles: run the same command without --tags and --skip-tags."]
+    status = f"Show the cluster's state: {command} flotilla.cluster.status"
+    if not cluster.group(host.values["fleet_group"]):
+        return [status]
+    return [f"Deploy a compose file: {command} flotilla.cluster.compose -e compose=compose.yml", status]
+
+
+def _section(title: str, items: t.Sequence[str]) -> list[str]:
+    wrapper = textwrap.TextWrapper(WIDTH, "  - ", "    ", break_long_words=False, break_on_hyphens=False)
+    return [f"{title}:", *(line for item in items for line in wrapper.wrap(item))] if items else []
+
+
+def finish(run: Run, host: Host, cluster: Cluster, inventories: t.Sequence[str]) -> SitePlan:
+    """Return the remaining steps of a run, and its summary.
+
+    :arg host: any host of the play; its variables name the groups
+    :arg inventories: the values of the option -i, for the commands that the summary suggests
+    """
+    members, machines = (cluster.group(host.values[name]) for name in ("etcd_group", "fleet_group"))
+    remaining = _remaining(run, cluster.check_mode)
+    changes = _changes(run, remaining)
+    uncertain = [
+        step.title
+        for step in (*run.taken, *remaining)
+        if step.name in UNCERTAIN and not (step.name == "sign" and run.signed)
+    ]
+    outside = [name for name in dict.fromkeys([*members, *machines]) if name not in run.outlines]
+    omitted = [f"roles that the tags leave out: {', '.join(run.left_out)}"] if run.left_out else []
+    omitted += [f"hosts outside of this run: {_names(outside)}"] if outside else []
+    changed = "Would change" if cluster.check_mode else "Changed"
+    summary = [
+        *(["Check mode: no host was changed."] if cluster.check_mode else []),
+        _etcd_line(run, cluster, members),
+        _machines_line(run, cluster, machines),
+        *(_section(changed, changes) if changes or uncertain else [f"{changed}: nothing"]),
+        *_section("Steps whose changes, if any, are shown above", uncertain),
+        *_section("Left as they are", omitted),
+        *_section("Needs attention", _attention(run, host, cluster)),
+        "Next:",
+        # not wrapped, so that a command can be copied
+        *(f"  - {line}" for line in _next(run, host, cluster, inventories, bool(changes or uncertain))),
+    ]
+    return SitePlan([], remaining, summary)
+
+
+def plan(
+    host: Host,
+    cluster: Cluster,
+    _controller: Controller,
+    outlines: t.Mapping[str, t.Mapping[str, t.Any]],
+    taken: t.Sequence[t.Mapping[str, t.Any]],
+    left_out: t.Sequence[str],
+    warnings: t.Sequence[str],
+    inventories: t.Sequence[str],
+    gathered: t.Mapping[str, t.Mapping[str, t.Any]],
+) -> SitePlan:
+    """Read what the play has registered, and return the result of the function finish.
+
+    :arg outlines: the fields of Outline, by host
+    :arg taken: the fields of Step, for each step so far
+    :arg gathered: by host, the results of host_service (__flotilla_services) and pki_authority (__pki_signed)
+    """
+    done = [Step(**step) for step in taken]
+    # Only hosts that took a step in this play count: the others may have a result from an earlier play.
+    hosts = {step.name: step.hosts for step in done}
+    results = {name: gathered[name]["__flotilla_services"]["services"] for name in hosts.get("services", ())}
+    signing = gathered[hosts["sign"][0]]["__pki_signed"] if "sign" in hosts else {}
+    run = Run(
+        outlines={name: Outline(**outline) for name, outline in outlines.items()},
+        units={name: [Unit.of(*item) for item in result.items()] for name, result in results.items()},
+        taken=done,
+        signed=[name for name, certificates in signing.get("signed", {}).items() if certificates],
+        new_authorities=list(signing.get("made", ())),
+        left_out=list(left_out),
+        warnings=list(warnings),
+    )
+    return finish(run, host, cluster, inventories)

@@ -1,0 +1,10 @@
+---
+# What cluster_plan has decided about this host's packages. The entry point "packages" overrides it with its own decision.
+__bootstrap_install: "{{ __flotilla_plan.hosts[inventory_hostname].installation }}"
+__bootstrap_apt_options:
+  install_recommends: false
+  # what the machine has stays
+  fail_on_autoremove: true
+  # nothing starts before its role has configured it
+  policy_rc_d: 101
+  lock_timeout: 300
