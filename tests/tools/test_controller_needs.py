@@ -43,7 +43,7 @@ FOR_MOLECULE = ("plugins/plugin_utils/_localhosts/", "plugins/plugin_utils/_mole
 
 def listed(kind: str) -> set[str]:
     """The names of the packages in the execution environment's file for "python" or "system"."""
-    return set(re.findall(r"(?m)^[\w-]+", (ROOT / "meta" / DEPENDENCIES[kind]).read_text()))
+    return set(re.findall(r"(?m)^[\w-]+", (ROOT / DEPENDENCIES[kind]).read_text()))
 
 
 def imports(path: Path) -> set[str]:
