@@ -158,6 +158,10 @@ test-git: venv apt-lists base ## a repository that three machines deploy, with a
 test-laptop: venv base ## exec, top, journal and drain from outside, by ssh, and a machine that dies: about three minutes
 	$(BIN)/pytest -v tests/laptop
 
+.PHONY: test-team
+test-team: venv base ## secrets in git, and jobs of ansible-runner on a read-only clone: about two minutes
+	$(BIN)/pytest -v tests/team
+
 .PHONY: test-monitoring
 test-monitoring: venv apt-lists base ## Prometheus on three hosts, and an alert for each fault that is made: about eight minutes
 	$(BIN)/pytest -v tests/monitoring

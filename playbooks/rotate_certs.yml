@@ -57,7 +57,9 @@
       vars:
         ansible_connection: flotilla.cluster.controller
       run_once: true
-      when: rotate_certs_before is not defined
+      when:
+        - rotate_certs_before is not defined
+        - __rotation.note != ''
 
     - name: Create new CAs and trust them on all hosts
       ansible.builtin.import_tasks: tasks/rotate_authorities.yml
@@ -69,6 +71,7 @@
       flotilla.cluster.pki_authority:
         directory: "{{ __flotilla_look.settings.pki_directory }}"
         authorities: "{{ __flotilla_plan.hosts[inventory_hostname].pki.authorities }}"
+        read_only: "{{ omit if __flotilla_look.settings.pki_read_only is none else __flotilla_look.settings.pki_read_only }}"
         rotation: switch
       run_once: true
       when: __rotation.authorities
@@ -131,4 +134,6 @@
       vars:
         ansible_connection: flotilla.cluster.controller
       run_once: true
-      when: __rotation.ends
+      when:
+        - __rotation.ends
+        - __rotation.note != ''

@@ -5,6 +5,7 @@
     authorities: "{{ __flotilla_plan.hosts[inventory_hostname].pki.authorities }}"
     cluster: "{{ __flotilla_look.settings.pki_cluster }}"
     passphrase: "{{ __flotilla_look.settings.pki_ca_passphrase }}"
+    read_only: "{{ omit if __flotilla_look.settings.pki_read_only is none else __flotilla_look.settings.pki_read_only }}"
     authority_days: "{{ __flotilla_look.settings.pki_ca_days }}"
     rotation: "{{ rotate_certs_step }}"
     reissue_before: "{{ __rotation.since }}"

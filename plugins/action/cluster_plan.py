@@ -7,9 +7,11 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
 import os
 import typing as t
 
+from ansible.errors import AnsibleError
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils import _cache
@@ -17,7 +19,6 @@ from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight, tags
 from ..plugin_utils._plan.etcd_programs import Release
 from ..plugin_utils._plan.hosts import Cluster, Host
-from ..plugin_utils._vault import Vault
 
 # What a host that takes no part in the play has to say is in the inventory.
 OF_OTHERS = ("ansible_host", "etcd_address", "etcd_name", "fleet_public_ip", "fleet_listen", "docker_listen")
@@ -33,11 +34,10 @@ def signed_for(name: str, answer: t.Any) -> dict[str, t.Any] | None:
 
 def read_host(name: str, hostvars: t.Any) -> Host:
     """A host with what the play has registered about it."""
-    known = hostvars.raw_get(name)
+    known = hostvars[name]
     looked = known.get("__flotilla_look")
     if not looked or "settings" not in looked:
-        others = hostvars[name]
-        return Host(name, {variable: others.get(variable) for variable in OF_OTHERS if variable in others})
+        return Host(name, {variable: known.get(variable) for variable in OF_OTHERS if variable in known})
     member = known.get("__etcd_seen")
     return Host(
         name,
@@ -61,6 +61,14 @@ def read_hosts(playing: t.Sequence[str], groups: t.Mapping[str, t.Sequence[str]]
     rest = [name for name in groups.get("all", ()) if remove and name not in hosts]
     others += [name for name in rest if name in remove or hostvars[name].get("etcd_name") in remove]
     return {**hosts, **{name: read_host(name, hostvars) for name in dict.fromkeys(others)}}
+
+
+def ssh_settings(known: t.Mapping[str, t.Any]) -> list[str] | None:
+    """How ssh reaches a host, by its hostvars; None where that depends on variables that only a play has."""
+    try:
+        return [str(known.get(variable)) for variable in fleetctl.SAME]
+    except AnsibleError:
+        return None
 
 
 def unobtainable(wanted: Release) -> list[str]:
@@ -90,17 +98,17 @@ class ActionModule(ActionBase):
     def _write_way(self, hosts: Cluster, disk: controller.Disk, hostvars: t.Any, current: str) -> None:
         """Beside the authorities: how fleetctl reaches the cluster from here."""
         connection: t.Any = self._connection
-        own, known = hosts.hosts[current], hostvars.raw_get(current)
-        if getattr(connection, "transport", "") != "ssh":
+        own = hosts.hosts[current]
+        path = os.path.join(own.values["pki_directory"], "fleetctl.conf")
+        if getattr(connection, "transport", "") != "ssh" or not disk.takes_note(path):
             return
+        settings = ssh_settings(hostvars[current])
+        alike = (name for name in hosts.group(own.values["fleet_group"]) if ssh_settings(hostvars[name]) == settings)
         machines = [
-            str(hosts.hosts[name].values.get("ansible_host") or name)
-            for name in hosts.group(own.values["fleet_group"])
-            if all(hostvars.raw_get(name).get(variable) == known.get(variable) for variable in fleetctl.SAME)
+            str(hosts.hosts[name].values.get("ansible_host") or name) for name in itertools.islice(alike, fleetctl.MOST)
         ]
         if machines:
-            path = os.path.join(own.values["pki_directory"], "fleetctl.conf")
-            disk.write(path, fleetctl.context(path, machines, connection.get_option))
+            disk.note(path, fleetctl.context(path, machines, connection.get_option))
 
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
         """Return what RETURN of the module describes."""
@@ -127,8 +135,9 @@ class ActionModule(ActionBase):
             check_mode=check_mode,
             ordered=action._task.get_play().order in (None, "inventory"),
         )
-        vault = Vault(self._loader)
-        disk = controller.Disk(variables.get("playbook_dir", "."), not check_mode, _cache.templates(), vault)
+        inspected = (hosts.hosts[name] for name in (variables["inventory_hostname"], *hosts.playing))
+        store = next((controller.store_of(one.values, variables, self._loader) for one in inspected if one.facts), None)
+        disk = controller.Disk(variables.get("playbook_dir", "."), not check_mode, _cache.templates(), store)
         current = "" if asked["by_group"] else variables["inventory_hostname"]
         # ansible-core 2.18 makes "" of a template that gives none
         only = [name for name in asked["only"] or () if name] or None
@@ -149,15 +158,19 @@ class ActionModule(ActionBase):
                     mirrors[wanted.url] = not warnings
                 options = dataclasses.replace(options, obtainable=mirrors[wanted.url])
                 plan = cluster.plan(hosts, disk, asked["roles"], current, options, left_out)
+            problems = plan.problems or disk.unkept([*plan.creates, *disk.new_passwords])
             # A play that only reports has not checked that no host has other secrets.
-            if asked["refuse"] and not plan.problems and disk.commit():
-                plan = cluster.plan(hosts, disk, asked["roles"], current, options, left_out)
-            if asked["by_group"] and asked["refuse"] and not plan.problems:
+            if asked["refuse"] and not problems:
+                disk.refresh()
+                if disk.commit():
+                    plan = cluster.plan(hosts, disk, asked["roles"], current, options, left_out)
+                    problems = plan.problems
+            if asked["by_group"] and asked["refuse"] and not problems:
                 self._write_way(hosts, disk, variables["hostvars"], variables["inventory_hostname"])
         except (OSError, ValueError) as error:
             return {"failed": True, "msg": controller.unreadable(error)}
-        if plan.problems and asked["refuse"]:
-            return {"failed": True, "msg": preflight.refusal(plan.problems, begun="__flotilla_plan" in variables)}
+        if problems and asked["refuse"]:
+            return {"failed": True, "msg": preflight.refusal(problems, begun="__flotilla_plan" in variables)}
         # among the files of services are passwords
         return hidden(
             {

@@ -16,15 +16,14 @@ from ansible.plugins.action import ActionBase
 from ..plugin_utils import _variables
 from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import controller, preflight
-from ..plugin_utils._plan.hosts import Cluster, Host
-from ..plugin_utils._vault import Vault
+from ..plugin_utils._plan.hosts import Cluster, Host, Write, Writing
 
 #: Files in plugin_utils/_plan, whose function plan decides
 ABOUT = [
     *("build", "cloud_config", "compose", "demo", "discovery", "drain", "etcd_backup", "etcd_check", "etcd_recover"),
     *("etcd_replace", "etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages"),
     *("python", "quadlets", "reboot", "reset", "revocation", "rotation", "secret_recovery", "secret_rotation"),
-    *("groups", "service", "service_packages", "site", "status", "volume_restore"),
+    *("groups", "secret_encryption", "service", "service_packages", "site", "status", "untracked", "volume_restore"),
 ]
 
 
@@ -36,16 +35,17 @@ class Hosts(dict[str, Host]):
         self._hostvars = hostvars
 
     def __missing__(self, name: str) -> Host:
-        looked = self._hostvars.raw_get(name).get("__flotilla_look") or {}
+        known = self._hostvars[name]
+        looked = known.get("__flotilla_look") or {}
         # hostvars work out a variable when it is asked for, and lack the defaults that an inspection has added
-        values = collections.ChainMap(looked.get("settings") or {}, self._hostvars[name])
+        values = collections.ChainMap(looked.get("settings") or {}, known)
         self[name] = Host(name, values, looked.get("host") or {})
         return self[name]
 
 
 def gathered(names: t.Sequence[str], variables: t.Mapping[str, t.Any]) -> dict[str, dict[str, t.Any]]:
     """What each host of the play has registered under these names, also one that has failed since."""
-    known = {host: variables["hostvars"].raw_get(host) for host in variables["ansible_play_hosts_all"]}
+    known = {host: variables["hostvars"][host] for host in variables["ansible_play_hosts_all"]}
     return {host: {name: own[name] for name in names if name in own} for host, own in known.items()}
 
 
@@ -82,16 +82,18 @@ class ActionModule(ActionBase):
         playing = variables["ansible_play_hosts"]
         others = Hosts(host, variables["hostvars"])
         hosts = Cluster(others, variables["groups"], playing, check_mode=check_mode, pattern=play.hosts)
-        disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode, vault=Vault(self._loader))
+        store = controller.store_of(values, variables, self._loader)
+        disk = controller.Disk(variables.get("playbook_dir", "."), keep=not check_mode, store=store)
         if asked["gather"]:
             asked["given"] = {**asked["given"], "gathered": gathered(asked["gather"], variables)}
         try:
             # what only this decision needs is loaded by nobody else
             decide = importlib.import_module(f"{controller.__package__}.{about}").plan
             plan = decide(host, hosts, disk, **asked["given"])
+            writes = plan.writes if isinstance(plan, Writing) else []
+            written = [write.path for write in writes if isinstance(write, Write)]
             # with a value that is none the others cannot be judged
-            problems = errors.get(about) or plan.problems
-            writes = getattr(plan, "writes", [])
+            problems = errors.get(about) or plan.problems or disk.unkept([*disk.new_passwords, *written])
             if not problems:
                 disk.commit()
                 disk.apply(writes)
@@ -99,7 +101,7 @@ class ActionModule(ActionBase):
             return {"failed": True, "msg": controller.unreadable(error)}
         if problems and asked["refuse"]:
             return {"failed": True, "msg": preflight.refusal(problems, begun="__flotilla_plan" in variables)}
-        result = {"changed": bool(writes and not problems), **dataclasses.asdict(plan), "problems": problems}
+        result = {"changed": bool(written and not problems), **dataclasses.asdict(plan), "problems": problems}
         if about in _variables.BESIDE:
             result["warnings"] = [*result.get("warnings", ()), *_variables.misspelt(variables, [about])]
         # among the files of services are secrets

@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import time
 import typing as t
 
@@ -16,8 +15,9 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ..plugin_utils._cache import CachedAction
 from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import look, secrets
+from ..plugin_utils._plan.controller import store_of
+from ..plugin_utils._store import USERS
 from ..plugin_utils._variables import ROLES, defaults, misspelt, read
-from ..plugin_utils._vault import Vault
 
 # Ansible imports this before it forks a worker for each host, so the files are parsed once.
 for _role in ROLES:
@@ -35,10 +35,10 @@ class ActionModule(CachedAction):
         option = {"directory": values["pki_host_directory"]}
         if variables["inventory_hostname"] in variables["groups"].get(values["etcd_group"], ()):
             option["etcd_port"] = values["etcd_client_port"]
-            path = os.path.join(variables.get("playbook_dir", "."), secrets.directory(values), secrets.ROOT)
+            store = store_of(values, variables, self._loader)
             # The preflight reads the file, too, and says what is wrong with it.
             with contextlib.suppress(OSError, ValueError):
-                option["root_password"] = Vault(self._loader).read(path).decode().strip()
+                option["root_password"] = store.read(store.path(f"{USERS}/{secrets.ROOT}")).decode().strip()
         return option
 
     def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import datetime
-import json
 import os
 import time
 import typing as t
@@ -17,12 +16,12 @@ from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
 from ..module_utils import _lock
-from ..module_utils._host import files
+from ..module_utils._host.credentials import parse_keys_by_host
 from ..module_utils._pki import certificates as _pki
 from ..module_utils._pki import host as _pki_host
+from ..plugin_utils._plan import host_keys
 from ..plugin_utils._plan.pki import OF_CLUSTER, is_ending
-from ..plugin_utils._plan.secrets import HOST_KEYS
-from ..plugin_utils._vault import Vault
+from ..plugin_utils._store import Store
 
 try:
     from cryptography import x509
@@ -39,6 +38,8 @@ ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "authorities": {"type": "list", "elements": "str", "default": []},
     "cluster": {"type": "str", "default": "flotilla"},
     "passphrase": {"type": "str", "default": "", "no_log": True},
+    "secrets": {"type": "dict", "default": {}, "no_log": True},
+    "read_only": {"type": "bool"},
     "authority_days": {"type": "int", "default": 3650},
     "days": {"type": "int", "default": 365},
     "requests": {"type": "dict", "default": {}},
@@ -52,11 +53,13 @@ LOCK_TIMEOUT = 60
 class Authorities:
     """The folder of authorities, and what is done with them."""
 
-    def __init__(self, params: t.Mapping[str, t.Any], vault: Vault) -> None:
+    def __init__(self, params: t.Mapping[str, t.Any], store: Store) -> None:
         self._params = params
-        self._vault = vault
+        self._store = store
         self._passphrase = params["passphrase"].encode() or None
         self._cluster = params["cluster"]
+        #: Names of the authorities that are new, as opposed to renewed.
+        self.created: list[str] = []
 
     def _path(self, name: str, suffix: str) -> str:
         return os.path.join(self._params["directory"], f"{name}.{suffix}")
@@ -64,7 +67,7 @@ class Authorities:
     def _key(self, name: str) -> t.Any:
         """The key of an authority. Raises PkiError when the passphrase does not fit."""
         path = self._path(name, "key")
-        pem = self._vault.read(path)
+        pem = self._store.read(path)
         try:
             return serialization.load_pem_private_key(pem, self._passphrase)
         except (ValueError, TypeError) as exc:
@@ -72,7 +75,7 @@ class Authorities:
 
     def _blocks(self, path: str) -> list[bytes]:
         """The certificates in a file, each as text. Raises PkiError when there is none."""
-        blocks = _pki.blocks(self._vault.read(path))
+        blocks = _pki.blocks(self._store.read(path))
         if not blocks:
             raise _pki.PkiError(f"{path} holds no certificate: restore it from a backup")
         return blocks
@@ -83,10 +86,11 @@ class Authorities:
 
     def _is_missing(self, name: str) -> bool:
         path = self._path(name, "crt")
-        if not os.path.exists(path):
+        if not self._store.exists(path):
             return True
         # Without its key it cannot be renewed, only replaced.
-        return os.path.exists(self._path(name, "key")) and is_ending(self._vault.read(path).decode(), time.time())
+        ending = self._store.exists(self._path(name, "key")) and is_ending(self._store.read(path).decode(), time.time())
+        return ending and not self._store.refusal(path)
 
     def make(self, name: str, common_name: str = "") -> None:
         """Make an authority, or renew it; a key that is there already is kept.
@@ -96,25 +100,26 @@ class Authorities:
         """
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name or f"{self._cluster} {name}")])
         others: list[bytes] = []
-        if os.path.exists(self._path(name, "crt")):
+        if self._store.exists(self._path(name, "crt")):
             authority, key = self._signer(name)
             subject, others = authority.subject, self._blocks(self._path(name, "crt"))[1:]
         else:
             key = self._kept_key(name)
+            self.created.append(name.removesuffix(".next"))
         # one authority below it is what members of etcd renew certificates with
         kind = [(x509.BasicConstraints(ca=True, path_length=1), True), (_pki.signing_usage(), True)]
         valid = _in_days(0), _in_days(self._params["authority_days"])
         signed = _pki.issue((None, key), subject, key.public_key(), kind, valid)
-        self._vault.write(self._path(name, "crt"), b"".join([signed, *others]), 0o644)
+        self._store.write(self._path(name, "crt"), b"".join([signed, *others]))
 
     def _kept_key(self, name: str) -> t.Any:
         """The key of an authority, made when there is none."""
         path = self._path(name, "key")
-        if not os.path.exists(path):
-            secret = self._passphrase
-            encryption = serialization.BestAvailableEncryption(secret) if secret else serialization.NoEncryption()
+        if not self._store.exists(path):
             made = ec.generate_private_key(ec.SECP256R1())
-            self._vault.write(path, made.private_bytes(PEM, serialization.PrivateFormat.PKCS8, encryption), 0o600)
+            # the store encrypts it
+            pem = made.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+            self._store.write(path, pem)
         return self._key(name)
 
     def _signer(self, name: str) -> tuple[x509.Certificate, t.Any]:
@@ -134,21 +139,21 @@ class Authorities:
         """
         paths = {suffix: self._path(name, suffix) for suffix in ("key", "crt", "next.key", "next.crt")}
         present = self._blocks(paths["crt"])
-        coming = self._blocks(paths["next.crt"])[:1] if os.path.exists(paths["next.crt"]) else []
+        coming = self._blocks(paths["next.crt"])[:1] if self._store.exists(paths["next.crt"]) else []
         done, after = rotated(present, coming, step, _pki.parse_time(self._params["reissue_before"]))
         # Without a key, as after a recovery, even a CA that is new or half replaced has to get a successor.
-        done = done and not (step == "trust" and not coming and not os.path.exists(paths["key"]))
+        done = done and not (step == "trust" and not coming and not self._store.exists(paths["key"]))
         if done or dry:
             return not done
         if step == "trust" and not coming:
             stamp = f"{datetime.datetime.now(datetime.timezone.utc):%Y%m%dT%H%M%SZ}"
             self.make(f"{name}.next", f"{self._cluster} {name}"[:47] + f" {stamp}")
             after = present + self._blocks(paths["next.crt"])[:1]
-        self._vault.write(paths["crt"], b"".join(after), 0o644)
+        self._store.write(paths["crt"], b"".join(after))
         if step == "switch":
-            if os.path.exists(paths["next.key"]):
-                files.place([(paths["next.key"], paths["key"])])
-            os.unlink(paths["next.crt"])
+            if self._store.exists(paths["next.key"]):
+                self._store.rename(paths["next.key"], paths["key"])
+            self._store.remove(paths["next.crt"])
         return True
 
     def sign(self, wanted: _pki.Wanted, csr: str) -> str:
@@ -167,15 +172,27 @@ class Authorities:
         ).decode()
 
     def note(self, signed: t.Mapping[str, t.Mapping[str, str]]) -> None:
-        """Keep whose key is whose, so that a host which has left gets nothing more from members of etcd."""
-        path = os.path.join(self._params["directory"], HOST_KEYS)
-        known: dict[str, list[str]] = json.loads(self._vault.read(path)) if os.path.exists(path) else {}
-        after = dict(known)
-        for asker, certificates in signed.items():
-            keys = (_pki.fingerprint_of_key(_pki.load_bundle(pem.encode(), asker)[0]) for pem in certificates.values())
-            after[asker] = sorted({*known.get(asker, ()), *keys})
+        """Note whose key is whose, where that is possible, for members of etcd that are not in this play."""
+        path = host_keys.note_path(self._params["directory"])
+        if not signed or not self._store.takes_note(path):
+            return
+        known = parse_keys_by_host(self._store.read(path).decode()) if self._store.exists(path) else {}
+        if known is None:
+            raise _pki.PkiError(f"{path} is not a complete JSON object: run recover_secrets.yml")
+        after = host_keys.joined(known, {asker: host_keys.fingerprints(own.values()) for asker, own in signed.items()})
         if after != known:
-            self._vault.write(path, (json.dumps(after, indent=1, sort_keys=True) + "\n").encode(), 0o600)
+            self._store.write(path, host_keys.as_text(after).encode())
+
+    def announcement(self) -> str:
+        """Return what tells the user that there are new authorities, where they are, and what to do with them."""
+        folder, plain = self._params["directory"], not all(self._store.secret_files().values())
+        advice = (
+            "Its secrets are not encrypted, so git ignores them: back it up, or run encrypt_secrets.yml and commit it."
+            if plain
+            else "Its secrets are encrypted: commit it, or back it up."
+        )
+        names = ", ".join(self.created)
+        return f"Created new certificate authorities ({names}) in {folder}. Later runs need this folder. {advice}"
 
 
 def _in_days(days: int) -> datetime.datetime:
@@ -223,7 +240,7 @@ def granted(asker: str, request: t.Mapping[str, t.Any]) -> _pki.Wanted:
 
 def registered(variable: str, task_vars: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
     """The requests that hosts have registered. With C(serial) those before this batch have what they asked for."""
-    results = {name: task_vars["hostvars"].raw_get(name).get(variable) for name in task_vars["ansible_play_batch"]}
+    results = {name: task_vars["hostvars"][name].get(variable) for name in task_vars["ansible_play_batch"]}
     return {name: result["requests"] for name, result in results.items() if result and "requests" in result}
 
 
@@ -257,11 +274,23 @@ class ActionModule(ActionBase):
         _validation, params = action.validate_argument_spec(argument_spec=ARGUMENTS)
         if params["requests_in"]:
             params["requests"] = {**params["requests"], **registered(params["requests_in"], task_vars or {})}
+        store = Store(
+            params["directory"],
+            passphrase=params["passphrase"],
+            given=params["secrets"],
+            read_only=params["read_only"],
+            in_awx=Store.is_awx(task_vars or {}),
+            loader=self._loader,
+        )
         try:
             with contextlib.ExitStack() as held:
-                if not self._task.check_mode:
+                # A play that may write nothing has nothing to lock, and perhaps no folder.
+                if not self._task.check_mode and not store.refusal(store.path("any.crt")):
                     held.enter_context(alone(params["directory"]))
-                result.update(self._work(Authorities(params, Vault(self._loader)), params))
+                authorities = Authorities(params, store)
+                result.update(self._work(authorities, params))
+                if authorities.created:
+                    result["warnings"] = [authorities.announcement()]
         except (OSError, ValueError, _pki.PkiError) as exc:
             raise AnsibleActionFail(f"cannot work with the authorities in {params['directory']}: {exc}") from exc
         return result

@@ -63,7 +63,7 @@ def cloud_config_machines(
     """Return what RETURN describes."""
     # Ansible imports all filters of a collection for the first of them: what only this one needs waits until it runs.
     from ..plugin_utils._plan.hosts import address_of
-    from ..plugin_utils._variables import plain_types
+    from ..plugin_utils._variables import type_name
 
     known, members = [], []
     for name in machines:
@@ -73,8 +73,7 @@ def cloud_config_machines(
         config = variables.get("cloud_config_description")
         if config is not None and not isinstance(config, t.Mapping):
             raise AnsibleFilterError(
-                f"cloud_config_machines: cloud_config_description of {name} is"
-                f" {plain_types(type(config).__name__)}; give a dictionary"
+                f"cloud_config_machines: cloud_config_description of {name} is {type_name(config)}; give a dictionary"
             )
         packages = variables.get("cloud_config_packages")
         addresses = variables.get("cloud_config_addresses")

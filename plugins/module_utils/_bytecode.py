@@ -55,6 +55,7 @@ class Importer(zipimport.zipimporter):
     """Imports from a zip of sources, and compiles each at most once."""
 
     folder = ""
+    payload = ""
 
     def _inside(self, fullname: str) -> str:
         return self.prefix + fullname.rpartition(".")[2] + ("/__init__.py" if self.is_package(fullname) else ".py")
@@ -75,15 +76,16 @@ class Importer(zipimport.zipimporter):
 
 def importer(path: str) -> Importer:
     """The hook for C(sys.path_hooks). Raises ImportError for what is not Ansible's zip."""
-    if "_payload.zip" not in path:
+    if Importer.payload not in path:
         raise ImportError(path)
     return Importer(path)
 
 
-def install(make: bool, folder: str = FOLDER) -> None:
+def install(make: bool, payload: str, folder: str = FOLDER) -> None:
     """Have this process use the folder.
 
     :arg make: whether it is made when it is missing; a call that only looks leaves nothing on a new host
+    :arg payload: what the name of Ansible's zip contains
     """
     if make:
         with contextlib.suppress(OSError):
@@ -93,6 +95,7 @@ def install(make: bool, folder: str = FOLDER) -> None:
             finally:
                 os.umask(mask)
     Importer.folder = folder if is_private(folder) else ""
+    Importer.payload = payload
     sys.path_hooks.insert(0, importer)
     # Collecting garbage at the end takes a tenth of a call.
     atexit.register(gc.freeze)

@@ -14,7 +14,8 @@ description:
   - Hands the variables of a host to a function of this collection, and returns what that decides. What all hosts of a
     cluster get together is decided by M(flotilla.cluster.cluster_plan).
   - Runs on the controller and changes nothing but secrets there. It makes that of role P(flotilla.cluster.netboot#role)
-    where it is missing, and writes those of the cluster for V(secret_recovery) and V(secret_rotation).
+    where it is missing, and writes those of the cluster for V(secret_encryption), V(secret_recovery) and
+    V(secret_rotation). It keeps C(.gitignore) files beside secrets.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
 attributes:
@@ -28,8 +29,8 @@ options:
     choices:
       [build, cloud_config, compose, demo, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace,
        etcd_restore, etcd_scale, etcd_token, etcd_upgrade, from_git, groups, netboot, packages, python, quadlets,
-       reboot, reset, revocation, rotation, secret_recovery, secret_rotation, service, service_packages, site,
-       status, volume_restore]
+       reboot, reset, revocation, rotation, secret_encryption, secret_recovery, secret_rotation, service,
+       service_packages, site, status, untracked, volume_restore]
     required: true
   given:
     description: What the function has to know beside variables, by the names of its arguments.

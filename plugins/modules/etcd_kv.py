@@ -87,7 +87,7 @@ EXAMPLES = r"""
 - name: Write the settings of an application, on a machine of the cluster that site.yml has made
   flotilla.cluster.etcd_kv:
     username: root
-    password: "{{ lookup('ansible.builtin.file', inventory_dir ~ '/.pki/flotilla/etcd-users/root') }}"
+    password: "{{ lookup('flotilla.cluster.secret', 'etcd-users/root') }}"
     keys:
       /app/listen: 0.0.0.0:8080
       /app/workers: 4

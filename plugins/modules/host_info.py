@@ -125,7 +125,9 @@ host:
       description:
         - What the host has of its cluster. C(secrets) maps names to lists of values, of which the first is in use;
           C(certificates) maps names to PEM texts; C(host_keys) has the fingerprints that a member renews certificates
-          for (C(known)) or not (C(revoked)); C(root_login) is V(accepted), V(refused), V(disabled) or V(unknown).
+          for (C(known)) or not (C(revoked)), the same by host (C(by_host)), and the names of the host's own
+          certificates that are renewed (C(renewed)); C(root_login) is V(accepted), V(refused), V(disabled) or
+          V(unknown).
       returned: with O(credentials)
       type: dict
     package_format:

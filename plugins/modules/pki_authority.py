@@ -14,12 +14,12 @@ version_added: 1.0.0
 description:
   - Creates missing authorities, each a key, encrypted when O(passphrase) is given, and a
     certificate signed with it, and signs any number of requests, all in one call.
-  - This action runs on the controller, for whatever host the task is.
+  - This action runs on the controller, for whatever host the task is. It warns when it has created an authority.
 options:
   directory:
     description:
       - Folder of the authorities. C(<name>.key) has mode 0600, C(<name>.crt) 0644.
-      - It is made with mode 0700 when it is missing.
+      - It is made with mode 0700 when it is missing, and gets a C(.gitignore) that hides unencrypted keys.
     type: path
     required: true
   authorities:
@@ -35,9 +35,20 @@ options:
     type: str
     default: flotilla
   passphrase:
-    description: Passphrase of the authorities' keys. An empty one leaves them unencrypted.
+    description: Passphrase of the authorities' keys. Without one, the run's vault password encrypts new keys, if any.
     type: str
     default: ""
+  secrets:
+    description: Texts that take the place of files in O(directory), by their names.
+    type: dict
+    default: {}
+    version_added: 2.0.0
+  read_only:
+    description:
+      - Whether to fail instead of creating or rotating an authority. One that is due for renewal stays as it is.
+      - By default it does so with O(secrets), and in AWX, which deletes its copy of a project.
+    type: bool
+    version_added: 2.0.0
   authority_days:
     description: Days that a new authority is valid.
     type: int

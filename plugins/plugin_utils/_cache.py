@@ -4,8 +4,8 @@
 
 """What every play would pack and compile anew: modules and templates. A cache that fails costs time and nothing else.
 
-Modules run as Ansible runs them. Their caches lean on two things that Ansible does not promise: the folder of its
-packed modules, and one line of its wrapper. `tests/releases` tells when a release has changed either.
+They save a quarter of the processor time of an unchanged site.yml with pipelining; docs/reference.md has the figures.
+What they need to know of Ansible's internals is in C(_private.py).
 """
 
 from __future__ import annotations
@@ -20,22 +20,17 @@ from pathlib import Path
 
 import ansible.release
 import jinja2
-from ansible import constants
 from ansible.plugins.action import ActionBase
-from ansible.plugins.loader import module_utils_loader
 
 from ..module_utils import _bytecode
 from ..module_utils._host import files
+from . import _private
 
 PLUGINS = Path(__file__).resolve().parent.parent
 ANSIBLE = Path(ansible.release.__file__).resolve().with_name("module_utils")
 KEPT = "~/.cache/flotilla/compiled"
 #: How many versions stay there, a megabyte each, for who goes back and forth between releases.
 VERSIONS = 8
-#: What Ansible calls a module that it has packed.
-PACKED = "ansible_collections.flotilla.cluster.plugins.modules.{}-*"
-#: Stands near the top of Ansible's wrapper, before all that a user has written.
-MARK = b"\n_ANSIBALLZ_WRAPPER = True"
 
 
 def version_of(folders: t.Iterable[Path]) -> str:
@@ -88,12 +83,6 @@ def templates() -> Templates | None:
     return Templates(str(kept)) if kept else None
 
 
-def is_overridden() -> bool:
-    """Whether a playbook, a role or a setting brings module_utils, which Ansible would pack in place of its own."""
-    paths = (Path(path) for path in module_utils_loader.print_paths().split(os.pathsep) if os.path.isdir(path))
-    return any(not path.resolve().is_relative_to(ANSIBLE) for path in paths)
-
-
 def _put(path: Path, content: bytes) -> None:
     path.parent.mkdir(mode=0o700, exist_ok=True)
     # under a name of its own first, as the workers of a play do the same
@@ -103,7 +92,7 @@ def _put(path: Path, content: bytes) -> None:
 def restore(module: str, kept: Path, of_play: Path) -> None:
     """Hand a play what an earlier one has packed of a module, unless that is damaged."""
     with contextlib.suppress(OSError):
-        for path in kept.glob(PACKED.format(module)):
+        for path in kept.glob(_private.PACKED.format(module)):
             if (of_play / path.name).exists():
                 continue
             digest, _newline, packed = path.read_bytes().partition(b"\n")
@@ -116,7 +105,7 @@ def restore(module: str, kept: Path, of_play: Path) -> None:
 def keep(module: str, kept: Path, of_play: Path) -> None:
     """Keep what a play has packed of a module, behind its checksum."""
     with contextlib.suppress(OSError):
-        for path in of_play.glob(PACKED.format(module)):
+        for path in of_play.glob(_private.PACKED.format(module)):
             if not path.name.endswith((".lock", "-part")) and not (kept / path.name).exists():
                 packed = path.read_bytes()
                 _put(kept / path.name, hashlib.sha256(packed).hexdigest().encode() + b"\n" + packed)
@@ -124,8 +113,8 @@ def keep(module: str, kept: Path, of_play: Path) -> None:
 
 def with_bytecode(wrapper: bytes, make: bool) -> bytes:
     """Ansible's wrapper of a module, which runs `module_utils/_bytecode` first. Anything else stays as it is."""
-    program = f"{Path(_bytecode.__file__).read_text(encoding='utf-8')}\ninstall({make})"
-    return wrapper.replace(MARK, f"\nexec({program!r}, {{'__name__': '_bytecode'}})".encode() + MARK, 1)
+    source = Path(_bytecode.__file__).read_text(encoding="utf-8")
+    return _private.with_prelude(wrapper, f"{source}\ninstall({make}, {_private.PAYLOAD!r})")
 
 
 class CachedAction(ActionBase):
@@ -138,12 +127,12 @@ class CachedAction(ActionBase):
 
     def _execute_module(self, *arguments: t.Any, **options: t.Any) -> t.Any:
         module = str(self._task.action).rpartition(".")[2]
-        kept = None if is_overridden() else folder()
-        of_play = Path(vars(constants)["DEFAULT_LOCAL_TMP"], "ansiballz_cache")
-        if kept:
+        of_play = _private.packed_modules(ANSIBLE)
+        kept = folder() if of_play else None
+        if kept and of_play:
             restore(module, kept, of_play)
         result = super()._execute_module(*arguments, **options)
-        if kept:
+        if kept and of_play:
             keep(module, kept, of_play)
         return result
 

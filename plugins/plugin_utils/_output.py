@@ -14,6 +14,8 @@ import typing as t
 from ansible.plugins.action import normal
 from ansible.utils.display import Display
 
+from ._private import NO_LOG
+
 #: Seconds between two lines about a task that is still running.
 PROGRESS_INTERVAL = 20.0
 
@@ -24,7 +26,7 @@ def hidden(result: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
     for text in result.get("warnings", ()):
         if isinstance(text, str):
             Display().warning(text)
-    return {**result, "_ansible_no_log": True}
+    return {**result, NO_LOG: True}
 
 
 @contextlib.contextmanager

@@ -40,7 +40,7 @@ FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../roles")
 
 # The parser in C takes a quarter of the time, but is not part of every PyYAML.
 LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-TYPE = re.compile(r"<class '(?:\w+\.)*(?:_AnsibleTagged)?(\w+)'>|_AnsibleTagged(\w+)")
+TYPE = re.compile(r"<class '(?:\w+\.)*(\w+)'>")
 #: A default that is a path below the value of another variable.
 BELOW = re.compile(r"\{\{ (\w+)(?: \| default\('[^']*'\))? \}\}([^{]*)")
 #: Types whose values are no secrets, in the user's words.
@@ -95,9 +95,17 @@ def checked(role: str, values: Values) -> tuple[dict[str, t.Any], list[str]]:
     return validated(options, values)
 
 
-def plain_types(text: str) -> str:
-    """A text in which values of Ansible's own classes are called by the types that they stand for."""
-    return TYPE.sub(lambda name: (name[1] or name[2]).lower(), text)
+def type_name(value: t.Any) -> str:
+    """The name of the type of Python that a value has. Ansible reads YAML into classes that it derives from those."""
+    return next(kind.__name__ for kind in type(value).__mro__ if kind.__module__ in ("builtins", "datetime"))
+
+
+def plain_types(text: str, value: t.Any) -> str:
+    """A message about a value in which its class, and those of its parts, have the names that M(type_name) gives."""
+    text = TYPE.sub(r"\1", text).replace(type(value).__name__, type_name(value))
+    for part in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+        text = plain_types(text, part)
+    return text
 
 
 def validated(options: Values, values: Values) -> tuple[dict[str, t.Any], list[str]]:
@@ -110,7 +118,7 @@ def validated(options: Values, values: Values) -> tuple[dict[str, t.Any], list[s
             wrong.append(f"{name} has the key {key!r}, which is not a string: quote it")
             continue
         result = ArgumentSpecValidator({name: option}).validate({name: value})
-        problems = [plain_types(str(message)) for message in result.error_messages]
+        problems = [plain_types(str(message), value) for message in result.error_messages]
         typed = result.validated_parameters.get(name)
         if problems and "choices" not in option and option.get("type") in SCALARS:
             problems = [f"{name} is {json.dumps(value, default=str)}: give {SCALARS[option['type']]}"]

@@ -258,4 +258,4 @@ def test_an_iso_has_the_label_and_the_files_that_machines_look_for(tmp_path: Pat
         names = {"'/openstack/latest/user_data'", "'/openstack/latest/meta_data.json'"}
     assert set(listed.stdout.split()) == names
     assert oct((folder / "core-01.iso").stat().st_mode)[-3:] == "600"
-    assert sorted(one.name for one in folder.iterdir()) == ["core-01", "core-01.iso", "core-01.iso.digest"]
+    assert sorted(one.name for one in folder.glob("[!.]*")) == ["core-01", "core-01.iso", "core-01.iso.digest"]

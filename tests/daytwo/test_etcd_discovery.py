@@ -128,7 +128,7 @@ def a_cluster_is_formed_and_the_token_is_a_secret(lab: Lab) -> None:
         places = "/etc /run/systemd /tmp /root /usr/lib/systemd"
         assert lab.on(host, f"grep -rl {digits} {places} 2>/dev/null || true") == ""
         assert digits not in lab.on(host, "cat /proc/[0-9]*/cmdline | tr '\\0' ' '")
-        assert lab.on(host, "ls /etc/flotilla").split() == ["etcdctl.env", "pki", "renewal.json"]
+        assert lab.on(host, "ls /etc/flotilla").split() == ["etcdctl.env", "host-keys.json", "pki", "renewal.json"]
     with pytest.raises(urllib.error.HTTPError, match="404"):
         urllib.request.urlopen(f"{token}/_config/size")
 

@@ -32,7 +32,6 @@ def test_a_machine_that_left_loses_its_user(lab: Lab, members: int, forks: int) 
     lab.inventory.write_text(yaml.safe_dump(without(yaml.safe_load(lab.inventory.read_text()), last)))
     lab.play("site.yml", more=[f"--forks={forks}"])
     assert machine not in lab.etcdctl("user list")
-    assert not list(lab.folder.glob(f"pki/etcd-users/*{machine}"))
     assert unchanged(lab.play("site.yml", more=[f"--forks={forks}"]))
 
 

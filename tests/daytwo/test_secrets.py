@@ -65,7 +65,7 @@ def on_all(lab: Lab, script: str) -> list[str]:
 
 
 def files_below(folder: Path) -> dict[Path, bytes]:
-    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    return {path: path.read_bytes() for path in folder.rglob("[!.]*") if path.is_file()}
 
 
 def vault(lab: Lab, verb: str) -> None:

@@ -44,7 +44,7 @@
       module_defaults:
         group/flotilla.cluster.etcd:
           username: root
-          password: "{{ lookup('ansible.builtin.file', pki_directory ~ '/etcd-users/root') }}"
+          password: "{{ lookup('flotilla.cluster.secret', 'etcd-users/root') }}"
       block:
         - name: Write a secret value
           flotilla.cluster.etcd_kv:
@@ -58,7 +58,7 @@
         - name: Make a user with a password that is not written as it is in a log
           flotilla.cluster.etcd_auth:
             users:
-              - {name: root, password: "{{ lookup('ansible.builtin.file', pki_directory ~ '/etcd-users/root') }}"}
+              - {name: root, password: "{{ lookup('flotilla.cluster.secret', 'etcd-users/root') }}"}
               - {name: site, roles: [], password: "{{ canary }}'s \"quoted\" \\ word"}
 
         - name: Give it another one

@@ -22,7 +22,7 @@ from pathlib import Path
 import pytest
 import yaml
 from support.commands import ROOT
-from support.lab import Lab, unchanged
+from support.lab import Lab, read_secret, unchanged
 
 CANARY = "kanarienvogel-271828"
 REGISTRY = {"name": "registry.example", "username": "site", "password": f"{CANARY}-of-the-registry"}
@@ -220,7 +220,9 @@ def test_no_secret_is_told_and_nothing_else_is_hidden(run: Run) -> None:
     assert "Say 4 words that are no secret" in said
     assert "/etc/systemd/system/site.service of root has mode 0644" in said
     assert "Configure and start the services" in run.said
-    secrets = {CANARY, *(path.read_text().strip() for path in (run.folder / "pki/etcd-users").iterdir())}
+    stored = (run.folder / "pki/etcd-users").glob("[!.]*")
+    secrets = {CANARY, *(read_secret(path, f"{CANARY}-of-the-authorities") for path in stored)}
+    secrets |= set(run.lab.on("rel-01", "cut -d: -f2 /etc/fleet/etcd-credentials | grep -v '^#'").split())
     keys = run.lab.on("rel-01", "cat /etc/flotilla/pki/*.key") + "".join(
         path.read_text() for path in (run.folder / "pki").glob("*.key")
     )

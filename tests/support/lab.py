@@ -37,6 +37,8 @@ PROGRAMS = Path(sys.executable).parent
 """The folder of ansible-playbook and the other programs of .venv."""
 PLAY_SECONDS = 900
 BOOT_SECONDS = 60.0
+SCENARIO_PASSPHRASE = "not a secret"
+"""pki_ca_passphrase of the Molecule scenarios that set one."""
 # A forked child of a killed controller may hold a module for a moment.
 SETTLES = 3
 
@@ -102,6 +104,7 @@ class Lab:
         lab = cls(scenario.ephemeral, scenario.cluster, "", 0)
         lab.inventory = scenario.inventory
         lab.environment["ANSIBLE_CONFIG"] = str(ROOT / "ansible.cfg")
+        lab.variables["pki_ca_passphrase"] = SCENARIO_PASSPHRASE
         lab._read_hosts()
         return lab
 
@@ -290,7 +293,7 @@ class Lab:
     def root_password(self) -> str:
         """The password of etcd's user root; "" if no play has made users."""
         path = self.folder / "pki/etcd-users/root"
-        return path.read_text().strip() if path.exists() else ""
+        return read_secret(path, self.variables.get("pki_ca_passphrase", "")) if path.exists() else ""
 
     def etcdctl_command(self, endpoint: str = "") -> str:
         """The beginning of a script for a host that runs etcdctl as etcd's root, on all members or on ``endpoint``."""
@@ -332,6 +335,16 @@ class Lab:
         states = json.loads(self.fleetctl("list-units --format=json --fields=unit,machine,active", asked))
         ids = [state["machine"] for state in states if (state["unit"], state["active"]) == (unit, "active")]
         return [host for host in self.hosts if self.machine_id(host) in ids]
+
+
+def read_secret(path: Path, passphrase: str) -> str:
+    """The text of a file below pki_directory, which pki_ca_passphrase may have encrypted."""
+    content = path.read_bytes()
+    if content.startswith(b"$ANSIBLE_VAULT;"):
+        from ansible.parsing.vault import VaultLib, VaultSecret  # slow to load, and most clusters have no passphrase
+
+        content = VaultLib([("default", VaultSecret(passphrase.encode()))]).decrypt(content)
+    return content.decode().strip()
 
 
 def changes(said: str) -> int:

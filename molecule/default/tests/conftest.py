@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 from support.cluster_access import Files, Machine, fetch, log_in, machines_of
+from support.lab import SCENARIO_PASSPHRASE, read_secret
 
 
 @pytest.fixture(scope="session")
@@ -37,10 +38,12 @@ def client_files(members: list[Machine], tmp_path_factory: pytest.TempPathFactor
 
 
 @pytest.fixture(scope="session")
-def passwords() -> dict[str, str]:
-    """The passwords of etcd's users that the controller keeps, by user."""
+def passwords(machines: list[Machine]) -> dict[str, str]:
+    """The passwords of etcd's users: those that the controller keeps, and each machine's own."""
     folder = Path(os.environ["MOLECULE_EPHEMERAL_DIRECTORY"], "pki/etcd-users")
-    return {path.name: path.read_text().strip() for path in folder.iterdir()}
+    own = (machine.host.check_output("sed -n 's/^machine=//p' /etc/fleet/etcd-credentials") for machine in machines)
+    kept = {path.name: read_secret(path, SCENARIO_PASSPHRASE) for path in folder.glob("[!.]*")}
+    return kept | dict(login.split(":") for login in own)
 
 
 @pytest.fixture(scope="session")

@@ -106,7 +106,7 @@ def test_passwords_are_for_those_who_need_them(host: Host, passwords: dict[str, 
 def test_passwords_are_kept_for_their_owner_alone() -> None:
     folder = Path(os.environ["MOLECULE_EPHEMERAL_DIRECTORY"], "pki/etcd-users")
     assert folder.stat().st_mode & 0o777 == 0o700
-    assert {path.stat().st_mode & 0o777 for path in folder.iterdir()} == {0o600}
+    assert {path.stat().st_mode & 0o777 for path in folder.glob("[!.]*")} == {0o600}
 
 
 def test_only_root_can_log_in_and_nobody_else_has_its_powers(host: Host) -> None:

@@ -24,6 +24,8 @@ ETCD_CREDENTIALS = "/etc/fleet/etcd-credentials"
 MEMBER_SETTINGS = "/etc/flotilla/member.conf"
 #: Settings of the certificates' renewal; on a member they list the public keys of all hosts.
 RENEWAL_SETTINGS = "/etc/flotilla/renewal.json"
+#: On a member: the fingerprints of those keys by the names of their hosts, also of hosts that have left.
+KEYS_BY_HOST = "/etc/flotilla/host-keys.json"
 
 #: Name of the key of files among the secrets. Each other secret is named after its user in etcd.
 FILES = "files"
@@ -61,13 +63,27 @@ def read_secrets(root: str = "") -> dict[str, list[str]]:
     return {name: values for name, values in secrets.items() if values}
 
 
-def _read_host_keys(root: str) -> dict[str, list[str]]:
+def parse_keys_by_host(text: str) -> dict[str, list[str]] | None:
+    """Return the fingerprints of public keys by host, from their JSON text; None if that is damaged."""
+    try:
+        found = json.loads(text or "{}")
+    except ValueError:
+        return None
+    whole = isinstance(found, dict) and all(
+        isinstance(keys, list) and all(isinstance(key, str) for key in keys) for keys in found.values()
+    )
+    return t.cast("dict[str, list[str]]", found) if whole else None
+
+
+def _read_host_keys(root: str) -> dict[str, t.Any]:
+    # What is missing or damaged is written again by the next play.
+    by_host = parse_keys_by_host(_read(root, KEYS_BY_HOST)) or {}
     try:
         settings = json.loads(_read(root, RENEWAL_SETTINGS))
-        return {kind: list(settings[kind]) for kind in ("known", "revoked")}
+        known, revoked, renewed = (list(settings[kind]) for kind in ("known", "revoked", "certificates"))
     except (ValueError, KeyError, TypeError):
-        # Missing or damaged; the next play writes the file again.
-        return {"known": [], "revoked": []}
+        known, revoked, renewed = [], [], []
+    return {"known": known, "revoked": revoked, "renewed": renewed, "by_host": by_host}
 
 
 def ask_etcd(directory: str, address: str, port: int, path: str, body: t.Mapping[str, str] | None = None) -> bytes:

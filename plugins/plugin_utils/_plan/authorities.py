@@ -12,19 +12,19 @@ import functools
 import re
 import typing as t
 
+from ...module_utils._pki import certificates as pki
 from . import secrets
-from .hosts import Cluster, Controller, Host
+from .hosts import Controller, Host
 from .secrets import Mismatch
 from .settings import Pki
 
-CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----")
 COMPLETE_KEY = re.compile(r"-----END [A-Z ]*PRIVATE KEY-----")
 
 
 def certificates(pem: str) -> list[bytes]:
     """Return the certificates of a PEM text in DER form; [] if one of them is cut off or is not base64."""
     try:
-        found = [base64.b64decode(block) for block in CERTIFICATE.findall(pem)]
+        found = [base64.b64decode(block.split(b"-----")[2]) for block in pki.blocks(pem.encode())]
     except binascii.Error:
         return []
     return found if len(found) == pem.count("-----BEGIN CERTIFICATE") else []
@@ -33,13 +33,10 @@ def certificates(pem: str) -> list[bytes]:
 @functools.cache
 def public_key(certificate: bytes) -> bytes:
     """Return the public key (SubjectPublicKeyInfo) of a certificate, both in DER form; b"" for a damaged one."""
-    # Loading x509 takes longer than all decisions about a cluster, and an unchanged cluster never gets here.
     from cryptography import x509
 
-    from ...module_utils._pki.certificates import public_bytes
-
     try:
-        return public_bytes(x509.load_der_x509_certificate(certificate))
+        return pki.public_bytes(x509.load_der_x509_certificate(certificate))
     except ValueError:
         return b""
 
@@ -85,8 +82,8 @@ def passphrase_problems(settings: Pki, controller: Controller, names: t.Iterable
         yield f"pki_ca_passphrase does not decrypt the keys in {settings.directory}: give the one they were made with"
     if settings.ca_passphrase and len(locked) < len(keys):
         yield (
-            f"pki_ca_passphrase is set, but keys in {settings.directory} are not encrypted: encrypt each with"
-            ' "openssl pkey -in KEY -aes256 -out KEY.new" and rename it'
+            f"pki_ca_passphrase is set, but keys in {settings.directory} are not encrypted with it: run the playbook"
+            " encrypt_secrets.yml"
         )
 
 
@@ -133,14 +130,3 @@ def of_authorities(
     :arg signing: the CAs whose private keys are needed
     """
     return [mismatch for name in names for mismatch in _of_authority(hosts, controller, name, name in signing)]
-
-
-def of_host_keys(host: Host, cluster: Cluster, controller: Controller) -> list[Mismatch]:
-    """Return what is wrong with the list of hosts' keys. Without it, members would renew for hosts that have left."""
-    folder = host.values["pki_directory"]
-    path, signed = f"{folder}/{secrets.HOST_KEYS}", secrets.host_keys(folder, controller)
-    if signed is None:
-        return [Mismatch(path, "is not a complete JSON object")]
-    listed = any(any(one.credentials["host_keys"].values()) for one in secrets.inspected(cluster))
-    lost = listed and not signed and not Pki.of(host.values).replace_authorities
-    return [secrets.absent(path, controller)] if lost or (controller.exists(path) and not controller.text(path)) else []

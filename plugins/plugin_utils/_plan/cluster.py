@@ -10,7 +10,7 @@ import dataclasses
 import typing as t
 
 from .. import _variables
-from . import docker, etcd, firewall, fleet, member, packages, pki, preflight, secrets, steps, tags
+from . import docker, etcd, firewall, fleet, host_keys, member, packages, pki, preflight, secrets, steps, tags
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host
@@ -58,6 +58,7 @@ class Plan:
     :ivar steps: those of site.yml up to the start of the services that any host needs
     :ivar outlines: what the end of site.yml needs to know, by host
     :ivar users_later: whether role fleet makes the users after the services, as no member does with its own
+    :ivar creates: paths of the CAs that the controller is to create
     """
 
     problems: list[str]
@@ -67,6 +68,7 @@ class Plan:
     steps: list[steps.Step]
     outlines: dict[str, Outline]
     users_later: bool
+    creates: list[str]
 
 
 def _concerned(role: str, host: Host, cluster: Cluster, current: str, report: bool = False) -> bool:
@@ -139,11 +141,12 @@ def _parts(
     users: fleet.Users | None,
     options: etcd.Options,
     by_group: bool,
+    keys: host_keys.Keys,
 ) -> _Parts:
     access = etcd.access(host, cluster, users.root_password if users else fleet.root_password(host, controller))
     return _Parts(
         access=access,
-        pki=pki.plan(host, cluster, controller) if "pki" in roles else None,
+        pki=pki.plan(host, cluster, controller, keys) if "pki" in roles else None,
         etcd=etcd.plan(host, cluster, controller, access, options) if "etcd" in roles else None,
         docker=docker.plan(host, cluster, controller) if "docker" in roles else None,
         fleet=fleet.plan(host, cluster, controller, users) if "fleet" in roles else None,
@@ -214,7 +217,7 @@ def _secret_problems(
     with_fleet = any(part.fleet or part.member for part in parts.values())
     with_users = with_fleet and first.values["fleet_etcd_auth"] and not first_boot
     if with_fleet:
-        found += secrets.of_fleet(first, cluster, controller, with_users)
+        found += secrets.of_fleet(first, cluster, controller, with_users, host_keys.set_up(first, cluster, controller))
     as_root = first.values["etcd_username"] is None and any(part.etcd for part in parts.values())
     if (with_fleet or as_root) and not first_boot:
         found += secrets.of_root(first, cluster, controller)
@@ -329,6 +332,7 @@ def plan(
     base = "bootstrap" in roles
     machines = [host for host in hosts if "fleet" in roles and _concerned("fleet", host, cluster, current)]
     users = fleet.users(cluster, controller, not options.report) if machines and not options.first_boot else None
+    keys = host_keys.current(hosts[0], cluster, controller) if hosts and "pki" in roles else {}
     wrong: dict[str, list[str]] = {}
     parts = {}
     for host in hosts:
@@ -341,7 +345,7 @@ def plan(
         if "firewall" in mine and not current and "fleet" not in roles and firewall.is_left_to_site(host, cluster):
             mine.remove("firewall")  # a repair of etcd does not look at machines, and must not wait for that
         planned = [one for one in mine if one in roles]
-        parts[host.name] = _parts(host, cluster, controller, planned, users, options, not current)
+        parts[host.name] = _parts(host, cluster, controller, planned, users, options, not current, keys)
         wrong[host.name] = []
         if "fleet" in roles and not current:
             own = _member(host, cluster, controller, users, options.first_boot)
@@ -380,4 +384,5 @@ def plan(
         steps=_steps(plans),
         outlines={name: _outline(one, name == maker, cluster.check_mode) for name, one in plans.items()},
         users_later=users_later,
+        creates=[path for part in parts.values() if part.pki for path in part.pki.creates],
     )

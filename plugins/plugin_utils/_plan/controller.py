@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import glob
 import json
 import os
@@ -23,11 +22,10 @@ import jinja2
 from ansible.plugins.filter.core import comment
 
 from ...module_utils._digest import sha256_of
-from ...module_utils._host import files
+from .._store import Store, is_writable
 from .._variables import FOLDER
-from .._vault import Vault
-from .hosts import Write
-from .secrets import LENGTH
+from .hosts import Hide, Values, Write
+from .secrets import LENGTH, directory
 
 #: Programs that run on hosts: folders with their files, which are all but compiled ones, by where these go.
 PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
@@ -59,22 +57,41 @@ def unreadable(error: OSError | ValueError) -> str:
     return f"the controller cannot read what it needs: {where}"
 
 
+def store_of(values: Values, variables: Values, loader: t.Any) -> Store:
+    """Return the cluster's secrets on the controller.
+
+    :arg values: those of the roles' variables for one host
+    :arg variables: of the task
+    :arg loader: the DataLoader of the plugin
+    """
+    here = variables.get("playbook_dir", ".")
+    return Store(
+        directory=os.path.join(here, values["pki_directory"]),
+        users=os.path.join(here, directory(values)),
+        passphrase=str(values["pki_ca_passphrase"]),
+        given=values["pki_secrets"],
+        read_only=values["pki_read_only"],
+        in_awx=Store.is_awx(variables),
+        loader=loader,
+    )
+
+
 class Disk:
     """The controller's disk as it was when a decision began.
 
     :arg folder: where relative paths of the user begin
     :arg keep: whether files are written; check mode writes none
     :arg compiled: templates that earlier plays have compiled
-    :arg vault: decrypts and encrypts files with the play's vault passwords
+    :arg store: reads and writes the files, which may be encrypted
     """
 
     def __init__(
-        self, folder: str, keep: bool, compiled: jinja2.BytecodeCache | None = None, vault: Vault | None = None
+        self, folder: str, keep: bool, compiled: jinja2.BytecodeCache | None = None, store: Store | None = None
     ) -> None:
         self.now = time.time()
         self._folder = folder
         self._keep = keep
-        self._vault = vault or Vault()
+        self._store = store or Store()
         self._texts: dict[str, str] = {}
         self._new_passwords: dict[str, str] = {}
         self._programs: dict[str, str] = {}
@@ -91,10 +108,10 @@ class Disk:
 
     def exists(self, path: str) -> bool:
         """Whether a file is there."""
-        return os.path.exists(os.path.join(self._folder, path))
+        return self._store.exists(os.path.join(self._folder, path))
 
     def text(self, path: str) -> str:
-        """Text of a file, decrypted if ansible-vault has encrypted it; "" when it is not there.
+        """Text of a file, decrypted if it is encrypted; "" when it is not there.
 
         Raises OSError, and ValueError for a file that cannot be decrypted or is no text.
         """
@@ -103,7 +120,7 @@ class Disk:
         if path not in self._texts:
             whole = os.path.join(self._folder, path)
             try:
-                self._texts[path] = self._vault.read(whole).decode().replace("\r\n", "\n")
+                self._texts[path] = self._store.read(whole).decode().replace("\r\n", "\n")
             except FileNotFoundError:
                 self._texts[path] = ""
             except UnicodeDecodeError:
@@ -114,11 +131,39 @@ class Disk:
         """Of a file, in hexadecimal digits; "" when it is not there. Raises OSError when it cannot be read."""
         return sha256_of(os.path.join(self._folder, path)) if self.exists(path) else ""
 
-    def write(self, path: str, text: str) -> None:
-        """Makes a file what it is to be; check mode leaves it. Raises OSError."""
-        if self._keep and self.text(path) != text:
-            Path(self._folder, path).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            Path(self._folder, path).write_text(text, encoding="utf-8")
+    def takes_note(self, path: str) -> bool:
+        """Whether a file that is no secret, and that plays can do without, is written."""
+        return self._store.takes_note(os.path.join(self._folder, path))
+
+    def note(self, path: str, text: str) -> None:
+        """Write such a file, where M(takes_note) says so; check mode leaves it. Raises OSError."""
+        if self._keep and self.takes_note(path) and self.text(path) != text:
+            self._store.write(os.path.join(self._folder, path), text.encode())
+
+    def writable(self, path: str) -> bool:
+        """Whether a file that is needed during this play only can be written."""
+        return is_writable(os.path.join(self._folder, os.path.expanduser(path)))
+
+    def secret_files(self) -> dict[str, bool]:
+        """The paths of the cluster's secrets, each with whether it is encrypted."""
+        return self._store.secret_files()
+
+    def encrypts(self, path: str) -> bool:
+        """Whether a secret that is written to this path is encrypted. Raises as M(text) does."""
+        return self._store.password_for(os.path.join(self._folder, path)) is not None
+
+    def unkept(self, paths: t.Iterable[str]) -> list[str]:
+        """A sentence for each reason why secrets at these paths could not be written, or would be lost."""
+        refused: dict[str, list[str]] = {}
+        for path in dict.fromkeys(paths):
+            if why := self._store.refusal(os.path.join(self._folder, path)):
+                refused.setdefault(why, []).append(path)
+        return [f"this play has to create or replace {', '.join(paths)}, but {why}" for why, paths in refused.items()]
+
+    @property
+    def new_passwords(self) -> list[str]:
+        """The paths that M(commit) will write."""
+        return list(self._new_passwords)
 
     def new_secret(self) -> str:
         """A random password or key that is kept nowhere yet."""
@@ -140,31 +185,28 @@ class Disk:
             return False
         new, self._new_passwords = self._new_passwords, {}
         for path, password in new.items():
-            self._create(os.path.join(self._folder, path), f"{password}\n".encode())
+            self._store.create(os.path.join(self._folder, path), f"{password}\n".encode())
             del self._texts[path]
             if not self.text(path).strip():
                 raise ValueError(f"{path} is empty: restore it from your backup, or remove it if nothing uses it yet")
         return any(self.text(path).strip() != password for path, password in new.items())
 
-    def _create(self, path: str, content: bytes) -> None:
-        """Write a file unless it exists. It is linked into place, as a rename would replace that of a faster play."""
-        os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
-        draft = files.stage(f"{path}.{secrets.token_hex(8)}", self._vault.protect(path, content), 0o600)
-        try:
-            with contextlib.suppress(FileExistsError):  # the file of the faster play counts
-                os.link(draft, path)
-        finally:
-            os.unlink(draft)
-        files.sync_folders([os.path.dirname(path)])
+    def refresh(self) -> None:
+        """Bring the .gitignore files beside the cluster's secrets up to date; check mode leaves them."""
+        if self._keep:
+            self._store.refresh()
 
-    def apply(self, writes: t.Iterable[Write]) -> None:
+    def apply(self, writes: t.Iterable[Write | Hide]) -> None:
         """Change files in this order, each in one step; check mode leaves them. Raises as M(text) does."""
         for write in writes if self._keep else ():
-            path = os.path.join(self._folder, write.path)
-            if write.text is None:
-                os.unlink(path)
+            if isinstance(write, Hide):
+                folder = os.path.join(self._folder, os.path.expanduser(write.folder))
+                os.makedirs(folder, mode=write.mode, exist_ok=True)
+                self._store.hide(folder, write.patterns)
+            elif write.text is None:
+                self._store.remove(os.path.join(self._folder, write.path))
             else:
-                self._vault.write(path, write.text.encode())
+                self._store.write(os.path.join(self._folder, write.path), write.text.encode())
 
     def host_keys(self, host: str, path: str) -> str:
         """The lines of a file of known hosts that are about a host. Raises OSError without ssh-keygen."""

@@ -408,6 +408,13 @@ def _upgrade_problems(asked: Etcd, release: etcd_programs.Release | None) -> t.I
         )
 
 
+def _token_problems(settings: Etcd, controller: Controller) -> list[str]:
+    path = settings.discovery_token_file
+    if controller.writable(path):
+        return []
+    return [f"the discovery token cannot be stored in {path}: set etcd_discovery_token_file to a writable place"]
+
+
 def plan(host: Host, cluster: Cluster, controller: Controller, reach: Access, options: Options = DEFAULT) -> Plan:
     """Decide about one host of the group.
 
@@ -436,6 +443,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, reach: Access, op
         by_host={member["host"]: member for member in members},
         problems=_data_problems(host, asked.data_dir)
         + (list(_upgrade_problems(asked, release)) if options.upgrade else [])
+        + (_token_problems(settings, controller) if discovers and decision["forms"] else [])
         + etcd_values.problems(
             members,
             host.name,

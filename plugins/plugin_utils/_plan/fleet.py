@@ -189,11 +189,10 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
     wanted = settings.etcd_auth and (make or known)
     playing = [name for name in cluster.group(one.values["etcd_group"]) if name in cluster.playing]
     group = cluster.group(one.values["fleet_group"])
-    machines = [
-        cluster.hosts[name].facts["machine_id"]
-        for name in cluster.playing
-        if cluster.hosts[name].facts and (name in group or not group)
+    hosts = [
+        cluster.hosts[name] for name in cluster.playing if cluster.hosts[name].facts and (name in group or not group)
     ]
+    machines = [host.facts["machine_id"] for host in hosts]
     password = controller.password(directory, "root") if wanted or known else ""
     login: dict[str, t.Any] = {
         "endpoints": servers_of(one, cluster),
@@ -206,7 +205,11 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
     option = {**login, "enabled": wanted}
     if wanted:
         compat = any(cluster.hosts[name].values.get("fleet_coreos_compat") for name in cluster.playing)
-        names = ["root", "fleet-engine", "fleet-api", *map(machine_role, machines)]
+        shared = {name: controller.password(directory, name) for name in (secrets.ROOT, secrets.ENGINE, secrets.API)}
+        own = {
+            user: secrets.machine_password(host, controller, user, password)
+            for host, user in zip(hosts, map(machine_role, machines), strict=True)
+        }
         # Only when the preflight has compared the passwords with those of every machine may etcd's follow them.
         verified = all(name in cluster.playing and cluster.hosts[name].credentials for name in group)
         option |= {
@@ -214,11 +217,11 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
             "users": [
                 {
                     "name": name,
-                    "password": controller.password(directory, name),
-                    "update_password": "always" if verified and name != secrets.ROOT else "on_create",
+                    "password": value,
+                    "update_password": "always" if name in own or (verified and name != secrets.ROOT) else "on_create",
                     "roles": [name],
                 }
-                for name in names
+                for name, value in (shared | own).items()
             ],
             "prefix": settings.etcd_key_prefix,
             # only who has seen every machine of the inventory knows which have left it
@@ -235,7 +238,6 @@ class Plan:
     """Decisions about one machine.
 
     :ivar venv: folder of the virtual environment that fleetd runs in, "" with the distribution's libraries
-    :ivar passwords: folder on the controller that keeps the passwords of etcd's users
     :ivar coreos: what old units expect of CoreOS, as M(flotilla.cluster.host_service) takes it
     :ivar coreos_removed: the same as it is taken away
     :ivar coreos_wanted: whether the machine is to have that
@@ -246,7 +248,6 @@ class Plan:
     packages: list[str]
     public_ip: str
     venv: str
-    passwords: str
     service: dict[str, t.Any]
     coreos: dict[str, t.Any]
     coreos_removed: dict[str, t.Any]
@@ -367,15 +368,19 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
     parts = _parts(settings, machine_id)
     directory = secrets.directory(host.values)
     configuration = _configuration(settings, servers, public_ip, with_users)
+
+    def password(part: str, user: str) -> str:
+        if part == "machine" and etcd_users:
+            return secrets.machine_password(host, controller, user, etcd_users.root_password)
+        return controller.password(directory, user)
+
     values = {
         **host.values,
         "root": ROOT,
         "fleetd": "/usr/local/bin/fleetd",
         "interpreter": f"{venv}/bin/python3" if venv else "/usr/bin/python3",
         "configuration": configuration,
-        "credentials": {part: f"{name}:{controller.password(directory, name)}" for part, name in parts.items()}
-        if with_users
-        else {},
+        "credentials": {part: f"{name}:{password(part, name)}" for part, name in parts.items()} if with_users else {},
     }
 
     def render(template: str) -> str:
@@ -414,7 +419,6 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
         packages=[*libraries, *of_coreos] if settings.packages is None else settings.packages,
         public_ip=public_ip,
         venv=venv,
-        passwords=directory,
         service=service,
         coreos=coreos,
         coreos_removed=removed(coreos),

@@ -117,6 +117,26 @@ class Write:
     text: str | None = dataclasses.field(repr=False)
 
 
+@dataclasses.dataclass(frozen=True)
+class Hide:
+    """Makes git ignore the files of a folder on the controller that match these patterns, unless they are encrypted.
+
+    :ivar mode: of the folder, if it has to be created
+    """
+
+    folder: str
+    patterns: tuple[str, ...] = ()
+    mode: int = 0o700
+
+
+@dataclasses.dataclass(frozen=True)
+class Writing:
+    """A decision that changes the controller's files, in this order, unless it has problems."""
+
+    problems: list[str]
+    writes: t.Sequence[Write | Hide]
+
+
 class Controller(t.Protocol):
     """What decisions need of the controller's disk; a test has one in memory."""
 
@@ -134,6 +154,21 @@ class Controller(t.Protocol):
 
     def password(self, directory: str, name: str) -> str:
         """A password that is kept there, and made when it is first asked for."""
+
+    def unkept(self, paths: t.Iterable[str]) -> list[str]:
+        """A sentence for each reason why secrets at these paths could not be written, or would be lost."""
+
+    def takes_note(self, path: str) -> bool:
+        """Whether a file that is no secret, and that plays can do without, is written."""
+
+    def writable(self, path: str) -> bool:
+        """Whether a file that is needed during this play only can be written."""
+
+    def secret_files(self) -> dict[str, bool]:
+        """The paths of the cluster's secrets, each with whether it is encrypted."""
+
+    def encrypts(self, path: str) -> bool:
+        """Whether a secret that is written to this path is encrypted."""
 
     def new_secret(self) -> str:
         """A random password or key that is kept nowhere yet."""

@@ -13,9 +13,9 @@ import json
 import re
 import typing as t
 
-from ...module_utils._host.credentials import RENEWAL_SETTINGS
+from ...module_utils._host.credentials import KEYS_BY_HOST, RENEWAL_SETTINGS
 from . import authorities as stored_authorities
-from . import secrets
+from . import host_keys, secrets
 from .hosts import Cluster, Controller, Host, address, in_url
 from .removal import removed
 from .settings import Pki
@@ -40,6 +40,14 @@ PROGRAM = "/usr/lib/flotilla/pki"
 BY_HAND = (
     "certificates expire if nobody runs site.yml for months, as older authorities ({}) do not let machines renew"
     " them: run rotate_certs.yml with -e rotate_certs_authorities=true once; it restarts members of etcd one at a time"
+)
+NOT_RENEWED = (
+    "the CAs {} are in the last third of their life, and this play cannot store renewed ones: run site.yml in a"
+    " writable checkout, and commit the result"
+)
+NOT_NOTED = (
+    "no member of etcd is in this play, and it cannot write {}: to let the members learn the keys that it signs, run"
+    " site.yml or the role pki on these hosts and the members together"
 )
 
 
@@ -82,6 +90,7 @@ class Plan:
     :ivar installation: options that bring to the host what was signed for it, {} when nothing was
     :ivar services: what renews certificates on the host, as M(flotilla.cluster.host_service) takes it
     :ivar warnings: sentences for the user
+    :ivar creates: paths of the CAs that the controller is to create
     """
 
     problems: list[str]
@@ -92,6 +101,7 @@ class Plan:
     installation: dict[str, t.Any]
     services: list[dict[str, t.Any]]
     warnings: list[str]
+    creates: list[str]
 
 
 def _certificate(name: str, authority: str, common_name: str, usages: list[str], owner: str = "") -> dict[str, t.Any]:
@@ -123,10 +133,7 @@ def default_certificates(host: str, member: bool, fleet_api: bool, docker_api: b
 
 
 def _first(pem: str) -> bytes:
-    """The first certificate of a PEM text, b"" for none.
-
-    The library that could read it takes longer to load than all decisions about a cluster.
-    """
+    """The first certificate of a PEM text, b"" for none."""
     return next(iter(stored_authorities.certificates(pem)), b"")
 
 
@@ -165,17 +172,7 @@ def without_issuers(settings: Pki) -> dict[str, t.Any]:
     keys = [f"{settings.host_directory}/{issuer(name)}{suffix}" for name in names for suffix in (".key", ".crt")]
     # the socket last, as it tells the next run that there is something left
     units = [f"/etc/systemd/system/{name}" for name in ("flotilla-issuer@.service", ISSUER)]
-    return {"name": ISSUER, "state": "stopped", "enabled": False, "absent": [*keys, *units]}
-
-
-def owned(signed: t.Mapping[str, t.Sequence[str]], hosts: t.Collection[str]) -> dict[str, list[str]]:
-    """Public keys of hosts of the inventory (C(known)), and of those that have left it (C(revoked)).
-
-    :arg signed: what M(flotilla.cluster.pki_authority) has noted of whom it signed for
-    """
-    present = {key for name, own in signed.items() if name in hosts for key in own}
-    left = {key for own in signed.values() for key in own} - present
-    return {"known": sorted(present), "revoked": sorted(left)}
+    return {"name": ISSUER, "state": "stopped", "enabled": False, "absent": [*keys, KEYS_BY_HOST, *units]}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -184,17 +181,18 @@ class Renewal:
 
     :ivar authorities: those that members of etcd sign for; [] when plays renew all certificates
     :ivar members: addresses of members by their hosts
+    :ivar keys: the public keys of all hosts, also of those that have left
     """
 
     authorities: list[str]
     members: dict[str, str]
+    keys: host_keys.Keys
 
     def service(
         self, host: Host, cluster: Cluster, controller: Controller, certificates: t.Iterable[t.Mapping[str, t.Any]]
     ) -> dict[str, t.Any]:
         """The timer that renews a host's certificates, and on a member the socket at which it signs for others."""
         settings, own = Pki.of(host.values), host.name in self.members
-        keys = (secrets.host_keys(settings.directory, controller) or {}) if own else {}
         content = {
             "directory": settings.host_directory,
             # of the first day nothing is left
@@ -204,7 +202,7 @@ class Renewal:
             },
             "issuers": {issuer(name): name for name in self.authorities} if own else {},
             "members": [[at, settings.renewal_port] for name, at in self.members.items() if name != host.name],
-            **owned(keys, cluster.group("all")),
+            **host_keys.owned(self.keys if own else {}, set(cluster.group("all"))),
         }
         known = {
             **host.values,
@@ -224,6 +222,7 @@ class Renewal:
                     "content": json.dumps(content, indent=1, sort_keys=True) + "\n",
                     "restart": False,
                 },
+                *([{"path": KEYS_BY_HOST, "content": host_keys.as_text(self.keys), "restart": False}] if own else []),
                 *(
                     {"path": f"/etc/systemd/system/{name}", "content": controller.render("pki", f"{name}.j2", known)}
                     for name in units
@@ -258,12 +257,15 @@ def _names(host: Host, settings: Pki, own: str) -> list[str]:
     return _unique(["127.0.0.1", "::1", "localhost", *addresses, *names])
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
-    """Decide about one host."""
+def plan(host: Host, cluster: Cluster, controller: Controller, public_keys: host_keys.Keys) -> Plan:
+    """Decide about one host.
+
+    :arg public_keys: from C(host_keys.current), which is the same for all hosts
+    """
     settings = Pki.of(host.values)
     fleet_api = _listening(cluster, "fleet_listen") if settings.fleet_api is None else settings.fleet_api
     docker_api = _listening(cluster, "docker_listen") if settings.docker_api is None else settings.docker_api
-    members = cluster.group(host.values["etcd_group"] if settings.etcd_group is None else settings.etcd_group)
+    members = host_keys.members(host, cluster)
     member = host.name in members
 
     authorities = settings.authorities
@@ -279,8 +281,13 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
 
     texts = {name: controller.text(f"{settings.directory}/{name}.crt") for name in authorities}
     keys = {name: controller.text(f"{settings.directory}/{name}.key") for name in authorities}
+    creates = [
+        f"{settings.directory}/{name}.{'crt' if keys[name] else 'key'}" for name in authorities if not texts[name]
+    ]
+    ending = [name for name in authorities if keys[name] and is_ending(texts[name], host.answered_at)]
+    postponed = [name for name in ending if controller.unkept([f"{settings.directory}/{name}.crt"])]
     # one that is to be renewed is as good as missing
-    texts |= {name: "" for name in authorities if keys[name] and is_ending(texts[name], host.answered_at)}
+    texts |= {name: "" for name in ending if name not in postponed}
     # A host has one timer, which is the cluster's: certificates that a play makes beside those leave it alone.
     beside = OF_ALL_HOSTS not in authorities
     by_machines = members and settings.renewal == "machines" and not beside
@@ -291,6 +298,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
     renewal = Renewal(
         [name for name in renewable if name not in old],
         {name: address(cluster.hosts[name], "etcd_address") for name in members},
+        public_keys,
     )
     services = []
     if renewal.authorities or host.path("pki_renewal")["kind"] != "absent":
@@ -322,6 +330,12 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
     seal = host.facts.get("seals", {}).get("pki") or {"intact": False}
     rests = seal["intact"] and seal["wish"] == request["seal"] and seal["until"] - 86400 > host.answered_at
     unknown = f"the address of {host.name} is not known: set pki_address or make ansible_host an IP address"
+    # only the host knows when its certificates were issued
+    due = not rests or settings.reissue_before != ""
+    note = host_keys.note_path(settings.directory)
+    unnoted = (
+        due and renewal.authorities and set(members).isdisjoint(cluster.playing) and not controller.takes_note(note)
+    )
     return Plan(
         problems=[
             *day_problems(settings.days, renew_days, settings.ca_days),
@@ -332,11 +346,15 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
         packages=settings.packages,
         authorities=authorities,
         options=options,
-        # only the host knows when its certificates were issued
-        due=not rests or settings.reissue_before != "",
+        due=due,
         installation={} if host.signed is None else {**options, "signed": dict(host.signed)},
         services=[] if beside else services,
-        warnings=[BY_HAND.format(", ".join(staying))] if staying else [],
+        warnings=[
+            *([BY_HAND.format(", ".join(staying))] if staying else []),
+            *([NOT_RENEWED.format(", ".join(postponed))] if postponed else []),
+            *([NOT_NOTED.format(note)] if unnoted else []),
+        ],
+        creates=creates,
     )
 
 
@@ -357,5 +375,5 @@ def mismatches(
         names = dict.fromkeys(name for one in own for name in one.authorities)
         signing = {certificate["authority"] for one in own for certificate in one.options["certificates"]}
         found += stored_authorities.of_authorities(hosts, controller, names, signing if needs_keys else ())
-        found += stored_authorities.of_host_keys(hosts[0], cluster, controller) if OF_ALL_HOSTS in names else []
+        found += host_keys.mismatches(hosts[0], cluster, controller) if OF_ALL_HOSTS in names else []
     return found

@@ -22,7 +22,7 @@ class Plan:
     """Decisions about the cluster.
 
     :ivar since: what was issued before this time is replaced
-    :ivar note: the file that keeps that time, so that the next run finishes one that was killed
+    :ivar note: the file that keeps that time, so that the next run finishes one that was killed; "" where none can
     :ivar authorities: whether they are replaced, too
     :ivar ends: whether this run ends the rotation, after which only new authorities are trusted
     """
@@ -55,18 +55,20 @@ def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now:
     note, replaces = f"{host.values['pki_directory']}/.rotation", bool(asked.get("rotate_certs_authorities"))
     # read first, as what a host gets depends on the others
     hosts = [cluster.hosts[name] for name in cluster.playing]
-    plans = {one.name: pki.plan(one, cluster, controller) for one in hosts}
+    plans = {one.name: pki.plan(one, cluster, controller, {}) for one in hosts}
     mismatches = pki.mismatches(plans, cluster, controller, needs_keys=not replaces)
     mismatches += secrets.of_root(host, cluster, controller) if host.values["etcd_username"] is None else []
+    keys = [f"{host.values['pki_directory']}/{name}.key" for name in plans[host.name].authorities]
     return Plan(
         problems=[
             *problems,
             *partial_problems(host, cluster, "all hosts must trust one another throughout"),
             *authorities.passphrase_problems(Pki.of(host.values), controller, plans[host.name].authorities),
             *secrets.problems(mismatches),
+            *controller.unkept(keys if replaces else ()),
         ],
         since=before or controller.text(note).strip() or now,
-        note=note,
+        note=note if controller.takes_note(note) else "",
         authorities=replaces,
         ends=not asked.get("rotate_certs_keep_old"),
     )

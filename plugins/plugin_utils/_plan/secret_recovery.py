@@ -11,14 +11,12 @@ from __future__ import annotations
 
 import collections
 import dataclasses
-import hashlib
-import json
 import ssl
 import typing as t
 
 from ...module_utils._host.credentials import ACCEPTED, FILES, REFUSED, UNKNOWN
-from . import authorities, secrets
-from .hosts import Cluster, Controller, Host, Write
+from . import authorities, host_keys, secrets
+from .hosts import Cluster, Controller, Host, Write, Writing
 from .rotation import partial_problems
 from .secret_rotation import retired
 from .settings import Pki
@@ -28,17 +26,14 @@ LEFT = "(hosts that have left)"
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class Plan(Writing):
     """The recovery of one cluster.
 
-    :ivar writes: changes of the controller's files
     :ivar summary: lines for the user about what is recovered, and what to do next
     :ivar new_authorities: whether the CAs must be replaced, as no host has their private keys
     :ivar new_root: whether etcd's user root needs a new password, as no host has it
     """
 
-    problems: list[str]
-    writes: list[Write]
     summary: list[str]
     new_authorities: bool
     new_root: bool
@@ -65,7 +60,8 @@ def _secret(recovery: _Recovery, hosts: t.Sequence[Host], name: str) -> None:
     own = secrets.stored(hosts[0], recovery.controller, name)
     held = [values for host in hosts if (values := host.credentials["secrets"].get(name))]
     unknown = [value for values in held for value in values if value not in (own.current, *own.others)]
-    if own.current and not unknown:
+    derivable = secrets.derivable(hosts[0], recovery.controller, name)
+    if (own.current and not unknown) or all(value in derivable for values in held for value in values):
         return
     in_use = collections.Counter(values[0] for values in held)
     current: str = own.current if own.current in in_use else in_use.most_common(1)[0][0]
@@ -123,18 +119,17 @@ def _authority(recovery: _Recovery, hosts: t.Sequence[Host], name: str) -> bool:
 
 
 def _host_keys(recovery: _Recovery, hosts: t.Sequence[Host], cluster: Cluster, names: t.Collection[str]) -> None:
-    if not authorities.of_host_keys(hosts[0], cluster, recovery.controller):
+    if not host_keys.mismatches(hosts[0], cluster, recovery.controller):
         return
-    signed = {LEFT: sorted({key for host in hosts for key in host.credentials["host_keys"]["revoked"]})}
-    for host in hosts:
-        own = [
-            authorities.certificates(pem) for name, pem in host.credentials["certificates"].items() if name not in names
-        ]
-        signed[host.name] = sorted(
-            {hashlib.sha256(authorities.public_key(chain[0])).hexdigest() for chain in own if chain}
+    left = {LEFT: [key for host in hosts for key in host.credentials["host_keys"]["revoked"]]}
+    shown = {
+        host.name: host_keys.fingerprints(
+            pem for name, pem in host.credentials["certificates"].items() if name not in names
         )
-    text = json.dumps({name: keys for name, keys in signed.items() if keys}, indent=1, sort_keys=True)
-    recovery.replace(f"{hosts[0].values['pki_directory']}/{secrets.HOST_KEYS}", f"{text}\n")
+        for host in hosts
+    }
+    text = host_keys.as_text(host_keys.joined(left, shown))
+    recovery.replace(host_keys.note_path(hosts[0].values["pki_directory"]), text)
 
 
 def _root_problems(hosts: t.Sequence[Host], cluster: Cluster, path: str) -> t.Iterator[str]:
@@ -152,7 +147,11 @@ def _summary(recovered: t.Sequence[str], new_authorities: bool, new_root: bool) 
     lines = [f"Recovered from the hosts: {path}" for path in recovered]
     lines += ["New: the password of etcd's user root. Other copies of it are useless now."] * new_root
     lines += ["New: the CAs. Issue the certificates of people and of other clients again."] * new_authorities
-    return [*lines, "Run site.yml, and back up the folder."] if lines else ["The controller has all secrets already."]
+    return (
+        [*lines, "Run site.yml, and commit or back up the folder."]
+        if lines
+        else ["The controller has all secrets already."]
+    )
 
 
 def plan(
@@ -193,4 +192,6 @@ def plan(
     has_users = secrets.API in held or bool(secrets.stored(host, controller, secrets.API).current)
     new_root = ACCEPTED not in logins and (REFUSED in logins or not root.current) and (has_users or bool(root.current))
     problems += _root_problems(hosts, cluster, root.path) if new_root else ()
+    later = [*(f"{settings.directory}/{name}.key" for name in lost), *([root.path] if new_root else [])]
+    problems += controller.unkept(later) if not problems else ()
     return Plan(problems, recovery.writes, _summary(recovery.recovered, bool(lost), new_root), bool(lost), new_root)

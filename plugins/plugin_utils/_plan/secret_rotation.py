@@ -11,21 +11,18 @@ import typing as t
 
 from ...module_utils._host.credentials import FILES
 from . import secrets
-from .hosts import Cluster, Controller, Host, Write
+from .hosts import Cluster, Controller, Host, Write, Writing
 from .rotation import partial_problems
 from .secrets import API, ENGINE, ROOT, Stored
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
-    """One step of a rotation.
+class Plan(Writing):
+    """One step of a rotation. A run may be killed after any of its writes without losing a value.
 
-    :ivar writes: changes of the controller's files; a run may be killed after any of them without losing a value
     :ivar root_password: the new password of etcd's user root, "" unless this step replaces it
     """
 
-    problems: list[str]
-    writes: list[Write]
     root_password: str = ""
 
 
@@ -63,4 +60,6 @@ def plan(host: Host, cluster: Cluster, controller: Controller, step: str) -> Pla
         password = controller.new_secret()
         return Plan([], _replaced(secrets.stored(host, controller, ROOT), password), password)
     problems = list(partial_problems(host, cluster, "a host that is left out would lose its access"))
+    # what later steps write, before the first one has changed any machine
+    problems += controller.unkept(secrets.stored(host, controller, name).path for name in (FILES, ROOT, API, ENGINE))
     return Plan(problems, _prepare(host, controller) if step == "prepare" else _switch(host, controller))

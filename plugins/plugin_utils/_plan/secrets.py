@@ -7,14 +7,20 @@
 The controller keeps each secret in a file NAME of one folder. NAME.old has the values that a rotation has replaced, one
 on each line, and NAME.next the value that a rotation is about to switch to. A host may have any of these. If it has
 another value, a play would replace the only copy of it, and so is refused.
+
+The password of each machine is derived from root's, so that adding a machine adds no file. A machine keeps its password
+when root's is rotated. Files with the passwords of machines come from version 1, or from a recovery.
 """
 
 from __future__ import annotations
 
 import dataclasses
-import json
+import functools
+import hashlib
+import hmac
 import typing as t
 
+from ...module_utils._fleet.users import machine_of
 from ...module_utils._host.credentials import FILES, REFUSED, fingerprint
 from .hosts import Cluster, Controller, Host, Values
 
@@ -22,8 +28,6 @@ from .hosts import Cluster, Controller, Host, Values
 ROOT, API, ENGINE = "root", "fleet-api", "fleet-engine"
 #: Characters of a secret that the collection has made.
 LENGTH = 40
-#: File beside the CAs with the public keys of each host that they have signed for.
-HOST_KEYS = "keys.json"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -74,13 +78,32 @@ def inspected(cluster: Cluster) -> list[Host]:
     return [host for host in cluster.hosts.values() if host.credentials]
 
 
-def host_keys(folder: str, controller: Controller) -> dict[str, list[str]] | None:
-    """Return the fingerprints of public keys that the CAs in a folder have signed, by host; None for a damaged file."""
-    try:
-        found = json.loads(controller.text(f"{folder}/{HOST_KEYS}") or "{}")
-    except json.JSONDecodeError:
-        return None
-    return found if isinstance(found, dict) and all(isinstance(keys, list) for keys in found.values()) else None
+@functools.cache
+def _seed(root: str) -> bytes:
+    # A machine could try guesses of a password that a person has chosen against its own: make each guess slow.
+    rounds = 1 if len(root) >= LENGTH else 600_000
+    return hashlib.pbkdf2_hmac("sha256", root.encode(), b"flotilla machine passwords", rounds)
+
+
+def derived(root: str, user: str) -> str:
+    """Return the password of a machine's user in etcd that belongs to a password of root. It does not reveal that."""
+    return hmac.new(_seed(root), user.encode(), "sha256").hexdigest()[:LENGTH]
+
+
+def derivable(host: Host, controller: Controller, user: str) -> list[str]:
+    """Return the passwords of a user that root's present and earlier ones give; [] for one that is no machine."""
+    root = stored(host, controller, ROOT)
+    return [derived(value, user) for value in (root.current, *root.others) if value and machine_of(user)]
+
+
+def machine_password(host: Host, controller: Controller, user: str, root: str) -> str:
+    """Return the password of a machine's user in etcd: the one that it has, else the one that C(root) gives.
+
+    The preflight refuses a machine that has a password which is not among the controller's.
+    """
+    held, own = host.credentials.get("secrets", {}).get(user, ()), stored(host, controller, user)
+    values = (own.current, *own.others, *derivable(host, controller, user))
+    return next((value for value in values if fingerprint(value) in held), derived(root, user))
 
 
 def _compared(host: Host, cluster: Cluster, controller: Controller, name: str) -> t.Iterator[Mismatch]:
@@ -88,7 +111,13 @@ def _compared(host: Host, cluster: Cluster, controller: Controller, name: str) -
     own = stored(host, controller, name)
     known = {fingerprint(value) for value in (own.current, *own.others)}
     held = {one.name: values for one in inspected(cluster) if (values := one.credentials["secrets"].get(name))}
-    if not own.current:
+    of_root = {fingerprint(value) for value in derivable(host, controller, name)}
+    if all(set(values) <= of_root for values in held.values()):
+        return
+    if not own.current and machine_of(name):
+        seen = absent(own.path, controller).seen
+        yield Mismatch(own.path, f"{seen}, and neither {ROOT} nor {ROOT}.old gives the password on {', '.join(held)}")
+    elif not own.current:
         yield absent(own.path, controller)
     elif differing := [host_name for host_name, values in held.items() if values[0] not in known]:
         yield Mismatch(own.path, f"differs from the secret on {', '.join(differing)}")
@@ -96,12 +125,13 @@ def _compared(host: Host, cluster: Cluster, controller: Controller, name: str) -
         yield Mismatch(f"{own.path}.old", f"lacks earlier keys that are on {', '.join(with_more)}")
 
 
-def _unverified(host: Host, cluster: Cluster, controller: Controller, names: t.Iterable[str]) -> t.Iterator[Mismatch]:
+def _unverified(
+    host: Host, cluster: Cluster, controller: Controller, names: t.Iterable[str], set_up: t.Container[str]
+) -> t.Iterator[Mismatch]:
     """Shared secrets that look lost, while machines that may have them were not inspected, as with --limit."""
-    signed = host_keys(host.values["pki_directory"], controller) or {}
     machines = cluster.group(host.values["fleet_group"])
     unseen = [
-        name for name in machines if name in signed and not (name in cluster.hosts and cluster.hosts[name].credentials)
+        name for name in machines if name in set_up and not (name in cluster.hosts and cluster.hosts[name].credentials)
     ]
     for name in names if unseen else ():
         own = stored(host, controller, name)
@@ -112,17 +142,20 @@ def _unverified(host: Host, cluster: Cluster, controller: Controller, names: t.I
             yield Mismatch(own.path, f"{seen}, and this play does not inspect {', '.join(unseen)}, which may have it")
 
 
-def of_fleet(host: Host, cluster: Cluster, controller: Controller, with_users: bool) -> list[Mismatch]:
+def of_fleet(
+    host: Host, cluster: Cluster, controller: Controller, with_users: bool, set_up: t.Container[str]
+) -> list[Mismatch]:
     """Return what is wrong with the key of files, and with the passwords of fleet's users in etcd.
 
     :arg host: any host of the play; its variables say where the secrets are kept
     :arg with_users: whether the play gives machines their passwords
+    :arg set_up: the hosts that earlier plays may have given secrets
     """
     present = sorted({name for one in inspected(cluster) for name in one.credentials["secrets"]})
     shared = [FILES, *([API, ENGINE] if with_users and stored(host, controller, ROOT).current else [])]
     return [
         *(mismatch for name in present for mismatch in _compared(host, cluster, controller, name)),
-        *_unverified(host, cluster, controller, [name for name in shared if name not in present]),
+        *_unverified(host, cluster, controller, [name for name in shared if name not in present], set_up),
     ]
 
 

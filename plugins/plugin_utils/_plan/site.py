@@ -36,7 +36,7 @@ CHANGES = {
     "restart": "etcd.service restarted, one member at a time",
 }
 #: Steps that may or may not have changed something; only their own tasks tell.
-UNCERTAIN = ("admit", "venv", "sign", "bootstrap_mode", "delete_token", "users", "passwords", "coreos", "coreos_absent")
+UNCERTAIN = ("admit", "venv", "sign", "bootstrap_mode", "delete_token", "users", "coreos", "coreos_absent")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -62,21 +62,18 @@ class Unit:
     """What the module host_service has reported about one service, or predicted in check mode.
 
     :ivar change: "started", "restarted" or "updated"; "" for none
-    :ivar removed_users: whether users of etcd were removed, of machines that left the inventory
     """
 
     name: str
     change: str
     ready: bool
     restart_pending: bool
-    removed_users: bool
 
     @classmethod
     def of(cls, name: str, result: t.Mapping[str, t.Any]) -> Unit:
         """Read one entry of the module's return value "services"."""
         change = next((word for word in ("started", "restarted") if result[word]), "updated" * result["changed"])
-        removed = bool(result.get("etcd_auth", {}).get("removed"))
-        return cls(name, change, result["ready"], result["restart_pending"], removed)
+        return cls(name, change, result["ready"], result["restart_pending"])
 
 
 @dataclasses.dataclass(frozen=True)
@@ -112,15 +109,12 @@ class SitePlan:
 
 def _remaining(run: Run, check_mode: bool) -> list[Step]:
     due = {name: {*outline.finish, "summary"} for name, outline in run.outlines.items()}
-    first_machine = next((name for name, outline in run.outlines.items() if outline.machine), "")
     for name, units in run.units.items():
         for unit in units:
             if unit.name == "etcd.service" and unit.restart_pending:
                 due[name].add("restart")
             if unit.name == "fleet.service" and not unit.ready and not check_mode:
                 due[name].add("wait")
-            if unit.removed_users and first_machine:
-                due[first_machine].add("passwords")
     return steps.needed(steps.FINISH, due)
 
 

@@ -58,7 +58,6 @@ FINISH = (
     Step("restart", "Restart etcd members one at a time", "etcd", "roll"),
     Step("delete_token", "Delete the discovery token", "etcd", "discovered"),
     Step("users", "Update fleet's users in etcd", "fleet", "users"),
-    Step("passwords", "Remove the passwords of machines that left", "fleet", "passwords"),
     Step("wait", "Wait for fleet", "fleet", "wait"),
     Step("coreos", "Install CoreOS compatibility", "fleet", "coreos"),
     Step("coreos_absent", "Remove CoreOS compatibility", "fleet", "coreos_absent"),

@@ -4,6 +4,14 @@
     about: cloud_config
   register: __cloud_config_plan
 
+- name: Make git ignore the documents and keys on the controller
+  flotilla.cluster.decision:
+    about: untracked
+    given:
+      directory: "{{ cloud_config_directory }}"
+      folder: "{{ cloud_config_folder if cloud_config_server in __cloud_config_controller else '' }}"
+  when: cloud_config_member or (cloud_config_media != 'live' and cloud_config_server in __cloud_config_controller)
+
 - name: Describe a member of the cluster
   ansible.builtin.include_tasks: member.yml
   when: cloud_config_member

@@ -1,13 +1,10 @@
 ---
 # run_once makes a failure end the play for all hosts, although only one includes these tasks.
-- name: token_keep | Create the folder
-  ansible.builtin.file:
-    path: "{{ etcd_discovery_token_file | dirname }}"
-    state: directory
-    mode: "0700"
-  delegate_to: localhost
-  vars:
-    ansible_connection: flotilla.cluster.controller
+- name: token_keep | Create the folder, and make git ignore the token
+  flotilla.cluster.decision:
+    about: untracked
+    given:
+      token_file: "{{ etcd_discovery_token_file }}"
   run_once: true
 
 - name: token_keep | Store the token

@@ -19,11 +19,7 @@
     group/flotilla.cluster.etcd: "{{ __fleet_users.login }}"
   run_once: true
   delegate_to: "{{ __fleet_users.asker }}"
-  register: __fleet_users_left
   when:
     - __fleet_users.option.machines is defined
     # where root's password is known there have been users before
     - not ansible_check_mode or __fleet_users.known
-
-- name: users | Remove the passwords of those users
-  ansible.builtin.import_tasks: passwords.yml

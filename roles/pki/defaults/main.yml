@@ -9,8 +9,14 @@ pki_directory: "{{ inventory_dir | default(playbook_dir, true) }}/.pki/{{ pki_cl
 # CAs to create, each with its own key.
 pki_authorities:
 
-# Passphrase that encrypts the CA keys. "" leaves them unencrypted.
+# Passphrase that encrypts the CA keys and the cluster's other secrets. With "" the run's vault password does, if there is one.
 pki_ca_passphrase: ""
+
+# Texts that take the place of the files in pki_directory, by their names, such as etcd-users/root.
+pki_secrets: {}
+
+# Whether plays refuse to create or rotate secrets. By default they do in AWX, and with pki_secrets.
+pki_read_only:
 
 # Days that a new CA is valid.
 pki_ca_days: 10950

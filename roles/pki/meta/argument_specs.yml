@@ -22,10 +22,23 @@ argument_specs:
         type: list
         elements: str
       pki_ca_passphrase:
-        description: Passphrase that encrypts the CA keys. "" leaves them unencrypted.
+        description: Passphrase that encrypts the CA keys and the cluster's other secrets. With "" the run's vault
+          password does, if there is one.
         type: str
         no_log: true
         default: ''
+      pki_secrets:
+        description: Texts that take the place of the files in O(pki_directory), by their names, such as
+          C(etcd-users/root).
+        type: dict
+        no_log: true
+        default: {}
+        version_added: 2.0.0
+      pki_read_only:
+        description: Whether plays refuse to create or rotate secrets. By default they do in AWX, which deletes its copy
+          of a project, and with O(pki_secrets).
+        type: bool
+        version_added: 2.0.0
       pki_ca_days:
         description: Days that a new CA is valid.
         type: int

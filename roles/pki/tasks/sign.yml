@@ -12,6 +12,8 @@
     authorities: "{{ __pki_plan.authorities }}"
     cluster: "{{ pki_cluster }}"
     passphrase: "{{ pki_ca_passphrase }}"
+    secrets: "{{ pki_secrets }}"
+    read_only: "{{ omit if pki_read_only is none else pki_read_only }}"
     authority_days: "{{ pki_ca_days }}"
     days: "{{ pki_days }}"
     requests_in: __pki_result

@@ -92,5 +92,14 @@ class Memory(Disk):
     def sha256(self, path: str) -> str:
         return hashlib.sha256(self._texts[path].encode()).hexdigest() if self.exists(path) else ""
 
+    def writable(self, path: str) -> bool:
+        return True
+
+    def unkept(self, paths: t.Iterable[str]) -> list[str]:
+        return []
+
+    def takes_note(self, path: str) -> bool:
+        return True
+
     def password(self, directory: str, name: str) -> str:
         return f"password of {name}"

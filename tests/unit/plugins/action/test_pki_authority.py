@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import datetime
 import os
+import shutil
 import time
 import types
 
@@ -69,10 +70,28 @@ def certificate(path):
     return x509.load_pem_x509_certificate(path.read_bytes())
 
 
+def test_new_authorities_are_announced_with_their_folder(run, folder):
+    (said,) = run(authorities=NAMES)["warnings"]
+    assert f"new certificate authorities (etcd-peer-ca, etcd-client-ca) in {folder}." in said
+    assert "not encrypted" in said
+    assert "warnings" not in run(authorities=NAMES)
+    assert "(etcd-peer-ca)" in run(authorities=NAMES[:1], rotation="trust")["warnings"][0]
+
+
+def test_authorities_from_variables_sign_without_a_folder(run, folder, request_pem):
+    run(authorities=NAMES)
+    given = {path.name: path.read_text().strip() for path in folder.glob("*-ca.*")}
+    shutil.rmtree(folder)
+    assert run(authorities=NAMES, secrets=given, requests={"a": asks(request_pem)})["signed"]["a"]["etcd-client"]
+    with pytest.raises(AnsibleActionFail, match="come from pki_secrets"):
+        run(authorities=["docker-ca"], secrets=given)
+    assert not folder.exists()
+
+
 def test_authorities_are_made_once(run, folder):
     assert run(authorities=NAMES, authority_days=100)["made"] == NAMES
     made = {path.name: path.read_bytes() for path in folder.iterdir()}
-    assert set(made) == {f"{name}.{suffix}" for name in NAMES for suffix in ("key", "crt")}
+    assert set(made) == {".gitignore", *(f"{name}.{suffix}" for name in NAMES for suffix in ("key", "crt"))}
     result = run(authorities=NAMES)
     assert (result["changed"], result["made"]) == (False, [])
     assert {path.name: path.read_bytes() for path in folder.iterdir()} == made
@@ -267,7 +286,12 @@ def test_an_authority_is_replaced_in_three_steps(run, folder, request_pem):
         assert signs(folder) == (True, trusted)
         assert signer() == [first, *[False] * (trusted - 1)]
         assert (old in (folder / "etcd-client-ca.crt").read_bytes()) is (step != "drop")
-    assert {path.name for path in folder.iterdir()} == {"etcd-client-ca.crt", "etcd-client-ca.key", "keys.json"}
+    assert {path.name for path in folder.iterdir()} == {
+        ".gitignore",
+        "etcd-client-ca.crt",
+        "etcd-client-ca.key",
+        "keys.json",
+    }
     assert certificate(folder / "etcd-client-ca.crt").subject != x509.load_pem_x509_certificate(old).subject
 
 

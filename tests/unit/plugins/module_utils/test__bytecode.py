@@ -21,7 +21,7 @@ compiled = []
 sys.addaudithook(lambda event, given: compiled.append(given[1]) if event == "compile" else None)
 own = {}
 exec(open(sys.argv[1]).read(), own)
-own["install"](sys.argv[3] == "True", sys.argv[2])
+own["install"](sys.argv[3] == "True", "_payload.zip", sys.argv[2])
 sys.path.insert(0, sys.argv[4])
 from outer import inner
 print(inner.WORD, inner.__file__.partition(".zip")[2], sum("outer" in str(name) for name in compiled))

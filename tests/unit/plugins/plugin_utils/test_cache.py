@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.plugin_utils import _cache
+from ansible_collections.flotilla.cluster.plugins.plugin_utils import _cache, _private
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 
 PACKED = "ansible_collections.flotilla.cluster.plugins.modules.host_info-ZIP_DEFLATED"
@@ -85,6 +85,12 @@ def test_templates_are_rendered_when_their_cache_is_damaged_or_gone(kept: Path) 
 
 
 def test_parameters_stay_as_they_are_whatever_they_hold() -> None:
-    rest = _cache.MARK + b"\nparams = '''" + _cache.MARK + b"'''"
+    rest = _private.MARK + b"\nparams = '''" + _private.MARK + b"'''"
     assert _cache.with_bytecode(b"import os" + rest, True).endswith(b"})" + rest)
     assert _cache.with_bytecode(b"no wrapper", True) == b"no wrapper"
+
+
+def test_an_ansible_core_that_has_changed_only_goes_without_the_cache(monkeypatch):
+    assert _private.packed_modules(_cache.ANSIBLE)
+    monkeypatch.delattr("ansible.plugins.loader.module_utils_loader")
+    assert _private.packed_modules(_cache.ANSIBLE) is None

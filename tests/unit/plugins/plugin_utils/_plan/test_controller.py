@@ -40,7 +40,7 @@ def test_passwords_are_random_kept_and_for_the_owner_alone(run, tmp_path):
         path = tmp_path / "users" / name
         assert path.read_text() == f"{password}\n"
         assert path.stat().st_mode & 0o777 == 0o600
-    assert sorted(path.name for path in (tmp_path / "users").iterdir()) == ["app", "root"]
+    assert sorted(path.name for path in (tmp_path / "users").iterdir()) == [".gitignore", "app", "root"]
 
 
 def test_check_mode_keeps_none_and_uses_those_that_are_kept(run, tmp_path):

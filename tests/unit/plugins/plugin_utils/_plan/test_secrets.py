@@ -24,14 +24,16 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._host import cred
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _variables
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cluster as plans
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import (
+    host_keys,
     revocation,
     rotation,
+    secret_encryption,
     secret_recovery,
     secret_rotation,
 )
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Write
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._vault import Vault
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._store import Store
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import host
 
 NAMES = ("core-01", "core-02", "core-03")
@@ -44,7 +46,7 @@ HOSTS = {}
 def make_authorities(folder: Path, passphrase: str = "") -> None:
     params = {"directory": str(folder), "passphrase": passphrase, "cluster": "flotilla", "authority_days": 10950}
     for name in AUTHORITIES:
-        Authorities(params, Vault()).make(name)
+        Authorities(params, Store(str(folder), passphrase=passphrase)).make(name)
     (folder / "keys.json").write_text(json.dumps({name: [f"key of {name}"] for name in [*NAMES, "gone"]}))
 
 
@@ -53,14 +55,15 @@ class World:
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.pki = folder, folder / "pki"
-        self.vault = Vault()
+        self.store = Store(str(self.pki))
         self.root_password = None
         make_authorities(self.pki)
         self.site()
+        (self.pki / "keys.json").unlink()  # the members have the list now
         self.root_password = (self.pki / "etcd-users/root").read_text()
 
     def disk(self) -> Disk:
-        return Disk(str(self.folder), True, vault=self.vault)
+        return Disk(str(self.folder), True, store=self.store)
 
     def cluster(self, playing=NAMES, reveal=False, **variables) -> Cluster:
         hosts = {}
@@ -100,6 +103,9 @@ class World:
     def recover(self, confirmed=False):
         return self.decide(secret_recovery, names=AUTHORITIES, time="NOW", confirmed=confirmed)
 
+    def files(self) -> list[Path]:
+        return [path for path in sorted(self.pki.rglob("*")) if path.is_file() and path.name != ".gitignore"]
+
     def secrets(self) -> list[dict[str, list[str]]]:
         return [credentials.read_secrets(str(self.folder / name)) for name in NAMES]
 
@@ -119,11 +125,9 @@ def damage(path: Path, kind: str, other: Path) -> None:
 @pytest.mark.parametrize("kind", ["missing", "empty", "truncated", "foreign"])
 def test_no_damaged_file_of_the_controller_passes_the_preflight(world, tmp_path, kind):
     other = World(tmp_path / "other")
-    paths = [path for path in sorted(world.pki.rglob("*")) if path.is_file()]
-    assert len(paths) == 11
+    paths = world.files()
+    assert len(paths) == 8
     for path in paths:
-        if (kind, path.name) == ("foreign", "keys.json"):
-            continue  # it has no secret, and is the same in both
         text = path.read_text()
         damage(path, kind, other.pki / path.relative_to(world.pki))
         said = world.problems()
@@ -158,7 +162,7 @@ def test_passwords_in_etcd_follow_the_controller_only_when_all_machines_were_com
         return {user["name"] for user in users if user["update_password"] == "always"}
 
     assert {"fleet-api", "fleet-engine"} < updated(NAMES)
-    assert updated(["core-03"]) == set()
+    assert updated(["core-03"]) == {f"fleet-machine-{3:032x}"}
 
 
 def test_a_report_names_what_is_lost_and_is_not_refused(world):
@@ -168,7 +172,7 @@ def test_a_report_names_what_is_lost_and_is_not_refused(world):
 
 
 def test_other_cas_are_taken_when_the_user_asks_for_it(world, tmp_path):
-    for path in world.pki.glob("*.*"):
+    for path in world.pki.glob("*-ca.*"):
         path.unlink()
     assert "etcd-client-ca.crt is missing" in world.problems()
     assert world.problems(pki_replace_authorities=True) == ""
@@ -196,20 +200,85 @@ def test_a_wrong_passphrase_is_no_lost_key(world):
     assert "recover_secrets.yml" not in said
 
 
+# --- machines come and go ---
+
+
+def renewal(world, **options):
+    """What the first member is to know of the hosts' keys."""
+    plan = plans.plan(world.cluster(**options), world.disk(), _variables.ROLES[:5]).hosts["core-01"]
+    files = {file["path"]: file["content"] for file in plan.pki.services[0]["files"]}
+    return json.loads(files[credentials.RENEWAL_SETTINGS])
+
+
+def test_a_new_machine_needs_no_new_file_and_has_a_password_of_its_own(world):
+    before = {path: path.read_text() for path in world.files()}
+    shutil.rmtree(world.folder / "core-03")
+    world.store = dataclasses.replace(world.store, read_only=True)
+    world.site()
+    assert {path: path.read_text() for path in world.files()} == before
+    two, three = (world.secrets()[number - 1][f"fleet-machine-{number:032x}"] for number in (2, 3))
+    assert two != three
+
+
+def test_a_machine_keeps_its_password_when_roots_is_rotated(world):
+    before = world.secrets()
+    world.root_password = world.decide(secret_rotation, step="root").root_password + "\n"
+    world.site()
+    assert world.secrets() == before
+    (world.pki / "etcd-users/root.old").unlink()
+    assert "neither root nor root.old gives the password on core-02" in world.problems()
+    world.recover()
+    world.site()
+    assert world.secrets() == before
+
+
+def test_members_revoke_without_the_controllers_note(world):
+    assert renewal(world)["revoked"] == ["key of gone"]
+    (world.folder / "core-01/etc/flotilla/host-keys.json").unlink()
+    assert renewal(world)["revoked"] == ["key of gone"]
+
+
+def test_a_key_that_a_host_shows_is_learned_unless_it_is_anothers(world):
+    shown = world.pki / "etcd-peer-ca.crt"  # any certificate will do
+    (key,) = host_keys.fingerprints([shown.read_text()])
+    shutil.copy(shown, world.folder / "core-03/etc/flotilla/pki/etcd-client.crt")
+    assert key in renewal(world)["known"]
+    (world.pki / "keys.json").write_text(json.dumps({"stolen": [key]}))
+    assert key in renewal(world)["revoked"]
+
+
+def test_members_of_version_1_need_the_note_or_a_recovery(world):
+    for name in NAMES:
+        (world.folder / name / "etc/flotilla/host-keys.json").unlink()
+    assert "keys.json is missing" in world.problems()
+    world.recover()
+    assert (world.problems(), renewal(world)["revoked"]) == ("", ["key of gone"])
+
+
+def test_rotations_do_not_begin_where_their_secrets_would_be_lost(world):
+    world.store = dataclasses.replace(world.store, in_awx=True)
+    assert "AWX deletes its copy" in world.decide(secret_rotation, step="prepare").problems[0]
+    hosts = world.cluster()
+    certificates, authorities = (
+        rotation.plan(hosts.hosts["core-01"], hosts, world.disk(), "", "now", {"rotate_certs_authorities": replaces})
+        for replaces in (False, True)
+    )
+    assert (certificates.problems, certificates.note) == ([], "")
+    assert "etcd-peer-ca.key" in authorities.problems[0]
+
+
 # --- recovery ---
 
 
 @pytest.mark.parametrize("kind", ["missing", "empty", "truncated"])
 def test_all_that_hosts_have_is_recovered(world, kind):
-    kept = [path for path in world.pki.rglob("*") if path.is_file() and path.suffix != ".key" and path.name != "root"]
+    kept = [path for path in world.files() if path.suffix != ".key" and path.name != "root"]
     before = {path: path.read_text() for path in kept}
     for path in kept:
         damage(path, kind, world.pki / "etcd-users/root")
     plan = world.recover()
     assert (plan.problems, plan.new_root, plan.new_authorities) == ([], False, False)
-    del before[world.pki / "keys.json"]
     assert {path: path.read_text() for path in before} == before
-    assert json.loads((world.pki / "keys.json").read_text()) == {secret_recovery.LEFT: ["key of gone"]}
     assert (world.pki / "etcd-users/files.replaced-NOW").exists() == (kind == "truncated")
     assert world.problems() == ""
     assert world.recover().writes == []
@@ -291,13 +360,24 @@ def test_a_revocation_lists_each_secret_once_and_no_value(world):
 # --- ansible-vault ---
 
 
+def test_a_plain_folder_is_encrypted_later(world):
+    assert "no password to encrypt with" in world.decide(secret_encryption).problems[0]
+    before = world.secrets()
+    world.store = dataclasses.replace(world.store, passphrase="open sesame")
+    hosts = world.cluster(pki_ca_passphrase="open sesame")
+    world.disk().apply(secret_encryption.plan(hosts.hosts["core-01"], hosts, world.disk()).writes)
+    assert list(world.store.secret_files().values()) == [True] * 6
+    assert world.problems(pki_ca_passphrase="open sesame") == ""
+    assert world.secrets() == before
+
+
 def test_an_encrypted_folder_is_read_and_stays_encrypted(world):
     passwords = [("other", VaultSecret(b"not this one")), ("team", VaultSecret(b"open sesame"))]
     before = world.secrets()
-    for path in filter(Path.is_file, world.pki.rglob("*")):
+    for path in world.files():
         path.write_bytes(VaultLib().encrypt(path.read_bytes(), passwords[1][1], "team"))
     loader = DataLoader()
-    world.vault = Vault(loader)
+    world.store = Store(str(world.pki), loader=loader)
     loader.set_vault_secrets(passwords[:1])
     with pytest.raises(ValueError, match=r"is encrypted with ansible-vault, and no vault password .* --ask-vault-pass"):
         world.problems()
@@ -308,6 +388,6 @@ def test_an_encrypted_folder_is_read_and_stays_encrypted(world):
     disk.apply([Write("pki/etcd-users/files", "replaced"), Write("pki/etcd-users/files.next", "new")])
     disk.password("pki/etcd-users", "fleet-machine-new")
     disk.commit()
-    assert {path.read_text().split()[0] for path in world.pki.glob("etcd-users/*")} == {
+    assert {path.read_text().split()[0] for path in world.pki.glob("etcd-users/[!.]*")} == {
         "$ANSIBLE_VAULT;1.2;AES256;team"
     }

@@ -77,11 +77,11 @@ def test_a_first_run_lists_its_changes_and_the_new_authorities():
 
 def test_what_the_services_leave_undone_comes_before_the_summary():
     units = {
-        "etcd.service": {"restart_pending": True, "etcd_auth": {"removed": ["1f"]}},
+        "etcd.service": {"restart_pending": True},
         "fleet.service": {"ready": False},
     }
     plan = ended(units)
-    assert list(remaining(plan).items()) == [("restart", NAMES), ("passwords", ["a"]), ("wait", NAMES)]
+    assert list(remaining(plan).items()) == [("restart", NAMES), ("wait", NAMES)]
     assert "  - etcd.service restarted, one member at a time (a, b, c)" in plan.summary
     assert "Needs attention:" not in plan.summary
 

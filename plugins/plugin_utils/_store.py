@@ -1,0 +1,294 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+
+"""Reads and writes the controller's secrets: files that may be encrypted, or variables that take their place.
+
+docs/secrets.md describes this for users. Every secret is written here, so that it is encrypted where the run has a
+password, and hidden from git where it has none.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import functools
+import json
+import os
+import secrets
+import typing as t
+
+from ..module_utils._host import files
+from . import _gitignore, _private
+from ._private import Password
+
+VAULT_HEADER = b"$ANSIBLE_VAULT;"
+PLAIN_KEY, ENCRYPTED_KEY = b"-----BEGIN PRIVATE KEY-----", b"-----BEGIN ENCRYPTED PRIVATE KEY-----"
+#: Vault id of the files that pki_ca_passphrase encrypts.
+PASSPHRASE_ID = "pki_ca_passphrase"
+#: Name of the folder of passwords, in pki_directory and in the keys of pki_secrets.
+USERS = "etcd-users"
+
+# Patterns of git. Those of secrets also match NAME.old, NAME.next and an editor's copies.
+#: Files that hold no secret, and that only this controller needs.
+LOCAL = ("/keys.json*", "/fleetctl.conf", "/.rotation")
+#: The secrets in pki_directory, and those in the folder of passwords.
+KEYS, PASSWORDS = ("/*.key*",), ("/root*", "/files*", "/fleet-*")
+#: What is being written.
+DRAFTS = "/.flotilla.*"
+
+
+def _begins(path: str, *headers: bytes) -> bool:
+    try:
+        with open(path, "rb") as stream:
+            return stream.read(max(map(len, headers))).startswith(headers)
+    except OSError:  # what cannot be read does not count as encrypted, and so stays hidden from git
+        return False
+
+
+def _is_encrypted(path: str) -> bool:
+    return _begins(path, VAULT_HEADER, ENCRYPTED_KEY)
+
+
+def _is_secret(path: str) -> bool:
+    return not path.endswith(".crt") and not _gitignore.matches(os.path.basename(path), LOCAL)
+
+
+def _names(folder: str) -> list[str]:
+    names = os.listdir(folder) if os.path.isdir(folder) else []
+    return sorted(name for name in names if not _gitignore.matches(name, [DRAFTS]))
+
+
+def is_writable(path: str) -> bool:
+    """Return whether this user can create or replace a file, with the folders that it lacks."""
+    folder = os.path.dirname(os.path.abspath(path))
+    while not os.path.exists(folder):
+        folder = os.path.dirname(folder)
+    return os.access(folder, os.W_OK | os.X_OK)
+
+
+def _with_passphrase(key: bytes, passphrase: bytes) -> bytes:
+    from cryptography.hazmat.primitives import serialization
+
+    encryption = serialization.BestAvailableEncryption(passphrase)
+    loaded = serialization.load_pem_private_key(key, None)
+    return loaded.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption)
+
+
+@dataclasses.dataclass(frozen=True)
+class Store:
+    """The controller's files, in plain text whether they are encrypted or not.
+
+    Methods raise OSError, and ValueError with a sentence for a file that cannot be decrypted or must not be written.
+
+    :ivar directory: pki_directory
+    :ivar users: the folder of passwords; "" for M(USERS) in C(directory)
+    :ivar passphrase: pki_ca_passphrase
+    :ivar given: pki_secrets
+    :ivar read_only: pki_read_only
+    :ivar in_awx: whether the play runs in a copy of the project that is deleted afterwards
+    :ivar loader: the DataLoader of a plugin, which has the vault passwords
+    """
+
+    directory: str = ""
+    users: str = ""
+    passphrase: str = dataclasses.field(default="", repr=False)
+    given: t.Mapping[str, t.Any] = dataclasses.field(default_factory=dict, repr=False)
+    read_only: bool | None = None
+    in_awx: bool = False
+    loader: t.Any = None
+
+    @staticmethod
+    def is_awx(variables: t.Container[str]) -> bool:
+        """Return whether a task's variables are those of a job of AWX or Ansible Automation Platform."""
+        return "awx_job_id" in variables or "tower_job_id" in variables
+
+    def path(self, name: str) -> str:
+        """Return the absolute path of a file by its name in pki_secrets, such as C(etcd-users/root)."""
+        folder, _slash, rest = name.partition("/")
+        moved = folder == USERS and self.users
+        return os.path.abspath(os.path.join(self.users, rest) if moved else os.path.join(self.directory, name))
+
+    @functools.cached_property
+    def _patterns(self) -> dict[str, tuple[str, ...]]:
+        """Patterns of git by the cluster's folders, which may be the same one."""
+        top, users = self.path(""), self.path(f"{USERS}/")
+        own = {users: PASSWORDS, top: (*KEYS, *LOCAL, *(PASSWORDS if top == users else ()))}
+        return own if self.directory else {}
+
+    # --- reading ---
+
+    @functools.cached_property
+    def _given(self) -> dict[str, bytes]:
+        # ansible-core 2.18 turns a template that gives JSON into a dictionary
+        texts = {name: json.dumps(one) if isinstance(one, dict) else str(one or "") for name, one in self.given.items()}
+        # lookups strip the last line break, which hosts have
+        return {self.path(name): (text and f"{text.rstrip()}\n").encode() for name, text in texts.items()}
+
+    def _vault_passwords(self) -> list[Password]:
+        return _private.vault_passwords(self.loader) if self.loader else []
+
+    def _passwords(self) -> t.Iterator[Password]:
+        if self.passphrase:
+            yield Password(PASSPHRASE_ID, self.passphrase.encode())
+        yield from self._vault_passwords()
+
+    def _decrypt(self, path: str, content: bytes) -> tuple[bytes, Password]:
+        for password in self._passwords():
+            if (plain := _private.decrypt(content, password)) is not None:
+                return plain, password
+        if content.split()[0].endswith(f";{PASSPHRASE_ID}".encode()):
+            seen = "another one" if self.passphrase else "none"
+            raise ValueError(f"{path} is encrypted with a passphrase, and this run has {seen}: set pki_ca_passphrase")
+        raise ValueError(
+            f"{path} is encrypted with ansible-vault, and no vault password of this run decrypts it: give the"
+            " right one with --ask-vault-pass or --vault-password-file, or restore the file if it is damaged"
+        )
+
+    def exists(self, path: str) -> bool:
+        """Return whether there is such a file, or a variable in its place."""
+        return os.path.abspath(path) in self._given or os.path.exists(path)
+
+    def read(self, path: str) -> bytes:
+        """Return the content of a file, or of the variable in its place."""
+        content = self._given.get(os.path.abspath(path))
+        if content is None:
+            with open(path, "rb") as stream:
+                content = stream.read()
+        return self._decrypt(path, content)[0] if content.startswith(VAULT_HEADER) else content
+
+    def secret_files(self) -> dict[str, bool]:
+        """Return the paths of the cluster's secrets on disk, each with whether it is encrypted."""
+        paths = [
+            os.path.join(folder, name)
+            for folder, patterns in self._patterns.items()
+            for name in _names(folder)
+            if _gitignore.matches(name, patterns)
+        ]
+        return {path: _is_encrypted(path) for path in paths if _is_secret(path) and os.path.isfile(path)}
+
+    # --- encrypting ---
+
+    def password_for(self, path: str) -> Password | None:
+        """Return what encrypts a file when it is written: the password it has, else for a secret that of the folder."""
+        folder, secret = os.path.dirname(path), _is_secret(path)
+        models = [path, *(os.path.join(folder, name) for name in (_names(folder) if secret else ()))]
+        if model := next((one for one in models if _begins(one, VAULT_HEADER)), None):
+            with open(model, "rb") as stream:
+                return self._decrypt(model, stream.read())[1]
+        if not secret:
+            return None
+        return next(self._passwords()) if self.passphrase else self._chosen_vault_password()
+
+    def _chosen_vault_password(self) -> Password | None:
+        passwords = self._vault_passwords()
+        label = _private.encrypt_identity() if passwords else ""
+        chosen = [one for one in passwords if one.label == label or not label]
+        if passwords and len({one.secret for one in chosen}) != 1:
+            labels = ", ".join(one.label for one in passwords)
+            raise ValueError(
+                f"it is not clear which vault password of this run ({labels}) is to encrypt new secrets: set"
+                " ANSIBLE_VAULT_ENCRYPT_IDENTITY to one of these vault ids"
+            )
+        return next(iter(chosen), None)
+
+    def _protected(self, path: str, content: bytes) -> bytes:
+        password = self.password_for(path)
+        if self.passphrase and content.startswith(PLAIN_KEY):
+            content = _with_passphrase(content, self.passphrase.encode())
+        if password is None or (password.label == PASSPHRASE_ID and content.startswith(ENCRYPTED_KEY)):
+            return content
+        return _private.encrypt(content, password)
+
+    # --- writing ---
+
+    def refusal(self, path: str) -> str:
+        """Return why a secret or a CA's certificate would not be kept at a path, and what to do; "" if it would."""
+        path = os.path.abspath(path)
+        of_cluster = os.path.dirname(path) in self._patterns
+        if path in self._given or (self.given and of_cluster and self.read_only is None):
+            return (
+                "the cluster's secrets come from pki_secrets, which a play cannot change: add what is missing there, or"
+                " write its values to files and run the play without it"
+            )
+        elsewhere = "run the play once in a writable checkout, and commit the result"
+        if self.read_only:
+            return f"pki_read_only is set: {elsewhere}"
+        if self.in_awx and self.read_only is None:
+            return (
+                f"AWX deletes its copy of the project after the job: {elsewhere}, or set pki_read_only to false if the"
+                " folder is on a volume that stays"
+            )
+        if not is_writable(path):
+            return f"this user cannot write there: {elsewhere}"
+        try:
+            self.password_for(path)
+        except ValueError as error:
+            return str(error)
+        return ""
+
+    def hide(self, folder: str, patterns: t.Iterable[str] = (), plain: str = "") -> None:
+        """Make git ignore the files of a folder that match these patterns, except those that are encrypted.
+
+        :arg plain: the name of a file that is about to get a plain text
+        """
+
+        def visible() -> list[str]:
+            names = [name for name in _names(folder) if name != plain or name.endswith(".crt")]
+            return [name for name in names if name.endswith(".crt") or _is_encrypted(os.path.join(folder, name))]
+
+        os.makedirs(folder, mode=0o700, exist_ok=True)
+        _gitignore.update(folder, [DRAFTS, *self._patterns.get(os.path.abspath(folder), ()), *patterns], visible)
+
+    def refresh(self) -> None:
+        """Bring the .gitignore files of the cluster's folders up to date, where this user may."""
+        for folder in self._patterns:
+            path = os.path.join(folder, ".gitignore")
+            if os.path.isdir(folder) and os.access(path if os.path.exists(path) else folder, os.W_OK):
+                self.hide(folder)
+
+    @contextlib.contextmanager
+    def _changing(self, path: str, content: bytes = VAULT_HEADER) -> t.Iterator[None]:
+        """Around a change of a file: git ignores a plain text before it is there, and sees an encrypted one after."""
+        if not _gitignore.matches(os.path.basename(path), LOCAL) and (why := self.refusal(path)):
+            raise ValueError(f"{path} has to be written, but {why}")
+        folder, name = os.path.split(os.path.abspath(path))
+        covered = not _is_secret(path) or _gitignore.matches(name, self._patterns.get(folder, ()))
+        own = [] if covered else [f"/{_gitignore.literal(name)}*"]
+        self.hide(folder, own, "" if content.startswith((VAULT_HEADER, ENCRYPTED_KEY)) else name)
+        yield
+        self.hide(folder)
+
+    def write(self, path: str, content: bytes) -> None:
+        """Replace a file in one step, encrypted with what M(password_for) returns."""
+        protected = self._protected(path, content)
+        with self._changing(path, protected):
+            files.write(path, protected, 0o644 if path.endswith(".crt") else 0o600)
+
+    def create(self, path: str, content: bytes) -> None:
+        """Write a secret unless it exists. It is linked into place, as a rename would replace that of a faster play."""
+        protected = self._protected(path, content)
+        with self._changing(path, protected):
+            draft = files.stage(f"{path}.{secrets.token_hex(8)}", protected, 0o600)
+            try:
+                with contextlib.suppress(FileExistsError):  # the file of the faster play counts
+                    os.link(draft, path)
+            finally:
+                os.unlink(draft)
+            files.sync_folders([os.path.dirname(path)])
+
+    def rename(self, source: str, path: str) -> None:
+        """Replace a file with another one of its folder."""
+        with self._changing(path, VAULT_HEADER if _is_encrypted(source) else b""):
+            files.place([(source, path)])
+
+    def remove(self, path: str) -> None:
+        """Remove a file."""
+        with self._changing(path):
+            os.unlink(path)
+
+    def takes_note(self, path: str) -> bool:
+        """Return whether to write one of the M(LOCAL) files. One that is encrypted is in git, and stays as it is."""
+        read_only = bool(self.in_awx or self.given) if self.read_only is None else self.read_only
+        return is_writable(path) and not read_only and not _is_encrypted(path)

@@ -1,0 +1,143 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+
+"""Secrets on the controller: what encrypts them, where they are refused, and what git sees of them."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import types
+
+import pytest
+from ansible.parsing.dataloader import DataLoader
+from ansible.parsing.vault import VaultLib, VaultSecret
+from ansible_collections.flotilla.cluster.plugins.plugin_utils import _private
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import untracked
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._store import Store
+
+
+def loader_with(*labels):
+    loader = DataLoader()
+    loader.set_vault_secrets([(label, VaultSecret(f"password of {label}".encode())) for label in labels])
+    return loader
+
+
+@pytest.fixture
+def added(tmp_path):
+    """What git add -A takes of tmp_path, apart from .gitignore files."""
+
+    def git(*words):
+        own = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1"}
+        return subprocess.run(["git", *words], cwd=tmp_path, env=own, capture_output=True, text=True, check=True).stdout
+
+    def add():
+        git("init")
+        return {
+            name for name in git("ls-files", "-oz", "--exclude-standard").split("\0")[:-1] if ".gitignore" not in name
+        }
+
+    return add
+
+
+def fill(store):
+    for name in ("a-ca.key", "a-ca.crt", "keys.json", "fleetctl.conf", "etcd-users/root", "etcd-users/files.old"):
+        store.write(store.path(name), b"text\n")
+    store.create(store.path("etcd-users/fleet-api"), b"text\n")
+
+
+def test_git_takes_no_plain_secret_and_no_copy_of_one(tmp_path, added):
+    fill(Store(str(tmp_path / "pki")))
+    (tmp_path / "pki/etcd-users/root~").write_text("text")
+    assert added() == {"pki/a-ca.crt"}
+
+
+@pytest.mark.parametrize("password", [{"passphrase": "open sesame"}, {"loader": loader_with("team")}])
+def test_with_a_password_secrets_are_encrypted_from_the_start_and_git_takes_them(tmp_path, added, password):
+    store = Store(str(tmp_path), **password)
+    fill(store)
+    secrets = {"a-ca.key", "etcd-users/root", "etcd-users/files.old", "etcd-users/fleet-api"}
+    assert added() == {"a-ca.crt", *secrets}
+    for name in secrets:
+        assert (tmp_path / name).read_bytes().startswith(b"$ANSIBLE_VAULT;")
+        assert store.read(store.path(name)) == b"text\n"
+    with pytest.raises(ValueError, match=r"set pki_ca_passphrase|--ask-vault-pass"):
+        Store(str(tmp_path)).read(store.path("etcd-users/root"))
+
+
+def test_git_follows_what_was_encrypted_or_decrypted_by_hand(tmp_path, added):
+    store, root = Store(str(tmp_path)), tmp_path / "etcd-users/root"
+    fill(store)
+    root.write_bytes(VaultLib().encrypt(b"text", VaultSecret(b"any")))
+    store.refresh()
+    assert "etcd-users/root" in added()
+    root.write_text("text")
+    store.refresh()
+    assert "etcd-users/root" not in added()
+
+
+def test_a_folder_of_the_user_keeps_its_files_and_rules(tmp_path, added):
+    (tmp_path / ".gitignore").write_text("*.log")
+    for name in ("site.yml", "run.log"):
+        (tmp_path / name).touch()
+    Store().create(str(tmp_path / "boot [1].secret"), b"text")
+    assert added() == {"site.yml"}
+
+
+def test_git_takes_no_token_and_no_document(tmp_path, added):
+    disk = Disk(str(tmp_path), True)
+    disk.apply(untracked.plan(None, None, disk, token_file=".discovery/a.token").writes)
+    disk.apply(untracked.plan(None, None, disk, directory="seeds", folder="www/a").writes)
+    written = (".discovery/a.token", "seeds/.pki/a/a.key", "seeds/.discovery-token", "www/a/user-data.gz", "www/a.iso")
+    for name in (*written, "www/index.html"):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+    assert added() == {"www/index.html"}
+
+
+def test_of_several_vault_passwords_the_user_chooses(tmp_path, monkeypatch):
+    store = Store(str(tmp_path), loader=loader_with("test", "production"))
+    path = store.path("etcd-users/root")
+    assert "ANSIBLE_VAULT_ENCRYPT_IDENTITY" in store.refusal(path)
+    monkeypatch.setattr("ansible.constants.DEFAULT_VAULT_ENCRYPT_IDENTITY", "production")
+    store.write(path, b"text")
+    assert (tmp_path / "etcd-users/root").read_text().split()[0].endswith(";production")
+
+
+@pytest.mark.parametrize(
+    ("options", "why"),
+    [
+        ({"read_only": True}, "pki_read_only is set"),
+        ({"in_awx": True}, "AWX deletes its copy"),
+        ({"given": {"a-ca.key": "text"}}, "come from pki_secrets"),
+        ({"given": {"etcd-users/root": ""}, "read_only": False}, "come from pki_secrets"),
+    ],
+)
+def test_no_secret_is_written_where_it_would_be_lost(tmp_path, options, why):
+    store = Store(str(tmp_path / "pki"), **options)
+    with pytest.raises(ValueError, match=why):
+        store.create(store.path("etcd-users/root"), b"text")
+    assert not list(tmp_path.iterdir())
+
+
+def test_a_volume_that_stays_takes_secrets_in_awx(tmp_path):
+    store = Store(str(tmp_path), in_awx=Store.is_awx({"awx_job_id": 7}), read_only=False)
+    assert store.refusal(store.path("a-ca.key")) == ""
+
+
+def test_variables_take_the_place_of_files_wherever_passwords_are_kept(tmp_path):
+    store = Store(str(tmp_path / "pki"), str(tmp_path / "users"), given={"etcd-users/root": "given"})
+    assert store.exists(str(tmp_path / "users/root"))
+    assert store.read(str(tmp_path / "users/root")) == b"given\n"
+
+
+def test_an_ansible_core_that_has_changed_gives_a_sentence_and_no_plain_secret(tmp_path, monkeypatch):
+    store = Store(str(tmp_path), loader=types.SimpleNamespace())
+    assert "this version of ansible-core has changed" in store.refusal(store.path("etcd-users/root"))
+    monkeypatch.delattr("ansible.parsing.vault.VaultLib")
+    for function in (_private.encrypt, _private.decrypt):
+        with pytest.raises(ValueError, match="update the collection"):
+            function(b"text", _private.Password("team", b"any"))
