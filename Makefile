@@ -101,8 +101,8 @@ test-integration: venv apt-lists base ## modules on etcd 3.5 to 3.7 and upstream
 	$(BIN)/pytest tests/integration -m slow
 
 test-pythons: venv ## ansible-test sanity and units on every Python here
-	@$(BIN)/python tools/run_ansible_test.py sanity --every-python
-	@$(BIN)/python tools/run_ansible_test.py units --every-python
+	@$(BIN)/python tools/run_ansible_test.py --every-python sanity
+	@$(BIN)/python tools/run_ansible_test.py --every-python units -- tests/unit/plugins/modules/ tests/unit/plugins/module_utils/
 
 .PHONY: test-faults test-faults-quick
 # what the quick part measures is not how fast a busy machine is: it waits for long

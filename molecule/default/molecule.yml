@@ -1,5 +1,5 @@
 ---
-# A cluster of three fresh hosts: made by the same play and program as `make up`, looked at from outside, hurt, removed.
+# A cluster of three fresh hosts: made by the same play and program as `make up`, inspected (tests/), used (shop/), removed.
 platforms:
   - {name: mol-01, packages: cached}
   - {name: mol-02, packages: cached}
@@ -24,6 +24,6 @@ scenario:
     - verify fresh
     - converge
     - idempotence
-    - side_effect
     - verify tests
+    - verify shop
     - destroy

@@ -4,7 +4,8 @@ name: shop
 services:
   web:
     image: shop-web:${VERSION}
-    command: [httpd, -f, -p, "8000", -h, /www]
+    # As real servers do, it finishes its open requests when it is stopped. Each has a process of its own.
+    command: [sh, -c, "trap 'kill $$!; while pidof httpd; do sleep 0.2; done; exit 0' TERM; httpd -f -p 8000 -h /www & wait"]
     expose: ["8000"]
     secrets: [password]
     depends_on:
@@ -14,8 +15,6 @@ services:
       interval: 2s
       timeout: 30s
       retries: 8
-    # as process 1, httpd ignores SIGTERM
-    stop_signal: SIGKILL
     deploy: {replicas: 2}
   db:
     image: shop-db:1

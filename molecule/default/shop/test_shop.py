@@ -215,8 +215,8 @@ def test_an_update_fails_no_request(shop: Shop) -> None:
     assert traffic.failures == []
     assert traffic.versions == {str(old), str(new)}
     assert traffic.orders <= shop.orders(shop.lab.hosts[0])
-    running = "".join(shop.lab.on_all("docker ps --format '{{.Image}}' --filter name=shop-web").values())
-    assert running.split() == [f"shop-web:{new}"] * 2
+    images, wanted = "docker ps --format '{{.Image}}' --filter name=shop-web", [f"shop-web:{new}"] * 2
+    wait("only new containers", SECONDS, lambda: "".join(shop.lab.on_all(images).values()).split() == wanted)
 
 
 def test_a_broken_version_is_rolled_back_and_fails_no_request(shop: Shop) -> None:

@@ -15,13 +15,26 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 from support.cluster_access import Files, Machine, fetch, log_in, machines_of
+from support.commands import ROOT
 from support.lab import SCENARIO_PASSPHRASE, read_secret
+from support.wait import wait
 
 
 @pytest.fixture(scope="session")
 def machines() -> list[Machine]:
     """All machines."""
     return machines_of("machines")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def hello(machines: list[Machine]) -> None:
+    """Run the example unit, whose container and port the tests look for."""
+    text = (ROOT / "examples/units/hello.service").read_text()
+    host = machines[0].host
+    host.check_output("printf %%s %s >/run/hello.service && fleetctl start /run/hello.service", text)
+    # the unit is active as soon as "docker run" has started
+    answers = "docker exec hello wget -q -O /dev/null http://127.0.0.1:8080/"
+    wait("the container hello answers", 120, lambda: any(one.host.run(answers).rc == 0 for one in machines))
 
 
 @pytest.fixture(scope="session")

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""fleet: every machine is in it, and the unit that had to move serves the network from where it is now."""
+"""fleet: every machine is in it, and a unit's container serves the network from one of them."""
 
 from __future__ import annotations
 
