@@ -154,6 +154,10 @@ test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets,
 test-git: venv apt-lists base ## a repository that three machines deploy, with a broken version and a lost machine: about six minutes
 	$(BIN)/pytest -v -rP tests/git
 
+.PHONY: test-project
+test-project: venv apt-lists base ## examples/project outside the clone: its scenario on local hosts, with docker and with podman
+	$(BIN)/pytest -v tests/project
+
 .PHONY: test-laptop
 test-laptop: venv base ## exec, top, journal and drain from outside, by ssh, and a machine that dies: about three minutes
 	$(BIN)/pytest -v tests/laptop

@@ -43,6 +43,9 @@ rm -f /var/lib/dbus/machine-id
 umount /etc/machine-id 2>/dev/null || :
 tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
 
+# A privileged container sees the consoles of the machine that it runs on.
+ln -sf /dev/null /etc/systemd/system/getty.target
+
 # systemd does this by itself only outside of containers, and cannot hand credentials to services without it.
 mkdir -p /etc/systemd/system/sysinit.target.wants
 ln -sf $unit /etc/systemd/system/sysinit.target.wants/

@@ -1,0 +1,11 @@
+---
+machines:
+  hosts:
+    node-1: {ansible_host: 192.0.2.11}
+    node-2: {ansible_host: 192.0.2.12}
+    node-3: {ansible_host: 192.0.2.13}
+  vars:
+    ansible_user: root
+etcd:
+  children:
+    machines:
