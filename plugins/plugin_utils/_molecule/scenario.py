@@ -114,12 +114,11 @@ def inventory(scenario: Scenario, wanted: t.Sequence[Platform], hosts: Values, d
     names = [platform.name for platform in wanted]
     grouped = any(platform.groups for platform in wanted)
     groups = {} if grouped else {"etcd": plan.choose_members(names), "machines": tuple(names)}
+    own = {"ansible_pipelining": True, "pki_directory": str(scenario.pki), "pki_secrets": {}}
     return {
         "all": {
             "vars": {**defaults, PROJECT_VARIABLE: str(scenario.project)},
-            "hosts": {
-                name: {**hosts[name], "ansible_pipelining": True, "pki_directory": str(scenario.pki)} for name in names
-            },
+            "hosts": {name: {**hosts[name], **own} for name in names},
             "children": {group: {"hosts": {name: {} for name in members}} for group, members in groups.items()},
         }
     }
@@ -138,9 +137,9 @@ def check_inventory(written: Values, effective: t.Mapping[str, Values], cluster_
             " test would run on them: remove the other inventory from molecule.yml"
         )
     for name, variables in written.items():
-        for key in ("ansible_host", "pki_directory"):
+        for key in ("ansible_host", "pki_directory", "pki_secrets"):
             if effective[name].get(key) != variables[key]:
                 raise HostsError(
-                    f"{key} of {name} is {effective[name].get(key)!r}, not the scenario's own {variables[key]!r}. The"
-                    " playbooks under test could change a real cluster: remove the variable from host_vars or -e"
+                    f"{key} of {name} must be the scenario's own, {variables[key]!r}, or the playbooks under test could"
+                    " change a real cluster: remove the variable from host_vars or -e"
                 )
