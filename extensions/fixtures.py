@@ -92,7 +92,7 @@ class Machine:
     """
 
     def __init__(self, host: Host) -> None:
-        self.variables: t.Mapping[str, t.Any] = host.ansible.get_variables()
+        self.variables: t.Mapping[str, t.Any] = t.cast("t.Any", host.ansible).get_variables()
         self.name: str = self.variables["inventory_hostname"]
         self._power = power.machine_of(self.name, self.variables)
         self.address = self._power.address

@@ -102,7 +102,7 @@ def _platforms(scenario: Scenario) -> list[Platform]:
 
 
 def _write(scenario: Scenario, content: Values) -> bool:
-    changed = written(scenario) != content["all"]
+    changed = bool(written(scenario) != content["all"])
     write_file(scenario.inventory_file, json.dumps(content, indent=1) + "\n")
     return changed
 
