@@ -33,12 +33,13 @@ SOCKETS = {"docker": "/run/docker.sock", "podman": "/run/podman/podman.sock"}
 # What podman needs on a local host, which has an overlay as its root and no CAP_SYS_RESOURCE.
 PODMAN = r"""
 set -e
-DEBIAN_FRONTEND=noninteractive apt-get -qq update
-DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install podman netavark
+mkdir -p /etc/containers
 printf '%s\n' '[storage]' 'driver="overlay"' 'graphroot="/var/lib/docker/podman"' 'runroot="/run/containers/storage"' \
     >/etc/containers/storage.conf
 printf '%s\n' '[containers]' pids_limit=0 'default_ulimits=["nofile=4096:4096", "nproc=4096:4096"]' \
     '[engine]' 'runtime="runc"' service_timeout=0 >/etc/containers/containers.conf
+DEBIAN_FRONTEND=noninteractive apt-get -qq update
+DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install podman netavark
 systemctl start podman.socket
 """
 
@@ -116,7 +117,9 @@ def engine(request: pytest.FixtureRequest, tmp_path: Path, project: Project) -> 
     """docker or podman on a local host, with the image IMAGE. The project's environment leads to it."""
     name = str(request.param)
     socket = tmp_path / "sock"
-    with Lab(tmp_path, f"pr{name}", "engine-", 1, packages="installed") as lab:
+    # The docker of Debian 12 asks for every capability for a privileged container, also those that its host lacks.
+    suite = "trixie" if name == "docker" else None
+    with Lab(tmp_path, f"pr{name}", "engine-", 1, packages="installed", suite=suite) as lab:
         (host,) = lab.hosts
         lab.on(host, PODMAN if name == "podman" else "systemctl start docker.service")
         import_image(lab, name, tmp_path)
