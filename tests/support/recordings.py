@@ -36,6 +36,7 @@ VARIABLES = {
     "domain": "shop.example",
     "service_compose_variables": {"COUNTER_PASSWORD": "example"},
     "shop_acme_url": "https://acme.example/directory",
+    "shop_password": "example",
     "shop_variables": {
         "VERSION": "1",
         "DB_PASSWORD": "example",
@@ -64,7 +65,7 @@ def _variables(source: Path) -> dict[str, Any]:
     """The variables with which a playbook calls the role, or with which playbooks/compose.yml would."""
     if source.name == "compose.yaml":
         return {"service_compose": [source.name]}
-    (play,) = DataLoader().load_from_file(str(source), trusted_as_template=True)
+    (play,) = (play for play in DataLoader().load_from_file(str(source), trusted_as_template=True) if "roles" in play)
     (role,) = play["roles"]
     return {**play.get("vars", {}), **role["vars"]}
 
