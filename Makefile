@@ -163,7 +163,7 @@ test-laptop: venv base ## exec, top, journal and drain from outside, by ssh, and
 	$(BIN)/pytest -v tests/laptop
 
 .PHONY: test-team
-test-team: venv base ## secrets in git, and jobs of ansible-runner on a read-only clone: about two minutes
+test-team: venv base ## secrets in git, and jobs of ansible-runner on a read-only clone: some minutes
 	$(BIN)/pytest -v tests/team
 
 .PHONY: test-monitoring

@@ -71,6 +71,7 @@
       flotilla.cluster.pki_authority:
         directory: "{{ __flotilla_look.settings.pki_directory }}"
         authorities: "{{ __flotilla_plan.hosts[inventory_hostname].pki.authorities }}"
+        passphrase: "{{ __flotilla_look.settings.pki_ca_passphrase }}"
         read_only: "{{ omit if __flotilla_look.settings.pki_read_only is none else __flotilla_look.settings.pki_read_only }}"
         rotation: switch
       run_once: true

@@ -51,7 +51,8 @@ def update(folder: str, patterns: t.Iterable[str], visible: t.Callable[[], t.Ite
     with open(handle, "r+", encoding="utf-8", errors="surrogateescape", newline="") as stream:
         fcntl.flock(stream, fcntl.LOCK_EX)
         before = stream.read()
-        after = updated(before, patterns, visible())
+        # somebody has encrypted all files of the folder, this one included
+        after = updated("" if before.startswith("$ANSIBLE_VAULT;") else before, patterns, visible())
         if after != before:
             stream.seek(0)
             stream.write(after)

@@ -57,7 +57,7 @@ def _is_secret(path: str) -> bool:
 
 def _names(folder: str) -> list[str]:
     names = os.listdir(folder) if os.path.isdir(folder) else []
-    return sorted(name for name in names if not _gitignore.matches(name, [DRAFTS]))
+    return sorted(name for name in names if not _gitignore.matches(name, [DRAFTS, "/.gitignore"]))
 
 
 def is_writable(path: str) -> bool:

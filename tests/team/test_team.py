@@ -10,6 +10,7 @@ The job is that of AWX: another user who is not root, another path, a read-only 
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import os
 import pwd
@@ -34,14 +35,16 @@ AS_USER = (
 FIRST, SECOND = "team-01", "team-02"
 
 
-class Team(Lab):
+@dataclasses.dataclass
+class Team:
     """A repository with an inventory, and the hosts in it. The first is a member of etcd, the second only a machine."""
 
-    first_run = ""
+    lab: Lab
+    first_run: str = ""
 
     @property
     def repository(self) -> Path:
-        return self.folder / "repository"
+        return self.lab.folder / "repository"
 
     def git(self, *arguments: str) -> str:
         command = ["git", "-c", "user.name=Test", "-c", "user.email=test@example.org", *arguments]
@@ -50,7 +53,7 @@ class Team(Lab):
 
     def commit(self, *machines: str) -> None:
         """Commit an inventory with these machines, and all else that git takes."""
-        inventory = yaml.safe_load(self.inventory.read_text())["all"]
+        inventory = yaml.safe_load(self.lab.inventory.read_text())["all"]
         del inventory["vars"]["pki_directory"], inventory["vars"]["ansible_control_path_dir"]
         inventory["hosts"] = {name: inventory["hosts"][name] for name in machines}
         inventory["children"] = {"etcd": {"hosts": {FIRST: {}}}, "machines": {"hosts": dict.fromkeys(machines)}}
@@ -64,17 +67,17 @@ class Team(Lab):
         self.repository.mkdir()
         self.git("init")
         self.commit(FIRST)
-        (self.folder / "password").write_text(PASSWORD)
-        vault = ["--vault-password-file", str(self.folder / "password")]
-        control = {"ANSIBLE_SSH_CONTROL_PATH_DIR": str(self.folder / "cp")}
-        self.first_run = self.play(
+        (self.lab.folder / "password").write_text(PASSWORD)
+        vault = ["--vault-password-file", str(self.lab.folder / "password")]
+        control = {"ANSIBLE_SSH_CONTROL_PATH_DIR": str(self.lab.folder / "cp")}
+        self.first_run = self.lab.play(
             "site.yml", inventory=self.repository / "inventory.yml", more=vault, environment=control
         )
         self.commit(FIRST)
 
     def job(self, *, fails: bool = False, **variables: Any) -> str:
         """Run site.yml on a fresh clone, which belongs to root, and return the output."""
-        private = self.folder / "job"
+        private = self.lab.folder / "job"
         shutil.rmtree(private, ignore_errors=True)
         (private / "env").mkdir(parents=True)
         (private / "env/extravars").write_text(json.dumps(variables))
@@ -109,15 +112,16 @@ class Team(Lab):
     def renews(self, certificate: str) -> str:
         """What the member answers to a machine that sends it this certificate for renewal."""
         ask = (
-            f"import socket, sys; c = socket.create_connection(('{self.address(FIRST)}', 2382));"
+            f"import socket, sys; c = socket.create_connection(('{self.lab.address(FIRST)}', 2382));"
             " c.sendall(sys.stdin.buffer.read()); c.shutdown(1); print(c.makefile().read())"
         )
-        return self.on(FIRST, f'python3 -c "{ask}"', stdin=certificate)
+        return self.lab.on(FIRST, f'python3 -c "{ask}"', stdin=certificate)
 
 
 @pytest.fixture(scope="module")
 def team(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Team]:
-    with Team(tmp_path_factory.mktemp("team"), "team", "team-", 2, packages="installed") as made:
+    with Lab(tmp_path_factory.mktemp("team"), "team", "team-", 2, packages="installed") as lab:
+        made = Team(lab)
         made.found()
         yield made
 
@@ -139,12 +143,12 @@ def test_a_job_adds_a_machine_and_another_revokes_it(team: Team) -> None:
     team.commit(FIRST, SECOND)
     try:
         team.job()
-        assert len(team.fleetctl("list-machines --no-legend", SECOND).splitlines()) == 2
+        assert len(team.lab.fleetctl("list-machines --no-legend", SECOND).splitlines()) == 2
         assert unchanged(team.job())
-        certificate = team.on(SECOND, "cat /etc/flotilla/pki/etcd-client.crt")
+        certificate = team.lab.on(SECOND, "cat /etc/flotilla/pki/etcd-client.crt")
         assert team.renews(certificate).startswith("-----BEGIN CERTIFICATE")
     finally:
-        team.stop(SECOND)
+        team.lab.stop(SECOND)
         team.commit(FIRST)
         team.job()
     assert "its machine has left the cluster" in team.renews(certificate)

@@ -71,9 +71,11 @@ def test_with_a_password_secrets_are_encrypted_from_the_start_and_git_takes_them
 def test_git_follows_what_was_encrypted_or_decrypted_by_hand(tmp_path, added):
     store, root = Store(str(tmp_path)), tmp_path / "etcd-users/root"
     fill(store)
-    root.write_bytes(VaultLib().encrypt(b"text", VaultSecret(b"any")))
+    for path in (root, root.with_name(".gitignore")):
+        path.write_bytes(VaultLib().encrypt(path.read_bytes(), VaultSecret(b"any")))
     store.refresh()
-    assert "etcd-users/root" in added()
+    assert added() == {"a-ca.crt", "etcd-users/root"}
+    assert root.with_name(".gitignore").read_text().startswith("# BEGIN")
     root.write_text("text")
     store.refresh()
     assert "etcd-users/root" not in added()
