@@ -170,6 +170,10 @@ releases:
         - fleetctl, fleet_machine, ``drain.yml``, ``undrain.yml`` and ``reboot.yml``
           - fail if a unit is down afterwards. The module's option ``allow_downtime``
           accepts that.
+        - role fleet - the password of a new machine in etcd is derived from that
+          of ``root``, and has no file. Keep ``root.old``.
+        - role pki - ``pki_ca_passphrase`` also encrypts new and rotated files in
+          ``etcd-users``. Read them with ``ansible-vault view`` or the lookup ``flotilla.cluster.secret``.
         - service role - ``health.from_image``, and ``service_healthy`` in a compose
           file, fail if the image has no health check.
         - service role - a deployment fails, without a rollback, if a replica still
@@ -198,15 +202,21 @@ releases:
           It also opens the firewall for a new host before that joins.'
         - '``reset.yml`` also removes the services of the roles ``discovery`` and
           ``netboot``, and leaves no copy of fleet''s secrets.'
+        - ansible-builder could not build an execution environment with this collection,
+          because it did not find the file of Python requirements.
         - cloud_config - gateways outside the address's prefix, link-local IPv6 gateways,
           and routes and name servers beside DHCP work in every format. Documents
           for cloud-init that have these change, and so does their instance-id.
         - cloud_config role - no member gets documents when the discovery token cannot
           be fetched. They had a placeholder or an old token.
+        - demo.yml - it can kill a local host also when it runs from the installed
+          collection.
         - etcd role - a member whose disk is mounted late starts as soon as the disk
           is there.
         - etcd role - a new cluster with more members than Ansible has forks failed
           to start.
+        - etcd_snapshot - after etcd was rebuilt empty, its backups no longer remove
+          the snapshots of the cluster before it.
         - fleet role - a machine that was drained, removed and added again is no longer
           drained.
         - fleet role - a unit could wait forever when systemd merged or cancelled
@@ -235,8 +245,17 @@ releases:
           ``build`` are built on one machine and copied to the others.
         - Podman's Quadlets are units of fleet. ``fleetctl start FOLDER/`` and the
           playbook ``quadlets.yml`` run a folder of them.
+        - The cluster's secrets can be kept in git. New ones are encrypted with ``pki_ca_passphrase``
+          or the vault password of the run, a ``.gitignore`` hides those that are
+          plain, and the playbook ``encrypt_secrets.yml`` encrypts existing ones.
+          Only creating and rotating secrets needs a writable project; adding a machine
+          does not.
         - With the playbook ``from_git.yml``, the cluster deploys a branch of a git
           repository whenever it changes, and takes back a version that fails.
+        - Your own Molecule scenarios can get a throw-away cluster from the installed
+          collection, on local hosts or with the docker and podman drivers. The module
+          ``machine_power`` and the pytest fixture ``cluster`` kill machines and query
+          fleet. See ``docs/molecule.md`` and ``examples/project``.
         - pki role - machines renew their certificates by themselves, without restarting
           a service. To enable this on a cluster that does not do so yet, run ``rotate_certs.yml
           -e rotate_certs_authorities=true`` once.
@@ -252,9 +271,14 @@ releases:
         - service role - proxies serve HTTPS, with certificates from an ACME authority
           such as Let's Encrypt, or with your own.
       minor_changes:
+        - Plays with pipelining are faster. The controller keeps packed modules in ``~/.cache/flotilla/compiled``,
+          and with pipelining hosts keep their bytecode in ``/run/flotilla/bytecode``.
+          Both can be deleted at any time.
         - The collection no longer needs ``community.crypto``, nor the Python package
           ``netaddr``. ``meta/execution-environment.yml`` names all that the controller
           needs, including system packages.
+        - The documentation has pages on installation and operations, and ``make site``
+          builds it into a web site.
         - The example inventory is now ``examples/inventory/hosts.yml``, and part
           of the installed collection.
         - The playbook ``recover_secrets.yml`` rebuilds a lost ``.pki`` from the machines,
@@ -289,6 +313,19 @@ releases:
         - pki role - new certificate authorities are valid for 30 years, not 10, and
           ``site.yml`` renews them in the last third of that time. ``etcd_check.yml``
           reports one that expires within a year, not within 90 days.
+        - playbook site - has the tags ``bootstrap``, ``pki``, ``etcd``, ``docker``,
+          ``fleet`` and ``firewall``. The preflight always runs, and refuses a selection
+          that cannot work.
+        - playbook site - shows only the steps that are due, prints a line every 20
+          seconds during long tasks, and ends with a summary and the next step.
+        - role pki - ``pki_secrets`` takes the cluster's secrets from variables and
+          lookups.
+        - role pki - a play that would create secrets in a read-only folder, in AWX,
+          or with ``pki_read_only`` stops before it changes a host. One that creates
+          certificate authorities says so, and where.
+        - roles - each README lists the files, units and ports that the role owns.
+        - roles cloud_config, etcd, netboot - git ignores the documents, keys, tokens
+          and plain secrets that they write on the controller.
         - service role - a change of ``service_proxies`` reloads HAProxy instead of
           restarting it.
         - service role - a port that another program or deployment uses is refused
@@ -327,6 +364,9 @@ releases:
         - service role - proxies can no longer be nginx. Remove ``program`` from ``service_proxies``,
           and rewrite a ``template`` for HAProxy.
       security_fixes:
+        - A compose file with a service that it does not publish is refused while
+          a machine lacks the cluster's firewall, as after an upgrade of the collection
+          without ``site.yml``.
         - Removing a stolen machine from the inventory does not revoke its access.
           The new playbook ``revoke.yml`` does, and also replaces the secrets that
           machines share. Run it once if you have ever lost a machine that was not
@@ -355,6 +395,13 @@ releases:
           appear in unit files. Deploy such files again.
     fragments:
       - 2.0.0.yml
+      - compiled.yml
+      - execution-environment.yml
+      - firewall-required.yml
+      - molecule.yml
+      - secrets-in-git.yml
+      - site-output.yml
+      - snapshots-ahead.yml
     modules:
       - description: Decide what each host of a cluster gets.
         name: cluster_plan
@@ -372,6 +419,15 @@ releases:
       - description: Build a container image on one host from a folder of the controller.
         name: image_build
         namespace: ''
+      - description: Kill or start test machines.
+        name: machine_power
+        namespace: ''
+      - description: Create, prepare or destroy the machines of a Molecule scenario.
+        name: molecule_cluster
+        namespace: ''
+      - description: Run a slow module, and show that it is still running.
+        name: with_progress
+        namespace: ''
     plugins:
       connection:
         - description: Run tasks on the controller as the user who runs Ansible.
@@ -380,5 +436,8 @@ releases:
       lookup:
         - description: The folder in which hosts have keys and certificates by default.
           name: default_pki_directory
+          namespace: null
+        - description: One of the cluster's secrets on the controller.
+          name: secret
           namespace: null
     release_date: '2026-12-26'
