@@ -35,12 +35,15 @@ CONVENTIONS = {
     "*.md": "tests/tools/test_documents.py",
     "plugins/modules/*": "tests/tools/test_plugin_docs.py",
 }
+#: Tests that run playbooks for minutes. A change to a planner, which has fast tests of its own, does not select them.
+PLAYBOOK_TESTS = {f"tests/tools/test_{name}.py" for name in ("delegation", "role_tasks", "service_role", "site_tags")}
+PLANNERS = "plugins/plugin_utils/"
 NO_TESTS_RAN = 5  # pytest's exit status
 
 
 @dataclass(frozen=True)
 class Choice:
-    """The test files to run, the changed files on which none of them depends, and folders of slower tests that do."""
+    """The test files to run, the changed files on which none of them depends, and slower tests that do."""
 
     tests: list[str]
     untested: list[str]
@@ -71,11 +74,14 @@ def choose(graph: Graph, files: Sequence[str], changed: Sequence[str]) -> Choice
     fast = {path for path in tests if path.startswith(FAST)}
     found = {path: fast if path in SETTINGS else graph.dependents(path) & tests for path in changed}
     chosen = set[str]().union(*found.values())
+    others = set[str]().union(*(found[path] for path in changed if not path.startswith(PLANNERS)))
+    postponed = chosen & PLAYBOOK_TESTS - others
+    fast = fast - postponed
     conventions = {test for pattern, test in CONVENTIONS.items() if fnmatch.filter(changed, pattern)}
     return Choice(
         sorted(chosen & fast | conventions),
         [path for path in changed if not found[path] & fast],
-        sorted({os.path.dirname(path) for path in chosen - fast}),
+        sorted({path if path in postponed else os.path.dirname(path) for path in chosen - fast}),
     )
 
 

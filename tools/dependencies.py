@@ -23,7 +23,7 @@ IMPORT_ROOTS = ("fleet", "tools", "tests", "tests/fleet")
 # Patterns, since parsing all files would take longer than most of their tests. A match too many only runs a test more.
 _IMPORT = re.compile(r"^ *(?:from (\.*)([\w.]*) )?import (\([^)]*|.*)", re.MULTILINE)
 _LITERAL = re.compile(r"""(?:["']|\}/)(\.?\w[\w.@*/-]*?)/?(?=["'{])""")
-_FUNCTION = re.compile(r"def (\w+)\(([^)]*)")
+_FIXTURE_OR_TEST = re.compile(r"(?:@[\w.]*fixture.*\n(?:async )?def (\w+)|def test_\w+)\(([^)]*)")
 
 
 @dataclass(frozen=True)
@@ -32,13 +32,13 @@ class Source:
 
     :ivar imports: paths of the modules that it may import, relative to the checkout and without ".py"
     :ivar literals: its strings that have the form of a path, a glob or a name
-    :ivar functions: the names of its functions, among which are a conftest.py's fixtures
-    :ivar arguments: the names of all arguments, among which are the fixtures that a test uses
+    :ivar fixtures: the names of the fixtures that it defines
+    :ivar arguments: the words in the signatures of its tests and fixtures, among which are the fixtures that it uses
     """
 
     imports: frozenset[str]
     literals: frozenset[str]
-    functions: frozenset[str]
+    fixtures: frozenset[str]
     arguments: frozenset[str]
 
 
@@ -57,11 +57,11 @@ def _modules(path: str, dots: str, package: str, imported: str) -> Iterator[str]
 
 def parse(path: str, text: str) -> Source:
     """Find the references in the text of a Python file."""
-    functions = _FUNCTION.findall(text)
+    functions = _FIXTURE_OR_TEST.findall(text)
     return Source(
         frozenset(module for statement in _IMPORT.findall(text) for module in _modules(path, *statement)),
         frozenset(_LITERAL.findall(text)),
-        frozenset(name for name, _arguments in functions),
+        frozenset(name for name, _arguments in functions if name),
         frozenset(re.findall(r"\w+", " ".join(arguments for _name, arguments in functions))),
     )
 
@@ -79,6 +79,8 @@ def _names(reader: str, literals: Collection[str], path: str) -> bool:
         return (
             is_plugin and reader.startswith("tests/") and (name in literals or f"flotilla.cluster.{name}" in literals)
         )
+    if fnmatch.fnmatch(parts[-1], "test_*.py") or parts[-1] == "conftest.py":
+        return False
     if path in literals or parts[-1] in literals:
         return True
     if path.endswith(".py") and parts[0] in (*IMPORT_ROOTS, "molecule"):
@@ -95,7 +97,7 @@ def _fixtures(path: str, sources: dict[str, Source]) -> Iterator[str]:
     """The files conftest.py above a file whose fixtures it uses."""
     for folder in PurePosixPath(path).parents:
         conftest = sources.get(f"{folder}/conftest.py")
-        if conftest and conftest.functions & (sources[path].arguments | sources[path].literals):
+        if conftest and conftest.fixtures & (sources[path].arguments | sources[path].literals):
             yield f"{folder}/conftest.py"
 
 

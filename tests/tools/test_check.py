@@ -25,7 +25,7 @@ TREE = {
     "roles/fleet/tasks/main.yml": "",
     "fleet/flotilla_fleet/agent.py": "def run():\n    from .unit.file import parse",
     "tests/fleet/test_agent.py": "from flotilla_fleet import agent",
-    "tests/unit/conftest.py": f"import {PLUGINS}.plugin_utils._plan.units\ndef plan(): ...",
+    "tests/unit/conftest.py": f"import {PLUGINS}.plugin_utils._plan.units\n@pytest.fixture\ndef plan(): ...",
     "tests/unit/test_units.py": "def test_it(plan): ...",
     "tests/unit/test_other.py": f"from {PLUGINS}.plugin_utils._plan import other, deleted",
     "tests/unit/test_kv.py": 'run_module("etcd_kv")',
@@ -76,8 +76,18 @@ def test_slow_suites_are_named_and_not_run(tmp_path: Path) -> None:
     assert chosen == check.Choice(["tests/fleet/test_agent.py", LAYERS], [], ["tests/faults"])
 
 
-def test_the_tests_of_conventions_exist() -> None:
-    assert [test for test in check.CONVENTIONS.values() if not (check.ROOT / test).exists()] == []
+def test_playbooks_run_for_a_change_to_a_role_and_not_for_one_to_a_planner(tmp_path: Path) -> None:
+    test, planner = "tests/tools/test_role_tasks.py", "plugins/plugin_utils/_plan/etcd.py"
+    write(tmp_path, {test: f"from {PLUGINS}.plugin_utils._plan import etcd\nROLES = 'roles'"})
+    graph = Graph(tmp_path, [test])
+    assert check.choose(graph, [test], [planner]) == check.Choice([LAYERS], [planner], [test])
+    assert test in check.choose(graph, [test], [planner, "roles/etcd/tasks/main.yml"]).tests
+
+
+def test_the_tests_that_it_knows_by_name_exist() -> None:
+    assert [
+        test for test in [*check.CONVENTIONS.values(), *check.PLAYBOOK_TESTS] if not (check.ROOT / test).exists()
+    ] == []
 
 
 def test_changes_count_from_main_or_else_from_the_last_commit(tmp_path: Path) -> None:

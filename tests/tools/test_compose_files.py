@@ -15,7 +15,7 @@ import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.keys import KEYS, above
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import compose
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 from support.compose_files import Files
 
 

@@ -15,7 +15,7 @@ import pytest
 from ansible.errors import AnsibleActionFail
 from ansible_collections.flotilla.cluster.plugins.action import image_build
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import description, units
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 from support.compose_files import Files
 
 PROGRAM = Path(__file__).resolve().parents[2] / "roles/docker/files/container_run.py"

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.compose import Plan
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 from support.compose_files import Files
 
 ROOT = Path(__file__).resolve().parents[2]

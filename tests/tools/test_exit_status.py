@@ -42,11 +42,13 @@ def checked_groups(playbook: Path) -> set[str]:
 def test_a_playbook_first_checks_the_groups_of_all_its_plays(playbook: Path) -> None:
     plays = [play for play in yaml.safe_load(playbook.read_text()) if "hosts" in play]
     assert {group for play in plays for group in play["hosts"].split(":")} <= checked_groups(playbook)
+    assert checked_groups(playbook)
 
 
-@pytest.mark.parametrize("playbook", PLAYBOOKS, ids=lambda path: path.name)
-def test_a_playbook_fails_without_its_groups(tmp_path: Path, playbook: Path) -> None:
-    code, output = run(tmp_path, playbook, {"web": {"hosts": {"one": LOST}}})
+@pytest.mark.parametrize("name", ["site", "compose", "etcd_restore"])
+def test_a_playbook_fails_without_its_groups(tmp_path: Path, name: str) -> None:
+    """The test above shows that all other playbooks begin with the same play."""
+    code, output = run(tmp_path, ROOT / f"playbooks/{name}.yml", {"web": {"hosts": {"one": LOST}}})
     assert code == 2, output
     assert "The inventory has no host in the group" in output
     assert "groups with hosts: all, web" in output

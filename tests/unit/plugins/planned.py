@@ -6,16 +6,13 @@
 
 from __future__ import annotations
 
-import dataclasses
 import hashlib
-import time
 import typing as t
 
 from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import changes, problems
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._variables import read
 
 NOW = 1_800_000_000.0
@@ -62,21 +59,6 @@ def cluster(*hosts: Host, **more: t.Any) -> Cluster:
 def three(seen: t.Mapping[str, t.Any] | None = None, **variables: t.Any) -> Cluster:
     """Three hosts that have the same variables."""
     return cluster(*(host(number, seen, **variables) for number in (1, 2, 3)))
-
-
-def service_plan(
-    services: t.Sequence[t.Any],
-    stored: t.Any,
-    group: str,
-    proxies: t.Sequence[t.Any] = (),
-    *more: t.Any,
-    **named: t.Any,
-) -> dict[str, t.Any]:
-    """The changes for descriptions as users write them."""
-    described, fronts, wrong = problems.read(services, proxies)
-    if wrong:
-        return dataclasses.asdict(changes.Changes(wrong))
-    return dataclasses.asdict(changes.decide(described, stored, group, fronts, time.time(), *more, **named))
 
 
 class Memory(Disk):

@@ -13,7 +13,7 @@ import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose import jobs, services
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.report import Project
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._compose.source import Source
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 
 Service = dict[str, t.Any]
 DEFAULT = {"default": None}

@@ -12,7 +12,7 @@ import typing as t
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 

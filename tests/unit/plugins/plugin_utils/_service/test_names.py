@@ -10,7 +10,7 @@ import re
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
 DB: dict[str, t.Any] = {"name": "db", "image": "postgres:17", "announce": 5432}

@@ -14,7 +14,7 @@ import re
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 
 
 def misread(keys: dict[str, t.Any], way: str, reason: str) -> t.Any:

@@ -19,7 +19,7 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import d
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import ports as _service_ports
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import problems as _service_problems
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import units as _service_units
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import service_plan
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
 
