@@ -23,7 +23,7 @@ IMPORT_ROOTS = ("fleet", "tools", "tests", "tests/fleet")
 # Patterns, since parsing all files would take longer than most of their tests. A match too many only runs a test more.
 _IMPORT = re.compile(r"^ *(?:from (\.*)([\w.]*) )?import (\([^)]*|.*)", re.MULTILINE)
 _LITERAL = re.compile(r"""(?:["']|\}/)(\.?\w[\w.@*/-]*?)/?(?=["'{])""")
-_FIXTURE_OR_TEST = re.compile(r"(?:@[\w.]*fixture.*\n(?:async )?def (\w+)|def test_\w+)\(([^)]*)")
+_FIXTURE_OR_TEST = re.compile(r"(?:@[\w.]*fixture.*\n(?:async )?def (\w+)|def test_\w+|usefixtures)\(([^)]*)")
 
 
 @dataclass(frozen=True)
@@ -97,7 +97,7 @@ def _fixtures(path: str, sources: dict[str, Source]) -> Iterator[str]:
     """The files conftest.py above a file whose fixtures it uses."""
     for folder in PurePosixPath(path).parents:
         conftest = sources.get(f"{folder}/conftest.py")
-        if conftest and conftest.fixtures & (sources[path].arguments | sources[path].literals):
+        if conftest and conftest.fixtures & (sources[path].arguments - sources[path].fixtures):
             yield f"{folder}/conftest.py"
 
 
