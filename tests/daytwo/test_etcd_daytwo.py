@@ -117,10 +117,10 @@ def test_old_snapshots_are_removed(lab: Lab) -> None:
     backup: dict[str, Any] = {"etcd_backup_fetch_to": str(copies), "etcd_backup_keep": 1}
     lab.play("etcd_backup.yml", more=["--check"], etcd_backup_fetch_keep=1, **backup)
     lab.play("etcd_backup.yml", etcd_backup_fetch_keep=0, **backup)
-    assert len(list(copies.iterdir())) == 3
+    assert len(list(copies.glob("[!.]*"))) == 3
     lab.play("etcd_backup.yml", etcd_backup_fetch_keep=1, **backup)
     (newest,) = lab.on(HOSTS[0], "ls /var/backups/flotilla/etcd").split()
-    assert sorted(path.name for path in copies.iterdir()) == ["another-1.snapshot", newest]
+    assert sorted(path.name for path in copies.glob("[!.]*")) == ["another-1.snapshot", newest]
 
 
 def test_a_cluster_is_restored(lab: Lab, measured: dict[str, Any]) -> None:

@@ -54,7 +54,7 @@ def service_url(lab: Lab) -> str:
 
 
 def kept_tokens(lab: Lab) -> list[str]:
-    return [path.read_text().strip() for path in (lab.folder / ".discovery").glob("*")]
+    return [path.read_text().strip() for path in (lab.folder / ".discovery").glob("[!.]*")]
 
 
 def new_token(lab: Lab, size: int = 3) -> str:

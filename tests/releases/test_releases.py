@@ -161,12 +161,12 @@ def a_backup_is_verified_on_a_controller_without_requests(run: Run, monkeypatch:
     (run.folder / "bare/requests.py").write_text("raise ImportError('not installed')")
     monkeypatch.setenv("PYTHONPATH", str(run.folder / "bare"), prepend=os.pathsep)
     run.play("etcd_backup.yml", etcd_backup_fetch_to=str(run.folder / "copies"))
-    (copy,) = run.folder.glob("copies/*")
+    (copy,) = run.folder.glob("copies/[!.]*")
     assert (copy.suffix, copy.owner(), stat.S_IMODE(copy.stat().st_mode)) == (".snapshot", USER.pw_name, 0o600)
 
 
 def a_restore_ends_when_fleet_is_back(run: Run) -> None:
-    (copy,) = run.folder.glob("copies/*")
+    (copy,) = run.folder.glob("copies/[!.]*")
     run.play("etcd_restore.yml", etcd_restore_snapshot=str(copy), etcd_confirm="flotilla")
     assert len(run.lab.on("rel-01", "fleetctl list-machines --no-legend").splitlines()) == 1
 

@@ -8,19 +8,20 @@ from __future__ import annotations
 
 import dataclasses
 import os
+import typing as t
 
-from .hosts import Cluster, Controller, Host, Values, on_controller
+from .hosts import Cluster, Controller, Hide, Host, Values, Writing, on_controller
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class Plan(Writing):
     """The host that saves a snapshot, and the name of its file.
 
     :ivar fetch_to: the folder on the controller that gets a copy, "" for none
     :ivar report: where the snapshot is afterwards, in words
     """
 
-    problems: list[str]
+    writes: t.Sequence[Hide] = ()
     host: str = ""
     name: str = ""
     fetch_to: str = ""
@@ -48,4 +49,6 @@ def plan(
     if not fetch_to:
         copy = "and nowhere else: set etcd_backup_fetch_to for a copy on the controller"
     report = f"The snapshot {'would be' if cluster.check_mode else 'is'} {saved}, {copy}."
-    return Plan([], reached[0], name, fetch_to, report)
+    # A snapshot holds secrets, and the folder may be in a repository.
+    hidden = [Hide(fetch_to, ("/*.snapshot", "/.*.part", "/.gitignore"))] if fetch_to else []
+    return Plan([], hidden, reached[0], name, fetch_to, report)

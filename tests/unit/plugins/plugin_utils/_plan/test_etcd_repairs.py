@@ -176,6 +176,12 @@ def test_the_first_host_that_can_be_reached_saves_a_snapshot():
     assert backup(*NAMES).problems == ["none of core-01, core-02, core-03 can be reached: see above for why"]
 
 
+def test_git_ignores_the_copies_on_the_controller():
+    (hidden,) = backup(fetch_to="copies").writes
+    assert (hidden.folder, "/*.snapshot" in hidden.patterns) == ("/ops/copies", True)
+    assert backup().writes == []
+
+
 def test_a_backup_is_refused_for_its_own_variables_only():
     gathered = {name: {"__etcd_reached": {"ping": "pong"}} for name in NAMES}
     variables = {"etcd_backup_keep": "many", "etcd_allow_even": "maybe"}
