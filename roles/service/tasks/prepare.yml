@@ -11,6 +11,14 @@
     __service_asked: true
   when: __service_plan.look
 
+# After site.yml in the same playbook, the facts are from before fleet was installed.
+- name: prepare | Inspect the hosts again
+  ansible.builtin.include_role:
+    name: flotilla.cluster.bootstrap
+    tasks_from: look
+    rolespec_validate: false
+  when: __service_plan.packages | length > 0 and __flotilla_look is defined
+
 - name: prepare | Install the programs that services need
   ansible.builtin.include_tasks: packages.yml
   vars:
