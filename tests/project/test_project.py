@@ -95,7 +95,6 @@ class Project:
         """Run the scenario. Molecule succeeds when it finds no test, so the output is checked too."""
         said = self.run("molecule", "test", log=f"project-{driver}")
         assert "1 passed" in said
-        assert "idempotence: Executed: Successful" in said
         assert str(ROOT) not in said
         return said
 

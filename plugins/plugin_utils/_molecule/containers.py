@@ -46,6 +46,9 @@ tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
 # A privileged container sees the consoles of the machine that it runs on.
 ln -sf /dev/null /etc/systemd/system/getty.target
 
+# The engine sets up the network. This would wait two minutes for systemd-networkd to do so, and etcd with it.
+ln -sf /dev/null /etc/systemd/system/systemd-networkd-wait-online.service
+
 # systemd does this by itself only outside of containers, and cannot hand credentials to services without it.
 mkdir -p /etc/systemd/system/sysinit.target.wants
 ln -sf $unit /etc/systemd/system/sysinit.target.wants/
