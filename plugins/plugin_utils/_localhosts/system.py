@@ -93,7 +93,7 @@ def run(*argv: str, text: str | None = None, timeout: float = 60) -> str:
             capture_output=True,
             text=True,
             timeout=timeout,
-            check=False,
+            check=False,  # a failure is raised below, with the output
             errors="replace",
         )
     except FileNotFoundError as error:
@@ -125,7 +125,7 @@ def run_logged(argv: Sequence[str], log: Path, what: str) -> None:
             stdin=subprocess.DEVNULL,
             stdout=stream,
             stderr=subprocess.STDOUT,
-            check=False,
+            check=False,  # a failure is raised below, with the log
         )
     if done.returncode:
         last = "\n".join(f"    {line}" for line in tail(log, 12))

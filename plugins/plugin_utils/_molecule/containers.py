@@ -40,7 +40,7 @@ fi
 
 # Containers of one image often share its machine ID, by which fleet tells machines apart.
 rm -f /var/lib/dbus/machine-id
-umount /etc/machine-id 2>/dev/null || :
+umount /etc/machine-id 2>/dev/null || : # not every engine mounts it
 tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
 
 # A privileged container sees the consoles of the machine that it runs on.
