@@ -9,6 +9,8 @@ export CMD ?=
 BIN := .venv/bin
 # Programs of .venv first: ansible starts some of its own by name.
 export PATH := $(CURDIR)/$(BIN):$(PATH)
+# Container images often set this. Each of the hundreds of processes that the tests start would compile Ansible again.
+unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help
 help: ## list the targets
