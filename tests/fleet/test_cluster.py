@@ -67,8 +67,8 @@ async def cluster(etcd_process: EtcdProcess, tmp_path: Path) -> AsyncIterator[Cl
         await machine.start()
     etcd = Etcd([etcd_process.url])
     made = Cluster(machines, etcd)
-    await made.until(lambda: all(m.presence.lease for m in machines.values()), "three machines present")
-    await made.until(lambda: len(made.leaders()) == 1, "a leader")
+    await wait_async("three machines present", 15, lambda: all(m.presence.lease for m in machines.values()))
+    await wait_async("a leader", 15, lambda: len(made.leaders()) == 1)
     yield made
     for machine in machines.values():
         await machine.stop()

@@ -41,9 +41,9 @@ async def pair(etcd_process: EtcdProcess, tmp_path: Path) -> AsyncIterator[Pair]
     b = FakeMachine("b", [etcd_process.url], tmp_path / "b", ttl=TTL, prefix=prefix)
     await b.start()
     made = Pair(FakeMachine("a", [proxy.url], tmp_path / "a", ttl=TTL, prefix=prefix), b, proxy)
-    await made.until(lambda: b.engine.leading, "b leads")
+    await wait_async("b leads", 15, lambda: b.engine.leading)
     await made.a.start()
-    await made.until(lambda: made.a.presence.lease is not None, "a is present")
+    await wait_async("a is present", 15, lambda: made.a.presence.lease is not None)
     yield made
     proxy.heal()
     await made.a.stop()

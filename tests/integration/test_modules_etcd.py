@@ -205,7 +205,7 @@ def test_users_and_their_tokens(small: SecureCluster, run_module: Run) -> None:
     assert kept.range(b"/t/a").kvs[0].value == b"2"
     small.members[0].kill()
     small.members[0].start()
-    small.wait(small.members[0])
+    small.wait_for(small.members[0])
     assert kept.range(b"/t/a").kvs[0].value == b"2"
 
 

@@ -31,7 +31,6 @@ argument_specs:
         description: Texts that take the place of the files in O(pki_directory), by their names, such as
           C(etcd-users/root).
         type: dict
-        no_log: true
         default: {}
         version_added: 2.0.0
       pki_read_only:
