@@ -239,6 +239,9 @@ releases:
           backup, and one that started empty does not prune the earlier backups.
         - service role - a sticky service that was removed and deployed again could
           start with an empty volume on another machine.
+        - service role - in a playbook that first creates the cluster, the role records
+          its packages for machines that join later in the first run, and the second
+          run changes nothing.
       major_changes:
         - Compose files and Swarm's stack files run on the cluster, with the playbook
           ``compose.yml`` or ``service_compose`` of role ``service``. Images with
@@ -271,9 +274,9 @@ releases:
         - service role - proxies serve HTTPS, with certificates from an ACME authority
           such as Let's Encrypt, or with your own.
       minor_changes:
-        - Plays with pipelining are faster. The controller keeps packed modules in ``~/.cache/flotilla/compiled``,
-          and with pipelining hosts keep their bytecode in ``/run/flotilla/bytecode``.
-          Both can be deleted at any time.
+        - Plays with pipelining are faster. The controller keeps packed modules in
+          ``~/.cache/flotilla/compiled``, and with pipelining hosts keep their bytecode
+          in ``/run/flotilla/bytecode``. Both can be deleted at any time.
         - The collection no longer needs ``community.crypto``, nor the Python package
           ``netaddr``. ``meta/execution-environment.yml`` names all that the controller
           needs, including system packages.
@@ -400,6 +403,7 @@ releases:
       - firewall-required.yml
       - molecule.yml
       - secrets-in-git.yml
+      - service-after-site.yml
       - site-output.yml
       - snapshots-ahead.yml
     modules:
