@@ -60,7 +60,7 @@ def test_a_thousand_machines_are_rendered_by_one_play(tmp_path: Path, format_: s
         used, took = processor() - before, time.monotonic() - began
         what = "written" if changed else "compared"
         print(f"{format_}: {COUNT} machines {what} in {took:.1f} s, {used:.1f} s of processor time")
-        assert f"ok=2    changed={changed}" in said
+        assert f"ok=3    changed={changed}" in said
         # ten seconds are the goal, Ansible's own two included; processors differ
         assert used < 30
     name = {"ignition": "config.ign"}.get(format_, "user-data")

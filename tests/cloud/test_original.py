@@ -291,14 +291,14 @@ def documents() -> list[bytes]:
 
 #: What the validator says, and the rules by which we say it
 SAID = {
-    "incorrect type": {"wrong-type", "invalid-value"},
+    "incorrect type": {"wrong-type", "invalid-value", "empty-value"},
     "unrecognized key": {"unknown-key", "misplaced-key"},
     "deprecated key": {"deprecated"},
     "invalid value": {"invalid-value", "unquoted-octal", "unquoted-boolean"},
     "content cannot be decoded": {"undecodable-content", "invalid-value"},
     "file cannot be written": {"path-under-usr"},
     "write_files doesn't belong": {"misplaced-key"},
-    "discovery URL": {"discovery-url"},
+    "discovery URL": {"discovery-url", "empty-value"},
     "must be": {"header"},
 }
 
