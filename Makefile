@@ -32,10 +32,10 @@ ssh: ## open a shell on a local host (HOST=core-01), or run one command there (C
 check: venv ## linters and the tests of what has changed, without root (BASE=COMMIT: changed since that commit)
 	@$(BIN)/python tools/check.py --base '$(BASE)'
 
-STAGES := lint pytest test-page integration molecule releases test-faults-quick
-# These two only compute, on a copy of the checkout, while most of the others wait for hosts and timers.
+STAGES := lint pytest test-page units integration molecule releases test-faults-quick
+# sanity only computes, on a copy of the checkout, while most others wait for hosts. units has time-outs that a low priority breaks.
 test: venv ## all of the stages below, up to the first that fails (KEEP_GOING=1: to the last)
-	@BESIDE='sanity units' tools/stages.sh $(STAGES)
+	@BESIDE=sanity tools/stages.sh $(STAGES)
 
 LINTERS := lint-python lint-types lint-yaml lint-ansible lint-docs
 .PHONY: $(LINTERS)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs targets of the Makefile as stages: BESIDE='sanity units' tools/stages.sh lint pytest ...
+# Runs targets of the Makefile as stages: BESIDE=sanity tools/stages.sh lint pytest ...
 # The arguments run one after the other. The stages in BESIDE run meanwhile, at the lowest priority, on the processor time
 # that the others leave; their output is shown when they have ended. No further stage starts after a failure, unless
 # KEEP_GOING is set. Ends with a table of results and times. Exit status 1 unless all stages passed.

@@ -467,7 +467,7 @@ def test_a_global_unit_that_a_machine_does_not_report_is_named_with_it(run_modul
     there = unit("g.service", GLOBAL)
     look = (get("g.service", there), states("g.service"), machines({"disk": "ssd"}))
     server = api(get("g.service", there), *look, no_events(), *look, one_machine())
-    result = run_module("fleet_unit", endpoint=server.url, name="g.service", timeout=0.1)
+    result = run_module("fleet_unit", endpoint=server.url, name="g.service", timeout=1)
     assert "unit g.service is not there yet on machine f1000000" in result["msg"]
 
 

@@ -22,11 +22,11 @@ OUTLINE = site.Outline(member=True, etcd_release="", machine=True, finish=[], wa
 def ended(
     units: t.Mapping[str, t.Mapping[str, t.Any]] | None = None,
     due: t.Sequence[str] = (),
-    playing: t.Sequence[str] = NAMES,
+    playing: t.Sequence[str] = (*NAMES,),
     outline: site.Outline = OUTLINE,
     check_mode: bool = False,
     left_out: t.Sequence[str] = (),
-    members: t.Sequence[str] = NAMES,
+    members: t.Sequence[str] = (*NAMES,),
 ) -> site.SitePlan:
     """End a run in which each playing host took the steps "due", and reported these differences from UNCHANGED."""
     hosts = {name: Host(name, VALUES, {"packages": {"etcd-server": "3.4.23-4+b4"}}) for name in NAMES}
