@@ -103,7 +103,7 @@ def linters(changed: Sequence[str]) -> list[list[str]]:
 
 def _lint(command: Sequence[str]) -> str:
     """What a linter has found; "" when it passes."""
-    environment = {**os.environ, "ANSIBLE_INVENTORY": "inventories/example/hosts.yml"}  # as in the Makefile
+    environment = {**os.environ, "ANSIBLE_INVENTORY": "examples/inventory/hosts.yml"}  # as in the Makefile
     done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
     return f"FAILED: {shlex.join(command)}\n{done.stdout}{done.stderr}" if done.returncode else ""
 

@@ -106,9 +106,9 @@ def test_what_was_changed_by_hand_is_mended(lab: Lab) -> None:
 
 def test_who_does_not_know_the_password_is_told_so(lab: Lab) -> None:
     said = words(lab.play("site.yml", fails=True, fleet_etcd_auth_directory=f"{lab.folder}/elsewhere"))
-    assert "etcd.service: its users cannot be made" in said
-    assert "authentication failed" in said
-    lab.play("site.yml")
+    assert "The controller does not have the secrets that this cluster uses" in said
+    assert "elsewhere/root" in said
+    assert not (lab.folder / "elsewhere").exists()
     assert_whole(lab)
 
 
