@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Coroutine, Iterable
+from collections.abc import Collection, Coroutine
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -50,8 +50,11 @@ OWN_UNITS, PACKAGED_UNITS = Path("/etc/systemd/system"), Path("/lib/systemd/syst
 UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 
 
-def why_not_started(ended: Ended, options: Iterable[UnitOption]) -> str:
+def why_not_started(name: str, ended: Ended, options: Collection[UnitOption]) -> str:
     """For people: why systemd gave up a start before it ran anything of the unit."""
+    if ended.result == "failed":
+        service = triggered(name, options)
+        return f"systemd has not loaded {service}, which it starts: load that on the same machine (MachineOf=)"
     if ended.result == "dependency":
         return f"{ended.culprit or 'a unit'}, which it needs, did not start"
     if ended.result == "assert":
@@ -409,7 +412,9 @@ class Agent:
             return  # it was replaced or started anew meanwhile
         if next_step(self.wanted(name), local) is not Step.NOTHING:
             return  # it is being stopped
-        if ended.result not in ("done", "failed", "condition"):
+        # systemd leaves a timer, path or socket inactive, and not failed, if it does not have the unit that it starts
+        lacks_service = ended.result == "failed" and name in self.local.triggers and self.states.is_inactive(name)
+        if lacks_service or ended.result not in ("done", "failed", "condition"):
             self._not_started(name, ended)
             return
         if name in self._blocked:
@@ -430,7 +435,7 @@ class Agent:
         delay = self._start_later(name)
         if ended.result != "canceled" or delay > HALT_FIRST:
             want = self.assignments.wanted.get(name)
-            self._complain(name, why_not_started(ended, want.options if want else ()))
+            self._complain(name, why_not_started(name, ended, want.options if want else ()))
             self._blocked[name] = self.local.unit_of(ended.culprit)
 
     def _start_later(self, name: str) -> float:

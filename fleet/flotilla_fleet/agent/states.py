@@ -70,6 +70,9 @@ class UnitStates(dict[str, ActiveState]):
     def is_at_rest(self, name: str) -> bool:
         return name not in self or self[name].active in ("inactive", "failed")
 
+    def is_inactive(self, name: str) -> bool:
+        return self.get(name, AT_REST).active == "inactive"
+
     def forget(self, name: str) -> None:
         self.pop(name, None)
         self.signals.pop(name, None)

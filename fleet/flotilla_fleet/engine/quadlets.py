@@ -21,7 +21,7 @@ from ..model import INACTIVE, Assignment, Machine, Target, Unit
 from ..unit.claim import collision
 from ..unit.name import is_part, is_quadlet
 from ..unit.option import UnitOption
-from ..unit.quadlet import Options, contents_of, implied_by, references, service_of
+from ..unit.quadlet import Options, contents_of, implied_by, references, service_of, triggered
 from ..unit.records import CANNOT
 from ..unit.resources import Resource, bundle, providers_of, usage_of
 from .host import group_of, release_order
@@ -130,12 +130,14 @@ def resolve(
     shared = {unit.name: _shared(unit, units) for unit in singles}
     for name, key in _shared_by_name(singles, places):
         shared[name].add(key)
-    for unit, other in _orders(units, resolved.values()):
+    for unit, other in list(_orders(units, resolved.values())):
         if unit.is_global:
             incomplete[unit.name] = f"depends on {other.name}, which one machine has: make that global, too"
         else:
             shared.setdefault(unit.name, {unit.name}).add(other.name)
             shared.setdefault(other.name, {other.name})
+            if _starts(unit, other):  # systemd refuses a timer that comes to a machine before its service
+                units[unit.name] = _asking(units[unit.name], peers=(*unit.needs.peers, other.name))
     groups = []
     for names in _groups(shared):
         apart = _with_data_elsewhere([units[name] for name in names], places)
@@ -157,6 +159,12 @@ def resolve(
 def _asking(unit: Unit, **needs: Any) -> Unit:
     """The unit with other values for these fields of its requirements."""
     return replace(unit, shared=replace(unit.needs, **needs))
+
+
+def _starts(trigger: Unit, unit: Unit) -> bool:
+    """Whether a timer, path or socket starts the unit, and the unit does not ask to follow it instead."""
+    names = (unit.name, service_of(unit.name, unit.options))
+    return triggered(trigger.name, trigger.options) in names and trigger.name not in unit.needs.peers
 
 
 def _volumes(unit: Unit) -> tuple[str, ...]:

@@ -231,3 +231,14 @@ async def test_a_timer_is_started_once_its_service_is_there(rig: Rig) -> None:
     assert list(rig.systemd.active) == ["web.timer"]
     await rig.list()
     assert not rig.agent.local.triggers
+
+
+async def test_a_timer_that_came_before_its_service_says_so_and_is_started_with_it(rig: Rig) -> None:
+    timer = want("web.timer", "[Timer]\nOnCalendar=daily\n")
+    rig.systemd.ends["web.timer"] = Ended("failed")  # systemd 252 and 257 leave it inactive
+    await rig.list(timer)
+    assert "systemd has not loaded web.service" in rig.agent.errors["web.timer"]
+    del rig.systemd.ends["web.timer"]
+    await rig.list(timer, want("web.container", WEB, "loaded"))
+    assert list(rig.systemd.active) == ["web.timer"]
+    assert not rig.agent.errors

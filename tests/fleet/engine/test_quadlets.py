@@ -174,6 +174,20 @@ def test_so_does_one_on_its_service(name: str, text: str) -> None:
     assert w.where(name) == w.where("other.container") != ""
 
 
+def test_a_timer_that_moves_waits_until_its_service_has_moved() -> None:
+    job = quadlet("dump.container", "Volume=data.volume:/data", desired="loaded")
+    w = world(DATA, NET, DB, job, plain("dump.timer", "[Timer]\nOnCalendar=daily"))
+    home = w.where("dump.timer")
+    w.machines[home] = replace(w.machines[home], draining=True)
+    w.step()
+    w.states = {key: state for key, state in w.states.items() if key[1] == job.name}
+    w.step()
+    assert w.where("db.container") not in ("", home)
+    assert not w.machines_with("dump.timer")
+    w.settle()
+    assert w.where("dump.timer") == w.where(job.name) == w.where("db.container")
+
+
 def test_orders_between_plain_units_place_nothing_as_upstream() -> None:
     w = world(OTHER, plain("a.service", "[Unit]\nAfter=b.service"), plain("b.service", "[Unit]\nAfter=docker.service"))
     assert {w.where(name) for name in w.units} == {A, B, C}
