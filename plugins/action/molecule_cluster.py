@@ -16,6 +16,7 @@ from ..plugin_utils._localhosts.plan import HostsError
 from ..plugin_utils._molecule import steps
 from ..plugin_utils._molecule.display import Shown
 from ..plugin_utils._molecule.scenario import Scenario, check_inventory
+from ..plugin_utils._plan.groups import DEFAULTS
 
 STEPS = {"create": steps.create, "prepare": steps.prepare, "destroy": steps.destroy}
 
@@ -24,9 +25,9 @@ def check(scenario: Scenario, variables: t.Mapping[str, t.Any]) -> None:
     """Raise HostsError if the inventory leads to anything but the scenario's machines."""
     written, hostvars = steps.written(scenario).get("hosts", {}), variables["hostvars"]
     groups = {
-        hostvars[name].get(variable, default)
+        hostvars[name].get(variable, DEFAULTS[variable])
         for name in written
-        for variable, default in (("etcd_group", "etcd"), ("fleet_group", "machines"))
+        for variable in ("etcd_group", "fleet_group")
     }
     check_inventory(written, hostvars, [host for group in groups for host in variables["groups"].get(group, ())])
 

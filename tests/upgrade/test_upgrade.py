@@ -30,11 +30,11 @@ UNIT = """[Service]
 ExecStartPre=-/usr/bin/docker rm --force plain
 ExecStart=/usr/bin/docker run --name plain flotilla/busybox:1 sleep 100000
 """
-# Each start of a unit has a new InvocationID, and each start of a container a new StartedAt.
+# Each start of a container has a new StartedAt, and each start of a unit a new InvocationID.
+CONTAINERS = "docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{.Id}} {{.State.StartedAt}}' | sort"
 STARTS = (
     "systemctl show --property Id,InvocationID etcd.service docker.service containerd.service"
-    " $(fleetctl list-units --no-legend --fields unit | sort -u);"
-    " docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{.Id}} {{.State.StartedAt}}' | sort"
+    f" $(fleetctl list-units --no-legend --fields unit | sort -u); {CONTAINERS}"
 )
 FLEETD_VERSION = r"""
 import re, socket
@@ -107,9 +107,11 @@ def test_an_upgrade_restarts_no_container_and_keeps_all_data(previous: Path, lab
     assert lab.fleetctl("list-units") == units
     assert lab.etcdctl("get --print-value-only /shop/stock").strip() == STOCK
 
-    # A new release may write a service's units differently, so only the second deployment has to change nothing.
+    # A new release may configure proxies differently, so only the second deployment has to change nothing.
+    containers = lab.on_all(CONTAINERS)
     lab.play(SHOP, tree=installed, version="one", password=PASSWORD)
     wait_for_the_shop(lab, "one")
+    assert lab.on_all(CONTAINERS) == containers
     assert unchanged(lab.play(SHOP, tree=installed, version="one", password=PASSWORD))
     lab.play(SHOP, tree=installed, version="two", password=PASSWORD)
     wait_for_the_shop(lab, "two")

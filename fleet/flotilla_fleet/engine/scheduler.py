@@ -480,7 +480,20 @@ class Planner:
         return unit.revision in {state.done if state else 0, old.revision if old and old.done else 0} - {0}
 
     def _is_in_the_way(self, unit: Unit, machine_id: str) -> bool:
-        """Whether the machine has yet to stop another unit, beside which this one must not run."""
+        """Whether the machine has yet to stop a unit beside which this one must not run, or a peer that it follows."""
+        coming, leaving = [unit], []
+        for one in coming:
+            leaving += self._outgoing_rivals(one, machine_id)
+            peers = (
+                self.snap.units.get(peer) for peer in one.needs.peers if (machine_id, peer) not in self.snap.assigns
+            )
+            coming += [peer for peer in peers if peer is not None and peer not in coming]
+        if leaving:
+            self.reasons[unit.name] = f"waits until machine {machine_id} has stopped {min(leaving)}"
+        return bool(leaving)
+
+    def _outgoing_rivals(self, unit: Unit, machine_id: str) -> list[str]:
+        """The units that the machine has yet to stop, and that the unit conflicts with or replaces."""
         if self.outgoing is None:
             self.outgoing = {}
             for where, name in self.snap.states:
@@ -496,9 +509,7 @@ class Planner:
                 or (other != unit.name and collision(unit.needs.claims, theirs.claims))
             ):
                 leaving.append(other)
-        if leaving:
-            self.reasons[unit.name] = f"waits until machine {machine_id} has stopped {min(leaving)}"
-        return bool(leaving)
+        return leaving
 
     def _is_incomplete(self, unit: Unit) -> bool:
         if unit.name in self.incomplete:

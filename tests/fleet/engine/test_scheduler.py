@@ -784,6 +784,18 @@ def test_rebalance_respects_its_limit_and_what_units_ask_for() -> None:
     assert len(rebalance(w.snapshot(), 1)) <= 1
 
 
+def test_a_follower_is_not_assigned_before_a_peer_that_waits_for_a_stop() -> None:
+    w = world(unit("old.service"), machines="a")
+    w.units["new.service"] = unit("new.service", Conflicts="old.service")
+    w.units["follower.service"] = unit("follower.service", MachineOf="new.service")
+    del w.units["old.service"]
+    w.step()
+    assert not w.assigns
+    assert w.why("follower.service") == f"waits until machine {A} has stopped old.service"
+    w.settle()
+    assert w.machines_with("follower.service") == w.machines_with("new.service") == [A]
+
+
 # -- properties -------------------------------------------------------------------
 
 NAMES = [f"{stem}.service" for stem in ("a", "b", "web@1", "web@2", "web@3", "db")]
