@@ -5,7 +5,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import contextlib
+import shutil
+import subprocess
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -70,13 +73,38 @@ def test_another_password_is_refused(lab: Lab) -> None:
     assert "saved" in save(lab, place_of(lab))
 
 
-def test_a_drain_fails_until_the_final_backup_succeeds(lab: Lab) -> None:
+@contextlib.contextmanager
+def missing(repository: Path) -> Iterator[None]:
+    away = repository.rename(repository.with_name("away"))
+    try:
+        yield
+    finally:
+        away.rename(repository)
+
+
+@contextlib.contextmanager
+def full(repository: Path) -> Iterator[None]:
+    """Puts the repository on a small file system that has no block free."""
+    copy = shutil.copytree(repository, repository.with_name("copy"))
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8m", "full", repository], check=True)
+    try:
+        shutil.copytree(copy, repository, dirs_exist_ok=True)
+        (repository / "filler").write_bytes(bytes(shutil.disk_usage(repository).free))
+        yield
+    finally:
+        subprocess.run(["umount", "--lazy", repository], check=True)
+        shutil.rmtree(copy)
+
+
+@pytest.mark.parametrize("fault", [missing, full])
+def test_a_drain_fails_until_the_final_backup_succeeds(
+    lab: Lab, fault: Callable[[Path], contextlib.AbstractContextManager[None]]
+) -> None:
     place = place_of(lab)
     inside(lab, place, "echo second >>/data/rows")
-    away = (lab.folder / REPOSITORY).rename(lab.folder / "away")
-    assert "its final backup failed" in words(lab.play("drain.yml", fails=True, drain_hosts=place))
-    assert wait("the replica on its machine", 60, lambda: place_of(lab)) == place
-    away.rename(lab.folder / REPOSITORY)
+    with fault(lab.folder / REPOSITORY):
+        assert "its final backup failed" in words(lab.play("drain.yml", fails=True, drain_hosts=place))
+        assert wait("the replica on its machine", 60, lambda: place_of(lab)) == place
     lab.play("drain.yml", drain_hosts=place)
     assert place_of(lab) != place
     assert inside(lab, place_of(lab), "cat /data/link").split() == ["first", "second"]
@@ -88,10 +116,9 @@ def test_a_replica_waits_for_a_server_that_has_come_up_without_its_disk(lab: Lab
     others = lab.others(place)
     inside(lab, place, "echo second >>/data/rows")
     assert "saved" in save(lab, place)
-    away = (lab.folder / REPOSITORY).rename(lab.folder / "away")
-    lab.kill(place)
-    wait("a notice", 300, lambda: "fleetctl volumes forget" in lab.on(others[0], "fleetctl notices || true"))
-    assert not place_of(lab, *others)
-    away.rename(lab.folder / REPOSITORY)
+    with missing(lab.folder / REPOSITORY):
+        lab.kill(place)
+        wait("a notice", 300, lambda: "fleetctl volumes forget" in lab.on(others[0], "fleetctl notices || true"))
+        assert not place_of(lab, *others)
     now = wait("the replica elsewhere", 300, lambda: place_of(lab, *others))
     assert inside(lab, now, "cat /data/rows").split() == ["first", "second"]
