@@ -221,7 +221,7 @@ def test_f18_a_cloned_machine_is_refused_and_named(cluster: FaultCluster) -> Non
         identity.chmod(0o644)
         identity.write_text(f"{first.machine}\n")
         since = clone.run("date +%s").strip()
-        clone.run("systemctl restart fleet", timeout=60)
+        clone.signal("fleet", signal.SIGKILL)  # after an orderly restart its old id would stay present for a minute
 
         def told() -> str:
             text = clone.run(f"journalctl --merge -u fleet -o cat --since @{since}")
