@@ -380,7 +380,8 @@ class Etcd:
             return answer
         if late:
             self._drop(first)
-        raise e.Unreachable(f"etcd has no quorum, or cannot be reached from here: {last}")
+        cause = "" if last.code == e.EXHAUSTED else "etcd has no quorum, or cannot be reached from here: "
+        raise e.Unreachable(f"{cause}{last}")
 
     async def get(self, key: str) -> e.KV | None:
         result = await self.range(key)

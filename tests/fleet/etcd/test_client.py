@@ -267,7 +267,7 @@ async def test_without_space_nothing_stops_and_the_api_names_the_cure(
         await wait_async("running", 15, lambda: active(machine) == ["u.service"])
         lease = machine.presence.lease
         assert lease is not None
-        with pytest.raises(Unreachable, match="etcdctl alarm disarm"):
+        with pytest.raises(Unreachable, match=r"^http\S+ says: .*etcdctl alarm disarm"):
             await fill(client)
         with pytest.raises(EtcdError, match="etcdctl alarm disarm"):
             await put(machine, "v.service")
