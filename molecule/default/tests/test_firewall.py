@@ -67,5 +67,7 @@ def test_the_rules_come_back_when_they_are_deleted(
     machines: list[Machine], stranger: Stranger, private_port: int
 ) -> None:
     """As by "flush ruleset" in Debian's nftables.conf."""
+    # A unit that keeps restarting would load them again, too.
+    assert machines[1].host.check_output("systemctl show --value --property=NRestarts flotilla-firewall") == "0"
     machines[0].host.check_output("nft delete table inet flotilla")
     wait("the rules", 30, lambda: not stranger.reaches(HOST4, private_port))

@@ -30,11 +30,13 @@ load) nft --file $RULES && close_older_ports ;;
 older) close_older_ports ;;
 watch)
     # "flush ruleset", with which Debian's nftables.conf begins, deletes this table too.
-    nft monitor destroy tables | while read -r _; do
+    # Not "monitor destroy tables", which nft 1.1 refuses (findings/nft-monitor-destroy.sh).
+    nft monitor tables | while read -r _; do
         nft list table inet flotilla >/dev/null 2>&1 && continue
         nft --file $RULES
         kill $$ # systemd starts the unit again, with the rights to look for older containers
     done
+    exit 1 # nft does not end by itself
     ;;
 *) exit 2 ;;
 esac
