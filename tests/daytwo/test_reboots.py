@@ -65,7 +65,8 @@ def upgrades(lab: Lab, script: str) -> list[tuple[float, float]]:
     for host in lab.hosts:
         lab.on(host, script)
     for host in lab.hosts:
-        lab.on(host, "while systemctl is-active apt-daily-upgrade | grep -q activating; do sleep 1; done")
+        # systemd gives no answer while it is upgraded
+        lab.on(host, "until systemctl is-active apt-daily-upgrade | grep -qx 'inactive\\|failed'; do sleep 1; done")
         assert lab.on(host, "systemctl show --property InvocationID etcd.service") != member[host], lab.on(
             host, "journalctl -u apt-daily-upgrade -n 40"
         )
@@ -102,7 +103,7 @@ def test_machines_reboot_one_after_the_other(lab: Lab) -> None:
         spans.append((float(down[0].split()[0]), float(back[-1].split()[0])))
     assert in_turn(spans)
     shown = lab.on(HOSTS[0], "fleetctl list-units --no-legend --fields=unit,active; fleetctl list-machines")
-    assert shown.count("active") == len(UNITS)
+    assert {(unit, "active") for unit in UNITS} <= {tuple(line.split()) for line in shown.splitlines()}
     assert "drain" not in shown
     starts = [lab.on(host, f"journalctl --since @{int(begun)} | grep -c 'Started stays@' || :") for host in HOSTS]
     # each reboot moves what is there at that time, once

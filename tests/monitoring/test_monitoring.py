@@ -75,8 +75,10 @@ def test_all_machines_are_watched_and_the_dashboard_shows_them(lab: Lab) -> None
     wait("all machines", 60, lambda: ask(lab, "query", query="sum(up)")["result"][0]["value"][1] == "3")
     for panel in json.loads((EXAMPLE / "dashboard.json").read_text())["panels"]:
         for target in panel["targets"]:
-            result = ask(lab, "query", query=target["expr"])["result"]
-            assert result or panel["title"] == "What needs attention", panel["title"]
+            if panel["title"] == "What needs attention":
+                ask(lab, "query", query=target["expr"])
+            else:  # a rate needs two scrapes
+                wait(panel["title"], 60, lambda query=target["expr"]: ask(lab, "query", query=query)["result"])
 
 
 def test_a_failed_unit_is_told(lab: Lab) -> None:
