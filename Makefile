@@ -141,7 +141,7 @@ test-firstboot: venv base ## three hosts that get user-data and nothing else bec
 	$(BIN)/molecule test --scenario-name firstboot
 
 .PHONY: test-services
-test-services: venv base ## every example of a service deployed, updated, hurt and removed, on three hosts: about five minutes
+test-services: venv base ## every example of a service deployed, updated, hurt and removed, on three hosts: about half an hour
 	$(BIN)/molecule test --scenario-name services
 
 .PHONY: test-compose

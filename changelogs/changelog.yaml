@@ -217,6 +217,16 @@ releases:
           to start.
         - etcd_snapshot - after etcd was rebuilt empty, its backups no longer remove
           the snapshots of the cluster before it.
+        - firewall - on Debian 13 its unit restarted every second, and ``site.yml``
+          could fail on that. The ports were closed all the same.
+        - fleet - a timer, path or socket that came to a machine before its service
+          stayed inactive, and a drain still ended with 0. The timer of a Quadlet
+          now follows its service. Any other one reports the missing service, and
+          is started when that arrives.
+        - fleet - a unit with ``MachineOf`` could start before its peer, while that
+          waited for a conflicting unit to stop.
+        - fleet - an etcd that is out of space is no longer reported as having no
+          quorum.
         - fleet role - a machine that was drained, removed and added again is no longer
           drained.
         - fleet role - a unit could wait forever when systemd merged or cancelled
@@ -406,6 +416,7 @@ releases:
       - service-after-site.yml
       - site-output.yml
       - snapshots-ahead.yml
+      - timers.yml
     modules:
       - description: Decide what each host of a cluster gets.
         name: cluster_plan
