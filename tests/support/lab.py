@@ -252,10 +252,12 @@ class Lab:
     ) -> subprocess.CompletedProcess[str]:
         """Run a playbook, whether it fails or not. ``options`` are those of ``play_command``."""
         path = f"{os.environ.get('PATH', os.defpath)}{os.pathsep}{PROGRAMS}"
+        # Molecule forces colours, whose codes would stand in the middle of a message that has several lines.
+        plain = {"ANSIBLE_FORCE_COLOR": "false", "ANSIBLE_NOCOLOR": "1"}
         return subprocess.run(
             self.play_command(name, **options),
             cwd=options.get("tree", ROOT),
-            env={**os.environ, "PATH": path, **self.environment, **(environment or {})},
+            env={**os.environ, "PATH": path, **plain, **self.environment, **(environment or {})},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

@@ -110,7 +110,7 @@ def test_what_gets_no_certificate_changes_nothing(lab: Lab, pebble: Authority) -
     assert "Submit the units" not in failed
     failed = lab.play(EXAMPLES / "https.yml", fails=True, **variables(pebble, BLOCKED))
     said = words(failed)
-    assert f"no certificate for {BLOCKED}: rejectedIdentifier :: " in said
+    assert f"no certificate for {BLOCKED}: rejectedIdentifier :: " in said, said[-3000:]
     assert ": use another authority (directory_url), or a certificate of your own" in said
     assert "The units were rolled back." in failed
     assert lab.unit_files() == before

@@ -829,8 +829,8 @@ async def test_an_unexpected_error_is_reported_and_the_step_is_tried_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str
 ) -> None:
     rig = Rig(tmp_path)
+    monkeypatch.setattr(agents, "RETRY_MOST", 0.05)  # also for a try that is under way when the error is taken away
     with monkeypatch.context() as patch:
-        patch.setattr(agents, "RETRY_MOST", 0.05)
         patch.setattr(rig.etcd if call == "txn" else rig.systemd, call, AsyncMock(side_effect=KeyError()))
         await rig.list(want())
         assert "internal error (KeyError)" in rig.agent.errors["u.service"]
