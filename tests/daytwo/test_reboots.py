@@ -103,6 +103,7 @@ def test_machines_reboot_one_after_the_other(lab: Lab) -> None:
         spans.append((float(down[0].split()[0]), float(back[-1].split()[0])))
     assert in_turn(spans)
     shown = lab.on(HOSTS[0], "fleetctl list-units --no-legend --fields=unit,active; fleetctl list-machines")
+    assert shown.count("active") == len(UNITS)
     assert {(unit, "active") for unit in UNITS} <= {tuple(line.split()) for line in shown.splitlines()}
     assert "drain" not in shown
     starts = [lab.on(host, f"journalctl --since @{int(begun)} | grep -c 'Started stays@' || :") for host in HOSTS]

@@ -235,7 +235,7 @@ async def test_a_timer_is_started_once_its_service_is_there(rig: Rig) -> None:
 
 async def test_a_timer_that_came_before_its_service_says_so_and_is_started_with_it(rig: Rig) -> None:
     timer = want("web.timer", "[Timer]\nOnCalendar=daily\n")
-    rig.systemd.ends["web.timer"] = Ended("failed")  # systemd 252 and 257 leave it inactive
+    rig.systemd.ends["web.timer"] = Ended("failed")  # the job fails, and the timer stays inactive
     await rig.list(timer)
     assert "systemd has not loaded web.service" in rig.agent.errors["web.timer"]
     del rig.systemd.ends["web.timer"]
