@@ -20,8 +20,8 @@ tags:
 repository: https://flotilla.example/cluster
 documentation: https://flotilla.example/cluster/docs
 issues: https://flotilla.example/cluster/issues
-# What a user of the collection does not need: everything but docs, examples, fleet, meta, playbooks,
-# plugins and roles. The dot-paths are here because `ansible-galaxy collection build` packs ignored files, too.
+# What a user of the collection does not need: everything but docs, examples, meta, playbooks, plugins,
+# roles and src. The dot-paths are here because `ansible-galaxy collection build` packs ignored files, too.
 build_ignore:
   - .ansible
   - .ansible-lint
@@ -51,8 +51,8 @@ build_ignore:
   - changelogs/fragments
   - changelogs/previous-release.yml
   - findings
-  - fleet/build
-  - "fleet/*.egg-info"
+  - src/build
+  - "src/*.egg-info"
   - inventories
   - molecule
   - pyproject.toml

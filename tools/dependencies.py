@@ -19,7 +19,7 @@ from pathlib import Path, PurePosixPath
 
 COLLECTION = "ansible_collections.flotilla.cluster."
 #: Where absolute imports begin: pytest's pythonpath, and the folder that some tests add to it.
-IMPORT_ROOTS = ("fleet", "tools", "tests", "tests/fleet")
+IMPORT_ROOTS = ("src", "tools", "tests", "tests/fleet")
 # Patterns, since parsing all files would take longer than most of their tests. A match too many only runs a test more.
 _IMPORT = re.compile(r"^ *(?:from (\.*)([\w.]*) )?import (\([^)]*|.*)", re.MULTILINE)
 _LITERAL = re.compile(r"""(?:["']|\}/)(\.?\w[\w.@*/-]*?)/?(?=["'{])""")

@@ -57,7 +57,7 @@ def begin(root: Path, version: str) -> None:
     set_value(root / "changelogs/previous-release.yml", "version: ", present)
     set_value(root / "changelogs/previous-release.yml", "commit: ", f'"{commit}"')
     set_value(root / "galaxy.yml", "version: ", version)
-    set_value(root / "fleet/flotilla_fleet/__init__.py", "__version__ = ", f'"{version}"')
+    set_value(root / "src/flotilla/__init__.py", "__version__ = ", f'"{version}"')
 
 
 def main() -> int:

@@ -30,7 +30,7 @@ PLAYBOOK = Path("playbooks/site.yml")
 INVENTORY = Path("inventories/local")
 
 #: What decides how the hosts end up. The tools' lock file stands for ansible-core.
-SOURCES = ("ansible.cfg", "fleet", str(INVENTORY), "playbooks", "plugins", "requirements/dev.txt", "roles")
+SOURCES = ("ansible.cfg", "src", str(INVENTORY), "playbooks", "plugins", "requirements/dev.txt", "roles")
 
 _PLAY_TIMEOUT = 1800.0  # seconds that a second run waits for the first
 _LOOK_TIMEOUT = 20.0

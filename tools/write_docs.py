@@ -19,11 +19,11 @@ from antsibull_docs_parser import dom
 from antsibull_docs_parser.parser import Context, parse
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.append(str(ROOT / "fleet"))
+sys.path.append(str(ROOT / "src"))
 
-from flotilla_fleet.ctl.commands import COMMANDS, GLOBAL_FLAGS  # noqa: E402
-from flotilla_fleet.ctl.flags import Flag  # noqa: E402
-from flotilla_fleet.ctl.help import usage, value_of  # noqa: E402
+from flotilla.cli.fleetctl.commands import COMMANDS, GLOBAL_FLAGS  # noqa: E402
+from flotilla.cli.fleetctl.help import usage, value_of  # noqa: E402
+from flotilla.client.flags import Flag  # noqa: E402
 
 Spec = Mapping[str, Any]
 

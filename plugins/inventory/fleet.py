@@ -57,9 +57,9 @@ from contextlib import closing
 from ansible.errors import AnsibleParserError
 from ansible.utils.unsafe_proxy import wrap_var
 
+from ..module_utils._common.unit.records import Machine
 from ..module_utils._fleet.client import FLEET_ARGUMENTS, fleet_client
 from ..module_utils._http_errors import ClusterError
-from ..module_utils._unit.records import Machine
 from ..plugin_utils._inventory import ConstructedInventory
 
 

@@ -280,7 +280,8 @@ from contextlib import closing, suppress
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils import _http, _http_errors, _limits
+from ..module_utils import _http, _http_errors
+from ..module_utils._common import limits as _limits
 from ..module_utils._etcd import check as _etcd_check
 from ..module_utils._etcd.client import ETCD_ARGUMENTS, ETCD_REQUIRED_TOGETHER
 from ..module_utils._etcd.cluster import EtcdClusterClient, Status, View, judge, member_opener

@@ -118,10 +118,10 @@ import base64
 import typing as t
 from contextlib import closing
 
+from ..module_utils._common.unit.records import FILES
 from ..module_utils._fleet.client import FLEET_ARGUMENTS, RETRY_ARGUMENTS, FleetClient, fleet_client
 from ..module_utils._http import answer
 from ..module_utils._secret_module import MASK, SecretModule
-from ..module_utils._unit.records import FILES
 
 
 def store(client: FleetClient, file: t.Mapping[str, t.Any], dry_run: bool) -> tuple[dict[str, str], bool]:

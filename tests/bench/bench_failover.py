@@ -33,11 +33,11 @@ from meter import (
     write_results,
 )
 
-sys.path.insert(0, str(ROOT / "fleet"))
+sys.path.insert(0, str(ROOT / "src"))
 
-from flotilla_fleet.ctl.client import Client, Endpoint
-from flotilla_fleet.ctl.errors import CtlError
-from flotilla_fleet.unit.file import parse_unit
+from flotilla.client.api import Client, Endpoint
+from flotilla.client.errors import CtlError
+from flotilla.common.unit.file import parse_unit
 
 CLUSTER = "bf"
 #: Seconds that upstream's fleet 1.0 took on hosts of this kind, by time to live.

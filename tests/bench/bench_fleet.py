@@ -21,12 +21,12 @@ from bench_failover import _SLEEP, Fleet, at_rest, fleet_of
 from meter import OUTPUT, ROOT, Lab, Progress, main, measured_play, metered_lab, wait, write_results
 
 sys.path.insert(0, str(ROOT / "tests"))
-sys.path.insert(0, str(ROOT / "fleet"))
+sys.path.insert(0, str(ROOT / "src"))
 
 from support import upstream
 
-from flotilla_fleet.ctl.errors import CtlError
-from flotilla_fleet.unit.file import parse_unit
+from flotilla.client.errors import CtlError
+from flotilla.common.unit.file import parse_unit
 
 CLUSTER = "bfl"
 OURS, UPSTREAM = "ours", "upstream"

@@ -22,7 +22,7 @@ from contextlib import suppress
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / folder) for folder in ("fleet", "tests", "tests/bench", "tests/fleet", "tests/page")]
+sys.path[:0] = [str(ROOT / folder) for folder in ("src", "tests", "tests/bench", "tests/fleet", "tests/page")]
 
 from aiohttp import web  # noqa: E402
 from bench_scale import cpu, put_many  # noqa: E402
@@ -31,10 +31,10 @@ from simulated import SimulatedCluster, machine  # noqa: E402
 from support import debian  # noqa: E402
 from support.etcd import EtcdProcess  # noqa: E402
 
-from flotilla_fleet.api.app import make_app, make_runner  # noqa: E402
-from flotilla_fleet.api.registry import Registry  # noqa: E402
-from flotilla_fleet.etcd import Etcd  # noqa: E402
-from flotilla_fleet.keys import Keys  # noqa: E402
+from flotilla.etcd import Etcd  # noqa: E402
+from flotilla.fleetd.api.app import make_app, make_runner  # noqa: E402
+from flotilla.fleetd.api.registry import Registry  # noqa: E402
+from flotilla.fleetd.keys import Keys  # noqa: E402
 
 KEYS = Keys("/page/")
 LIVE = "document.querySelector('body[data-live]')"
@@ -64,7 +64,7 @@ def memory(pid: int) -> int:
 async def start(*words: str) -> tuple[asyncio.subprocess.Process, str]:
     """A Python process and its first line."""
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, *words), cwd=ROOT / "fleet", stdout=asyncio.subprocess.PIPE
+        *(sys.executable, *words), cwd=ROOT / "src", stdout=asyncio.subprocess.PIPE
     )
     assert process.stdout is not None
     return process, (await process.stdout.readline()).decode().strip()
@@ -78,7 +78,9 @@ async def measure(url: str, folder: Path, machines: int, units: int) -> None:
     places = {f"web@{number}.service": present[number % machines].id for number in range(units)}
     await put_many(client, [one for name, place in places.items() for one in cluster.operations(name, place)])
     api, _ready = await start(str(Path(__file__)), "--serve", url, str(folder / "s"))
-    page, address = await start("-m", "flotilla_fleet.ctl.main", f"--endpoint=unix://{folder}/s", "web", "--no-browser")
+    page, address = await start(
+        "-m", "flotilla.cli.fleetctl.main", f"--endpoint=unix://{folder}/s", "web", "--no-browser"
+    )
     try:
         async with Browser() as browser:
             tell("memory_before_kib", memory(api.pid))

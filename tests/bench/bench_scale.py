@@ -22,26 +22,18 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "fleet"), str(ROOT / "tests")]
+sys.path[:0] = [str(ROOT / "src"), str(ROOT / "tests")]
 
 from support import debian  # noqa: E402
 from support.etcd import EtcdProcess  # noqa: E402
 
-from flotilla_fleet.api.registry import Registry  # noqa: E402
-from flotilla_fleet.engine.engine import Engine  # noqa: E402
-from flotilla_fleet.etcd import MAX_TXN_OPS, Etcd, op_put  # noqa: E402
-from flotilla_fleet.keys import Keys  # noqa: E402
-from flotilla_fleet.model import (  # noqa: E402
-    Machine,
-    Unit,
-    UnitState,
-    decode_assignment,
-    encode_machine,
-    encode_state,
-    encode_unit,
-)
-from flotilla_fleet.state_files import StateFiles  # noqa: E402
-from flotilla_fleet.unit.file import parse_unit  # noqa: E402
+from flotilla.common.unit.file import parse_unit  # noqa: E402
+from flotilla.etcd import MAX_TXN_OPS, Etcd, op_put  # noqa: E402
+from flotilla.fleetd.api.registry import Registry  # noqa: E402
+from flotilla.fleetd.engine.engine import Engine  # noqa: E402
+from flotilla.fleetd.keys import Keys  # noqa: E402
+from flotilla.fleetd.model import Machine, Unit, UnitState, decode_assignment, encode_machine, encode_state, encode_unit
+from flotilla.fleetd.state_files import StateFiles  # noqa: E402
 
 UNIT = """[Unit]
 Description=one of many

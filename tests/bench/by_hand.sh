@@ -20,8 +20,8 @@ step() { # what was done since the last call
 }
 
 mkdir -p "$work/tree/usr/lib/flotilla/fleet"
-cp -rL "$here/../../fleet/flotilla_fleet" "$work/tree/usr/lib/flotilla/fleet/"
-rm -rf "$work/tree/usr/lib/flotilla/fleet/flotilla_fleet/__pycache__"
+cp -rL "$here/../../src/flotilla" "$work/tree/usr/lib/flotilla/fleet/"
+rm -rf "$work/tree/usr/lib/flotilla/src/flotilla/__pycache__"
 mkdir -p "$work/tree/run/by-hand"
 cp "$here/by_hand_host.sh" "$work/tree/run/by-hand/host.sh"
 

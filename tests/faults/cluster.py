@@ -35,10 +35,10 @@ from support.commands import ROOT
 from support.lab import Lab
 from support.wait import wait
 
-from flotilla_fleet.engine.engine import BOOT_SECONDS
-from flotilla_fleet.etcd import Compacted, Etcd, EtcdError
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.unit.file import parse_unit
+from flotilla.common.unit.file import parse_unit
+from flotilla.etcd import Compacted, Etcd, EtcdError
+from flotilla.fleetd.engine.engine import BOOT_SECONDS
+from flotilla.fleetd.keys import Keys
 
 from . import oracle
 from .oracle import Change, Run, Wanted
@@ -628,7 +628,7 @@ class FaultCluster:
         kinds = ("unit", "move", "drain", "metadata")
 
         async def clear(client: Etcd) -> None:
-            from flotilla_fleet.etcd import op_delete, prefix_end
+            from flotilla.etcd import op_delete, prefix_end
 
             await client.txn([], [op_delete(PREFIX + f"{kind}/", prefix_end(PREFIX + f"{kind}/")) for kind in kinds])
 
@@ -649,7 +649,7 @@ class FaultCluster:
         self.each(lambda host: host.run(_WIPE, timeout=120))
 
         async def clear(client: Etcd) -> None:
-            from flotilla_fleet.etcd import op_delete, prefix_end
+            from flotilla.etcd import op_delete, prefix_end
 
             await client.txn([], [op_delete(PREFIX, prefix_end(PREFIX))])
 

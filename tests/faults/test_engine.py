@@ -15,7 +15,7 @@ from faults.cluster import INTERVAL, PREFIX, SLACK, TTL, FaultCluster, Host, nam
 from faults.oracle import Wanted, require
 from support.wait import wait
 
-from flotilla_fleet.etcd import Etcd
+from flotilla.etcd import Etcd
 
 ENGINE_TTL = 5
 """Seconds that leadership lasts: five reconcile intervals of one second."""

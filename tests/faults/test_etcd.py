@@ -20,7 +20,7 @@ from faults.cluster import MOVED, PREFIX, SLACK, TTL, FaultCluster, GuestError, 
 from faults.oracle import Call, Violation, Wanted, require
 from support.wait import wait
 
-from flotilla_fleet.etcd import Compacted, Etcd, EtcdError, op_delete, op_put, prefix_end
+from flotilla.etcd import Compacted, Etcd, EtcdError, op_delete, op_put, prefix_end
 
 
 @dataclass
@@ -356,7 +356,7 @@ def _cure(cluster: FaultCluster) -> None:
 
 
 def _body(text: str) -> dict[str, object]:
-    from flotilla_fleet.unit.file import parse_unit
+    from flotilla.common.unit.file import parse_unit
 
     return {"desiredState": "launched", "options": [option._asdict() for option in parse_unit(text)]}
 

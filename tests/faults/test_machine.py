@@ -17,7 +17,7 @@ from faults.oracle import Wanted, require
 from localhosts.system import write_file
 from support.wait import wait
 
-from flotilla_fleet.engine.engine import takeover_limit
+from flotilla.fleetd.engine.engine import takeover_limit
 
 NO_RESTART = "run/systemd/system/fleet.service.d/no-restart.conf"
 

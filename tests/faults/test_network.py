@@ -128,10 +128,10 @@ def _fleetctl(cluster: FaultCluster, folder: Path, known_hosts: str) -> subproce
     ssh = folder / "ssh"
     ssh.write_text(f'#!/bin/sh\nexec /usr/bin/ssh -F {folder}/config "$@"\n')
     ssh.chmod(0o755)
-    code = "import sys; from flotilla_fleet.ctl.main import main; sys.exit(main())"
+    code = "import sys; from flotilla.cli.fleetctl.main import main; sys.exit(main())"
     return subprocess.run(
         [sys.executable, "-c", code, f"--tunnel={cluster[0].address}", "list-machines", "--no-legend", "--full"],
-        env={**os.environ, "PATH": f"{folder}:{os.environ['PATH']}", "PYTHONPATH": str(ROOT / "fleet")},
+        env={**os.environ, "PATH": f"{folder}:{os.environ['PATH']}", "PYTHONPATH": str(ROOT / "src")},
         capture_output=True,
         text=True,
         timeout=60,

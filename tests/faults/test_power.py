@@ -13,8 +13,8 @@ from faults.oracle import Wanted, require
 from localhosts.system import write_file
 from support.wait import wait
 
-from flotilla_fleet.engine.engine import BOOT_SECONDS
-from flotilla_fleet.engine.notices import SOON
+from flotilla.fleetd.engine.engine import BOOT_SECONDS
+from flotilla.fleetd.engine.notices import SOON
 
 LATE = 10
 """Seconds after the start of etcd at which a host gets its address, or its disk."""

@@ -14,8 +14,8 @@ import pytest
 from faults.cluster import LIGHT, SLACK, FaultCluster, Host, on
 from support.wait import wait
 
-from flotilla_fleet.agent.agent import HALT_FIRST
-from flotilla_fleet.unit.records import FILES
+from flotilla.common.unit.records import FILES
+from flotilla.fleetd.agent.agent import HALT_FIRST
 
 # RestartMode= and RestartSteps= came with systemd 254, which hosts have with HOSTS_SUITE=trixie.
 SINCE_254 = (os.environ.get("HOSTS_SUITE") or platform.freedesktop_os_release()["VERSION_CODENAME"]) != "bookworm"

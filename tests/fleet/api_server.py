@@ -19,8 +19,8 @@ from typing import Any, TypeVar
 
 from aiohttp import web
 
-from flotilla_fleet.api.app import make_app, make_runner
-from flotilla_fleet.api.connections import Connections, TlsSite
+from flotilla.fleetd.api.app import make_app, make_runner
+from flotilla.fleetd.api.connections import Connections, TlsSite
 
 T = TypeVar("T")
 MACHINE_ID = "f" + "1" + "0" * 29 + "1"

@@ -13,7 +13,7 @@ import pytest
 from support.wait import wait_async
 
 _HERE = Path(__file__).resolve().parent
-for _folder in (_HERE, _HERE.parents[1] / "fleet"):
+for _folder in (_HERE, _HERE.parents[1] / "src"):
     if str(_folder) not in sys.path:
         sys.path.insert(0, str(_folder))
 

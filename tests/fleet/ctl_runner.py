@@ -18,15 +18,15 @@ import pytest
 from api_server import Server
 from memory_store import MACHINES, MemoryStore
 
-from flotilla_fleet.ctl import session as ctl_session
-from flotilla_fleet.ctl.main import main
-from flotilla_fleet.model import Target, Unit, UnitState
-from flotilla_fleet.unit.option import UnitOption
-from flotilla_fleet.unit.progress import GRACE, UNPLACED
+from flotilla.cli.fleetctl.main import main
+from flotilla.client import session as ctl_session
+from flotilla.common.unit.option import UnitOption
+from flotilla.common.unit.progress import GRACE, UNPLACED
+from flotilla.fleetd.model import Target, Unit, UnitState
 
 F1, F2, F3 = (machine.id for machine in MACHINES)
 ROOT = Path(__file__).resolve().parents[2]
-FLEET = ROOT / "fleet"
+FLEET = ROOT / "src"
 PLAIN = (UnitOption("Unit", "Description", "Näme"), UnitOption("Service", "ExecStart", "/bin/true"))
 GLOBAL = (*PLAIN, UnitOption("X-Fleet", "Global", "true"))
 
@@ -75,7 +75,7 @@ class Ctl:
 
     @contextlib.contextmanager
     def process(self, *words: str, **options: object) -> Iterator[subprocess.Popen[bytes]]:
-        command = [sys.executable, "-m", "flotilla_fleet.ctl.main", f"--endpoint=unix://{self.server.path}", *words]
+        command = [sys.executable, "-m", "flotilla.cli.fleetctl.main", f"--endpoint=unix://{self.server.path}", *words]
         environment = {key: value for key, value in os.environ.items() if not key.startswith("PYTHON")}
         defaults = {"cwd": FLEET, "env": environment, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
         with subprocess.Popen(command, **{**defaults, **options}) as process, killed(process):  # type: ignore[call-overload]

@@ -11,18 +11,18 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from flotilla_fleet.agent.agent import Agent
-from flotilla_fleet.api.registry import Registry
-from flotilla_fleet.cluster_guard import ClusterGuard
-from flotilla_fleet.engine.engine import Engine
-from flotilla_fleet.etcd import KV, Etcd, EtcdError, Json, RangeResult, TxnResult
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import Assignment, JobState, Machine, encode_assignment
-from flotilla_fleet.presence import Lease, Presence, now
-from flotilla_fleet.state_files import StateFiles
-from flotilla_fleet.systemd import ActiveState, Ended, SystemdError
-from flotilla_fleet.unit.file import parse_unit
-from flotilla_fleet.unit.name import UNIT_TYPES
+from flotilla.common.unit.file import parse_unit
+from flotilla.common.unit.name import UNIT_TYPES
+from flotilla.etcd import KV, Etcd, EtcdError, Json, RangeResult, TxnResult
+from flotilla.fleetd.agent.agent import Agent
+from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.cluster_guard import ClusterGuard
+from flotilla.fleetd.engine.engine import Engine
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.model import Assignment, JobState, Machine, encode_assignment
+from flotilla.fleetd.presence import Lease, Presence, now
+from flotilla.fleetd.state_files import StateFiles
+from flotilla.fleetd.systemd import ActiveState, Ended, SystemdError
 
 ME = "a" * 32
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"

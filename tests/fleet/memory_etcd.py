@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """etcd in memory: revisions, transactions with compares, leases on a clock that tests turn, watches, compaction.
 
-:class:`Server` is the store, :class:`MemoryEtcd` a client of it with the calls of :class:`flotilla_fleet.etcd.Etcd`.
+:class:`Server` is the store, :class:`MemoryEtcd` a client of it with the calls of :class:`flotilla.etcd.Etcd`.
 ``test_memory_etcd.py`` compares it with a real one.
 """
 
@@ -15,20 +15,10 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from flotilla_fleet.etcd import (
-    KV,
-    Compacted,
-    EtcdError,
-    Json,
-    RangeResult,
-    TxnResult,
-    Unreachable,
-    WatchEvent,
-    prefix_end,
-)
-from flotilla_fleet.etcd.client import Cluster
-from flotilla_fleet.files import Cipher, FileStore
-from flotilla_fleet.keys import Keys
+from flotilla.etcd import KV, Compacted, EtcdError, Json, RangeResult, TxnResult, Unreachable, WatchEvent, prefix_end
+from flotilla.etcd.client import Cluster
+from flotilla.fleetd.files import Cipher, FileStore
+from flotilla.fleetd.keys import Keys
 
 
 def _key(request: Json, name: str = "key") -> str:

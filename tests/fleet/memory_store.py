@@ -9,12 +9,12 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, replace
 
-from flotilla_fleet.api.registry import Event, UnitView
-from flotilla_fleet.engine.rebalance import Move
-from flotilla_fleet.etcd import EtcdError
-from flotilla_fleet.model import JobState, Machine, Target, Unit, UnitState
-from flotilla_fleet.remote_exec import Answer, Request
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.unit.option import UnitOption
+from flotilla.etcd import EtcdError
+from flotilla.fleetd.api.registry import Event, UnitView
+from flotilla.fleetd.engine.rebalance import Move
+from flotilla.fleetd.model import JobState, Machine, Target, Unit, UnitState
+from flotilla.fleetd.remote_exec import Answer, Request
 
 MACHINES = tuple(
     Machine(
@@ -27,7 +27,7 @@ MACHINES = tuple(
 
 
 class MemoryStore:
-    """A :class:`flotilla_fleet.api.registry.Registry` in memory that can be made to fail.
+    """A :class:`flotilla.fleetd.api.registry.Registry` in memory that can be made to fail.
 
     ``outage``: every call raises :class:`EtcdError` with this text while it is not empty.
     ``contention``: so many calls of ``put_unit`` find the unit changed by somebody else.

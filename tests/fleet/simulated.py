@@ -11,10 +11,11 @@ import time
 from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
-from flotilla_fleet.api.registry import Registry
-from flotilla_fleet.engine import notices
-from flotilla_fleet.etcd import Json, op_delete, op_put, write
-from flotilla_fleet.model import (
+from flotilla.common.unit.file import parse_unit
+from flotilla.etcd import Json, op_delete, op_put, write
+from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.engine import notices
+from flotilla.fleetd.model import (
     JobState,
     Machine,
     Target,
@@ -25,8 +26,7 @@ from flotilla_fleet.model import (
     encode_target,
     encode_unit,
 )
-from flotilla_fleet.remote_exec import Answer, Request
-from flotilla_fleet.unit.file import parse_unit
+from flotilla.fleetd.remote_exec import Answer, Request
 
 DAY = 86400
 FILE = """[Unit]

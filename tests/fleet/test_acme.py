@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
-from flotilla_fleet.ctl import acme
-from flotilla_fleet.ctl.acme import astray, is_valid, refusal, renewal
-from flotilla_fleet.ctl.commands import COMMANDS, GLOBAL_FLAGS
-from flotilla_fleet.ctl.errors import CtlError
-from flotilla_fleet.ctl.flags import Options
-from flotilla_fleet.ctl.session import Session
-from flotilla_fleet.limits import Certificate
+from flotilla.cli.fleetctl.commands import COMMANDS, GLOBAL_FLAGS
+from flotilla.client.errors import CtlError
+from flotilla.client.flags import Options
+from flotilla.client.session import Session
+from flotilla.common.limits import Certificate
+from flotilla.node import acme
+from flotilla.node.acme import astray, is_valid, refusal, renewal
 
 NOW = datetime.datetime.now(datetime.UTC)
 DAY = datetime.timedelta(days=1)

@@ -28,17 +28,17 @@ from memory_etcd import MemoryEtcd, Server
 from memory_store import MemoryStore
 from support.wait import wait, wait_async
 
-from flotilla_fleet.ctl import follow
-from flotilla_fleet.ctl.announce import Place, whereabouts
-from flotilla_fleet.ctl.errors import CtlError
-from flotilla_fleet.ctl.follow import parse, read_template, render, services_of
-from flotilla_fleet.etcd import EtcdError
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.services import Announcement, AnnouncementError, ServiceRegistry, check
+from flotilla.client.errors import CtlError
+from flotilla.etcd import EtcdError
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.services import Announcement, AnnouncementError, ServiceRegistry, check
+from flotilla.node import follow
+from flotilla.node.announce import Place, whereabouts
+from flotilla.node.follow import parse, read_template, render, services_of
 
 KEYS = Keys("/f/")
 ME = "a" * 32
-FLEET = Path(__file__).resolve().parents[2] / "fleet"
+FLEET = Path(__file__).resolve().parents[2] / "src"
 
 
 # -- what a machine announces -------------------------------------------------------
@@ -187,7 +187,7 @@ async def test_while_etcd_is_away_what_was_told_stays(etcd: Server) -> None:
 
 async def test_a_record_that_makes_no_sense_is_left_out(etcd: Server) -> None:
     client = MemoryEtcd(etcd)
-    from flotilla_fleet.etcd import op_put
+    from flotilla.etcd import op_put
 
     for index, text in enumerate(("", "[]", '{"address":"x","port":1}', '{"address":"192.0.2.1","port":70000}')):
         await client.txn([], [op_put(f"/f/announce/{ME}/web/w{index}.service", text)])
@@ -452,7 +452,7 @@ def engine(tmp_path: Path) -> Iterator[FakeEngine]:
 def fleetctl(tmp_path: Path, *words: str) -> Iterator[subprocess.Popen[str]]:
     environment = {**os.environ, "PYTHONPATH": str(FLEET), "FLEETCTL_ENDPOINT": f"unix://{tmp_path}/fleet.sock"}
     log = (tmp_path / "log").open("w")
-    program = f"from flotilla_fleet.ctl import announce, main; announce.HEALTHY = '{tmp_path}/healthy-'"
+    program = f"from flotilla.cli.fleetctl import main; from flotilla.node import announce; announce.HEALTHY = '{tmp_path}/healthy-'"
     process = subprocess.Popen(
         [sys.executable, "-c", f"{program}; raise SystemExit(main.main())", *words],
         stdout=log,

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from flotilla_fleet.ctl.check import findings
-from flotilla_fleet.ctl.main import main
+from flotilla.cli.fleetctl.check import findings
+from flotilla.cli.fleetctl.main import main
 
 UNITS = Path(__file__).resolve().parents[1] / "oldunits/units"
 

@@ -15,12 +15,12 @@ from fakes import FakeMachine
 from support.etcd import EtcdProcess
 from support.wait import wait_async
 
-from flotilla_fleet.daemon import metrics_of
-from flotilla_fleet.engine.notifier import Notifier
-from flotilla_fleet.etcd import Etcd, op_put
-from flotilla_fleet.model import JobState, Unit
-from flotilla_fleet.unit.file import parse_unit
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.unit.file import parse_unit
+from flotilla.common.unit.option import UnitOption
+from flotilla.etcd import Etcd, op_put
+from flotilla.fleetd.daemon import metrics_of
+from flotilla.fleetd.engine.notifier import Notifier
+from flotilla.fleetd.model import JobState, Unit
 
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"
 TTL = 2
@@ -318,8 +318,8 @@ async def test_an_engine_that_was_paused_writes_nothing(cluster: Cluster) -> Non
     await wait_async("another leader", 15, lambda: cluster.leaders() not in ([], [leader]))
     zombie.etcd = cluster.etcd
     zombie._epoch = epoch
-    from flotilla_fleet.engine.snapshot import Change
-    from flotilla_fleet.model import Target
+    from flotilla.fleetd.engine.snapshot import Change
+    from flotilla.fleetd.model import Target
 
     await zombie._apply([Change("u.service", Target("", "zombie"), unassign=(image.targets["u.service"].machine,))])
     view = await cluster.machines[cluster.leaders()[0]].registry.unit_view("u.service")
@@ -329,7 +329,7 @@ async def test_an_engine_that_was_paused_writes_nothing(cluster: Cluster) -> Non
 
 
 def test_options_survive_the_way_through_etcd() -> None:
-    from flotilla_fleet.model import Unit, decode_unit, encode_unit
+    from flotilla.fleetd.model import Unit, decode_unit, encode_unit
 
     unit = Unit("u.service", (UnitOption("Service", "ExecStart", '/bin/echo ä \\\n\t"x"'),), "loaded")
     assert decode_unit("k", "u.service", encode_unit(unit)) == unit

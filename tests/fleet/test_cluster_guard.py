@@ -15,13 +15,9 @@ from fakes import TTL, FakeMachine, active, put
 from support.etcd import EtcdProcess
 from support.wait import wait_async
 
-from flotilla_fleet.cluster_guard import Known, accept, known_of, refusal
-from flotilla_fleet.etcd import (
-    Etcd,
-    EtcdError,
-    op_put,
-)
-from flotilla_fleet.state_files import StateFiles
+from flotilla.etcd import Etcd, EtcdError, op_put
+from flotilla.fleetd.cluster_guard import Known, accept, known_of, refusal
+from flotilla.fleetd.state_files import StateFiles
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from flotilla_fleet.config import Config, ConfigError, Login, build, load, logins
+from flotilla.common.config import Config, ConfigError, Login, build, load, logins
 
 
 def test_an_upstream_file_is_understood(tmp_path: Path) -> None:

@@ -23,9 +23,9 @@ import pytest
 from api_server import Answer, Server
 from memory_store import MACHINES, MemoryStore
 
-from flotilla_fleet import __version__
-from flotilla_fleet.model import Unit, UnitState
-from flotilla_fleet.unit.option import UnitOption
+from flotilla import __version__
+from flotilla.common.unit.option import UnitOption
+from flotilla.fleetd.model import Unit, UnitState
 
 F1, F2, F3 = (machine.id for machine in MACHINES)
 EXCHANGES: list[dict[str, Any]] = json.loads((Path(__file__).parent / "exchanges.json").read_text(encoding="utf-8"))

@@ -20,16 +20,16 @@ from api_server import Server
 from memory_store import MACHINES, Behaviour, Cluster, MemoryStore
 from support.wait import wait as wait_until
 
-from flotilla_fleet import __version__
-from flotilla_fleet.api import answers, handlers
-from flotilla_fleet.ctl import session as ctl_session
-from flotilla_fleet.ctl import wait
-from flotilla_fleet.ctl.client import Client
-from flotilla_fleet.ctl.main import COMMANDS, main
-from flotilla_fleet.model import Machine
-from flotilla_fleet.remote_exec import Answer, Request
-from flotilla_fleet.unit.events import taken
-from flotilla_fleet.unit.progress import ENDED, GRACE, LOOPING, REFUSED, UNPLACED
+from flotilla import __version__
+from flotilla.cli.fleetctl.main import COMMANDS, main
+from flotilla.client import session as ctl_session
+from flotilla.client import wait
+from flotilla.client.api import Client
+from flotilla.common.unit.events import taken
+from flotilla.common.unit.progress import ENDED, GRACE, LOOPING, REFUSED, UNPLACED
+from flotilla.fleetd.api import answers, handlers
+from flotilla.fleetd.model import Machine
+from flotilla.fleetd.remote_exec import Answer, Request
 
 F1, F2, F3 = (machine.id for machine in MACHINES)
 

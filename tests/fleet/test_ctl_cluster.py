@@ -16,10 +16,10 @@ from fakes import FakeMachine
 from support.etcd import EtcdProcess, running_etcd
 from support.wait import wait_async
 
-from flotilla_fleet.api.app import make_app, make_runner
-from flotilla_fleet.api.registry import Registry
-from flotilla_fleet.ctl.main import main
-from flotilla_fleet.remote_exec import Answer, Request
+from flotilla.cli.fleetctl.main import main
+from flotilla.fleetd.api.app import make_app, make_runner
+from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.remote_exec import Answer, Request
 
 WEB = "[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nConflicts=web@*.service\n"
 

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 from ctl_runner import Ctl
 
-from flotilla_fleet.ctl.main import main, read_words
-from flotilla_fleet.ctl.session import Session
-from flotilla_fleet.ctl.web import Upstream
+from flotilla.cli.fleetctl.main import main, read_words
+from flotilla.cli.fleetctl.web import Upstream
+from flotilla.client.session import Session
 
 
 @pytest.fixture(autouse=True)

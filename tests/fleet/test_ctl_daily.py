@@ -18,14 +18,14 @@ from ctl_runner import F1, F2, GLOBAL, PLAIN, Ctl, running
 from support.wait import wait
 from world import A, B, unit, world
 
-from flotilla_fleet import usage
-from flotilla_fleet.ctl import top, watch
-from flotilla_fleet.ctl.explain import explain
-from flotilla_fleet.model import decode_target, encode_target
-from flotilla_fleet.remote_exec import Answer
-from flotilla_fleet.unit import records
-from flotilla_fleet.unit.option import UnitOption
-from flotilla_fleet.unit.records import Machine, UnitState
+from flotilla.cli.fleetctl import top, watch
+from flotilla.cli.fleetctl.explain import explain
+from flotilla.common.unit import records
+from flotilla.common.unit.option import UnitOption
+from flotilla.common.unit.records import Machine, UnitState
+from flotilla.fleetd import usage
+from flotilla.fleetd.model import decode_target, encode_target
+from flotilla.fleetd.remote_exec import Answer
 
 CORE_1 = Machine(F1, "10.78.0.11", {"disk": "ssd"}, name="core-01")
 CORE_2 = Machine(F2, "10.78.0.12", {}, name="core-02")

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 from ctl_runner import F2, GLOBAL, Ctl, running
 
-from flotilla_fleet.ctl.remote import container_name
-from flotilla_fleet.model import Target, Unit
-from flotilla_fleet.unit import records
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.cli.fleetctl.remote import container_name
+from flotilla.common.unit import records
+from flotilla.common.unit.option import UnitOption
+from flotilla.fleetd.model import Target, Unit
 
 # An engine that knows one container, by one filter, and says what it is asked to run.
 ENGINE = """#!/bin/sh

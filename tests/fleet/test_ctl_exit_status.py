@@ -19,11 +19,11 @@ from support.etcd import EtcdProcess
 from support.wait import wait_async
 from test_ctl_cluster import AnsweringRegistry, Fleet
 
-from flotilla_fleet.api.app import make_app, make_runner
-from flotilla_fleet.ctl import wait
-from flotilla_fleet.ctl.commands import COMMANDS
-from flotilla_fleet.systemd import ActiveState, Ended
-from flotilla_fleet.unit import progress, relocation
+from flotilla.cli.fleetctl.commands import COMMANDS
+from flotilla.client import wait
+from flotilla.common.unit import progress, relocation
+from flotilla.fleetd.api.app import make_app, make_runner
+from flotilla.fleetd.systemd import ActiveState, Ended
 
 A, B = "a" * 32, "b" * 32
 UNIT = "u.service"

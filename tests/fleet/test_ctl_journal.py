@@ -15,11 +15,11 @@ from datetime import datetime
 import pytest
 from ctl_runner import F1, F2, F3, PLAIN, Ctl, running
 
-from flotilla_fleet.ctl import watch
-from flotilla_fleet.ctl.journal import Merger, Source
-from flotilla_fleet.ctl.times import parse_time
-from flotilla_fleet.model import Target, Unit
-from flotilla_fleet.remote_exec import Answer, Request, RequestError, command
+from flotilla.cli.fleetctl import watch
+from flotilla.cli.fleetctl.journal import Merger, Source
+from flotilla.cli.fleetctl.times import parse_time
+from flotilla.fleetd.model import Target, Unit
+from flotilla.fleetd.remote_exec import Answer, Request, RequestError, command
 
 ONE, TWO = Source("web@1.service", F1), Source("web@2.service", F2)
 
@@ -160,7 +160,7 @@ def test_an_older_fleetd_that_knows_no_such_times(ctl: Ctl, monkeypatch: pytest.
             raise RequestError("journal output 'short-unix' is unknown")
         return []
 
-    monkeypatch.setattr("flotilla_fleet.api.handlers.command", refuse)
+    monkeypatch.setattr("flotilla.fleetd.api.handlers.command", refuse)
     ctl.store.answers, ctl.store.quiet = [Answer("a\n")], True
     with ctl.process("journal", "-f", "g") as process:
         assert sorted(lines(process, 3)) == [f"g.service@{machine[:8]}: a" for machine in (F1, F2, F3)]

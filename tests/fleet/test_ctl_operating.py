@@ -23,18 +23,19 @@ import pytest
 from api_server import Server
 from ctl_runner import F1, F2, F3, FLEET, PLAIN, ROOT, Ctl, killed, running
 
-from flotilla_fleet import remote_exec
-from flotilla_fleet.ctl import client as ctl_client
-from flotilla_fleet.ctl import machines, show, wait, watch
-from flotilla_fleet.ctl.commands import COMMANDS
-from flotilla_fleet.ctl.complete import offer
-from flotilla_fleet.ctl.help import command_help
-from flotilla_fleet.ctl.main import main, read_words
-from flotilla_fleet.engine.rebalance import Move
-from flotilla_fleet.model import Target, Unit
-from flotilla_fleet.remote_exec import Answer, Request
-from flotilla_fleet.unit import records
-from flotilla_fleet.unit.file import parse_unit
+from flotilla.cli.fleetctl import machines, show, watch
+from flotilla.cli.fleetctl.commands import COMMANDS
+from flotilla.cli.fleetctl.complete import offer
+from flotilla.cli.fleetctl.help import command_help
+from flotilla.cli.fleetctl.main import main, read_words
+from flotilla.client import api as ctl_client
+from flotilla.client import wait
+from flotilla.common.unit import records
+from flotilla.common.unit.file import parse_unit
+from flotilla.fleetd import remote_exec
+from flotilla.fleetd.engine.rebalance import Move
+from flotilla.fleetd.model import Target, Unit
+from flotilla.fleetd.remote_exec import Answer, Request
 
 # -- drain ---------------------------------------------------------------------
 
@@ -703,7 +704,7 @@ def test_completion_in_bash(ctl: Ctl, tmp_path: Path) -> None:
     program = tmp_path / "fleetctl"
     program.write_text(
         f"#!{sys.executable} -IS\nimport sys\nsys.path.insert(0, {str(FLEET)!r})\n"
-        "from flotilla_fleet.ctl.main import main\nsys.exit(main())\n"
+        "from flotilla.cli.fleetctl.main import main\nsys.exit(main())\n"
     )
     program.chmod(0o755)
     environment = {"PATH": f"{tmp_path}:/usr/bin:/bin", "TERM": "dumb", "HOME": str(tmp_path), "PS1": "> "}

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``pipx install ./fleet`` on somebody's computer: fleetctl, with nothing but Python."""
+"""``pipx install ./src`` on somebody's computer: fleetctl, with nothing but Python."""
 
 from __future__ import annotations
 
@@ -17,8 +17,10 @@ import pytest
 from ctl_runner import FLEET, ROOT, Ctl
 
 IMPORT_ALL = """
-import importlib, pkgutil, flotilla_fleet.ctl as ctl
-for module in pkgutil.iter_modules(ctl.__path__): importlib.import_module(f"{ctl.__name__}.{module.name}")
+import importlib, pkgutil
+for name in ("flotilla.cli.fleetctl", "flotilla.client", "flotilla.node"):
+    for module in pkgutil.iter_modules(importlib.import_module(name).__path__):
+        importlib.import_module(f"{name}.{module.name}")
 """
 
 

@@ -11,12 +11,12 @@ import pytest
 from ctl_runner import F2, PLAIN, Ctl, running
 from memory_store import Cluster
 
-from flotilla_fleet.ctl.commands import COMMANDS
-from flotilla_fleet.ctl.errors import CtlError
-from flotilla_fleet.ctl.names import select
-from flotilla_fleet.model import Target, Unit
-from flotilla_fleet.remote_exec import Answer
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.cli.fleetctl.commands import COMMANDS
+from flotilla.cli.fleetctl.names import select
+from flotilla.client.errors import CtlError
+from flotilla.common.unit.option import UnitOption
+from flotilla.fleetd.model import Target, Unit
+from flotilla.fleetd.remote_exec import Answer
 
 # Units call these themselves, on their own machine and with their whole name.
 FOR_UNITS = ("announce", "volumes")

@@ -23,14 +23,14 @@ from pathlib import Path
 
 import pytest
 
-from flotilla_fleet import daemon
-from flotilla_fleet.api.access import NO_TLS
-from flotilla_fleet.config import Config, load
-from flotilla_fleet.daemon import Daemon
+from flotilla.common.config import Config, load
+from flotilla.fleetd import daemon
+from flotilla.fleetd.api.access import NO_TLS
+from flotilla.fleetd.daemon import Daemon
 
 ALONE = """
 import sys
-from flotilla_fleet import daemon
+from flotilla import daemon
 daemon.read_machine_id = lambda: "a" * 32
 sys.exit(daemon.main(["-config", sys.argv[1]]))
 """

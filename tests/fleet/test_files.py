@@ -17,10 +17,10 @@ from memory_etcd import file_store
 from memory_store import MemoryStore
 from support.wait import wait_async
 
-from flotilla_fleet.agent.files import UnitFiles
-from flotilla_fleet.etcd import op_delete, op_put
-from flotilla_fleet.files import Cipher, File, FileError, FileStore, references
-from flotilla_fleet.unit.records import FILE_MAX, FILES
+from flotilla.common.unit.records import FILE_MAX, FILES
+from flotilla.etcd import op_delete, op_put
+from flotilla.fleetd.agent.files import UnitFiles
+from flotilla.fleetd.files import Cipher, File, FileError, FileStore, references
 
 SECRET = File("shop/db.password", b"correct horse")
 

@@ -17,9 +17,9 @@ from typing import Any
 
 import pytest
 
-from flotilla_fleet.ctl import from_git
-from flotilla_fleet.ctl.errors import CtlError
-from flotilla_fleet.ctl.from_git import Deployer, Record, Repository, after, due, prepare, read_record, why
+from flotilla.client.errors import CtlError
+from flotilla.deploy import git as from_git
+from flotilla.deploy.git import Deployer, Record, Repository, after, due, prepare, read_record, why
 
 A, B = "a" * 40 + "@1", "b" * 40 + "@1"
 

@@ -17,14 +17,14 @@ import pytest
 from api_server import Server
 from memory_store import MACHINES, MemoryStore
 
-from flotilla_fleet import health
-from flotilla_fleet.certificate import read_certificate
-from flotilla_fleet.config import Config, Window
-from flotilla_fleet.ctl.main import main
-from flotilla_fleet.etcd import Status, Unreachable
-from flotilla_fleet.limits import Certificate, Disk, Limits, certificate_findings
-from flotilla_fleet.metrics import Metrics
-from flotilla_fleet.model import decode_machine, encode_machine
+from flotilla.cli.fleetctl.main import main
+from flotilla.common.certificate import read_certificate
+from flotilla.common.config import Config, Window
+from flotilla.common.limits import Certificate, Disk, Limits, certificate_findings
+from flotilla.etcd import Status, Unreachable
+from flotilla.fleetd import health
+from flotilla.fleetd.metrics import Metrics
+from flotilla.fleetd.model import decode_machine, encode_machine
 
 GIB = 2**30
 

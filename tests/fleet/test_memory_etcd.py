@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from memory_etcd import MemoryEtcd, Server
 from support.etcd import EtcdProcess
 
-from flotilla_fleet import etcd as e
+from flotilla import etcd as e
 
 KEYS = ["/m/a", "/m/a/b", "/m/b", "/m/ü", "/n"]
 

@@ -18,15 +18,15 @@ from memory_etcd import Server as EtcdServer
 from memory_store import MemoryStore
 from world import A, B, C, unit
 
-from flotilla_fleet import member
-from flotilla_fleet.ctl.main import main
-from flotilla_fleet.engine import notices as n
-from flotilla_fleet.engine import notifier
-from flotilla_fleet.engine.engine import Engine
-from flotilla_fleet.engine.image import Image
-from flotilla_fleet.etcd import KV, op_delete, op_put
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import (
+from flotilla.cli.fleetctl.main import main
+from flotilla.etcd import KV, op_delete, op_put
+from flotilla.fleetd import member
+from flotilla.fleetd.engine import notices as n
+from flotilla.fleetd.engine import notifier
+from flotilla.fleetd.engine.engine import Engine
+from flotilla.fleetd.engine.image import Image
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.model import (
     Assignment,
     Machine,
     Target,
@@ -37,8 +37,8 @@ from flotilla_fleet.model import (
     encode_target,
     encode_unit,
 )
-from flotilla_fleet.presence import Lease, Presence
-from flotilla_fleet.state_files import StateFiles
+from flotilla.fleetd.presence import Lease, Presence
+from flotilla.fleetd.state_files import StateFiles
 
 KEYS = Keys("/t/")
 ASSIGNED = Assignment("u.service", unit("u.service").options, "launched")

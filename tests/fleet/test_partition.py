@@ -16,7 +16,7 @@ from proxy import Proxy
 from support.etcd import EtcdProcess
 from support.wait import wait_async
 
-from flotilla_fleet.unit.file import parse_unit
+from flotilla.common.unit.file import parse_unit
 
 TTL = 2
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"

@@ -12,8 +12,8 @@ import pytest
 from fakes import SLEEP, TTL, FakeMachine, active, put
 from support.wait import wait_async
 
-from flotilla_fleet import etcd as e
-from flotilla_fleet import presence
+from flotilla import etcd as e
+from flotilla.fleetd import presence
 
 
 async def test_a_late_answer_does_not_make_the_next_renewal_late(monkeypatch: pytest.MonkeyPatch) -> None:

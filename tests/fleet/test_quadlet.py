@@ -14,12 +14,11 @@ from api_server import Server
 from ctl_runner import Ctl
 from memory_store import Behaviour, Cluster, MemoryStore
 
-from flotilla_fleet.ctl.client import Client
-from flotilla_fleet.remote_exec import Answer
-from flotilla_fleet.unit.file import parse_unit, serialize
-from flotilla_fleet.unit.name import UNIT_TYPES, is_part, validate_unit_name
-from flotilla_fleet.unit.progress import GRACE, REFUSED, Goal, progress
-from flotilla_fleet.unit.quadlet import (
+from flotilla.client.api import Client
+from flotilla.common.unit.file import parse_unit, serialize
+from flotilla.common.unit.name import UNIT_TYPES, is_part, validate_unit_name
+from flotilla.common.unit.progress import GRACE, REFUSED, Goal, progress
+from flotilla.common.unit.quadlet import (
     Options,
     own_options,
     podman_name,
@@ -31,8 +30,9 @@ from flotilla_fleet.unit.quadlet import (
     sources,
     with_parts,
 )
-from flotilla_fleet.unit.records import Unit, UnitState
-from flotilla_fleet.unit.resources import quadlet_warnings, usage_of
+from flotilla.common.unit.records import Unit, UnitState
+from flotilla.common.unit.resources import quadlet_warnings, usage_of
+from flotilla.fleetd.remote_exec import Answer
 
 
 def options(text: str) -> Options:

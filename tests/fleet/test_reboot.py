@@ -14,14 +14,15 @@ from typing import Any, cast
 import pytest
 from memory_etcd import MemoryEtcd, Server
 
-from flotilla_fleet import reboot
-from flotilla_fleet.config import ConfigError, Window, read
-from flotilla_fleet.etcd import Unreachable, op_delete, op_put
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import BackupState, Machine, Unit, encode_backup, encode_unit
-from flotilla_fleet.reboot import LOCK, OWN_DRAIN, Members, Rebooter, Situation, next_step
-from flotilla_fleet.state_files import StateFiles
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.backups import BackupState
+from flotilla.common.config import ConfigError, Window, read
+from flotilla.common.unit.option import UnitOption
+from flotilla.etcd import Unreachable, op_delete, op_put
+from flotilla.fleetd import reboot
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.model import Machine, Unit, encode_backup, encode_unit
+from flotilla.fleetd.reboot import LOCK, OWN_DRAIN, Members, Rebooter, Situation, next_step
+from flotilla.fleetd.state_files import StateFiles
 
 SUNDAY = datetime.datetime(2026, 12, 20)
 

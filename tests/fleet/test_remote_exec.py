@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 from support.etcd import EtcdProcess
 
-from flotilla_fleet import remote_exec
-from flotilla_fleet.etcd import Etcd, EtcdError, op_put
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.rate_limit import RateLimit
-from flotilla_fleet.remote_exec import Answer, Executor, Request, RequestError, command, execute, run
+from flotilla.etcd import Etcd, EtcdError, op_put
+from flotilla.fleetd import remote_exec
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.rate_limit import RateLimit
+from flotilla.fleetd.remote_exec import Answer, Executor, Request, RequestError, command, execute, run
 
 ME = "a" * 32
 JOURNALCTL = """#!/bin/sh

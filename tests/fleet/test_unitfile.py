@@ -9,7 +9,7 @@ import pytest
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from flotilla_fleet.unit.file import (
+from flotilla.common.unit.file import (
     Requirements,
     UnitFileError,
     check_options,
@@ -19,8 +19,8 @@ from flotilla_fleet.unit.file import (
     serialize,
     unit_hash,
 )
-from flotilla_fleet.unit.glob import glob_match
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.unit.glob import glob_match
+from flotilla.common.unit.option import UnitOption
 
 HELLO = "[Unit]\nDescription=Hello\n\n[Service]\nExecStart=/bin/sleep infinity\n"
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from flotilla_fleet.unit import name as unitname
+from flotilla.common.unit import name as unitname
 
 
 @pytest.mark.parametrize(

@@ -12,11 +12,8 @@ import pytest
 from fakes import FakeMachine, active, put
 from support.wait import wait_async
 
-from flotilla_fleet.etcd import (
-    op_delete,
-    op_put,
-)
-from flotilla_fleet.model import RecordError
+from flotilla.etcd import op_delete, op_put
+from flotilla.fleetd.model import RecordError
 
 GARBAGE = "\x00\x01not a record{"
 

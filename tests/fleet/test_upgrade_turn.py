@@ -14,11 +14,11 @@ from typing import Any, cast
 import pytest
 from memory_etcd import MemoryEtcd, Server
 
-from flotilla_fleet import health, upgrade_turn
-from flotilla_fleet.etcd import Unreachable, op_delete, op_put
-from flotilla_fleet.model import Machine
-from flotilla_fleet.reboot import LOCK, Members
-from flotilla_fleet.upgrade_turn import LONGEST, give_turn, prepare, take_turn
+from flotilla.etcd import Unreachable, op_delete, op_put
+from flotilla.fleetd import health, upgrade_turn
+from flotilla.fleetd.model import Machine
+from flotilla.fleetd.reboot import LOCK, Members
+from flotilla.fleetd.upgrade_turn import LONGEST, give_turn, prepare, take_turn
 
 A, B = Machine("a", "10.0.0.1"), Machine("b", "10.0.0.2")
 

@@ -17,16 +17,16 @@ from fakes import FakeMachine, FakeSystemd
 from support.etcd import EtcdProcess
 from support.wait import wait_async
 
-from flotilla_fleet.agent.agent import Agent
-from flotilla_fleet.config import Config
-from flotilla_fleet.daemon import Daemon, own_unit
-from flotilla_fleet.etcd import KV, Etcd, Json, RangeResult, TxnResult, Unreachable
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import Assignment, encode_assignment
-from flotilla_fleet.presence import Lease, now
-from flotilla_fleet.state_files import StateFiles
-from flotilla_fleet.systemd import NO_SUCH_UNIT, Systemd, SystemdError
-from flotilla_fleet.unit.file import parse_unit
+from flotilla.common.config import Config
+from flotilla.common.unit.file import parse_unit
+from flotilla.etcd import KV, Etcd, Json, RangeResult, TxnResult, Unreachable
+from flotilla.fleetd.agent.agent import Agent
+from flotilla.fleetd.daemon import Daemon, own_unit
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.model import Assignment, encode_assignment
+from flotilla.fleetd.presence import Lease, now
+from flotilla.fleetd.state_files import StateFiles
+from flotilla.fleetd.systemd import NO_SUCH_UNIT, Systemd, SystemdError
 
 ME = "a" * 32
 TTL = 20
@@ -230,7 +230,7 @@ async def test_a_stop_drains_and_a_restart_does_not(
     manager.connected = connected  # type: ignore[attr-defined]
     daemon = Daemon.__new__(Daemon)
     daemon.systemd = manager  # type: ignore[assignment]
-    monkeypatch.setattr("flotilla_fleet.daemon.read_own_cgroup", lambda: cgroup)
+    monkeypatch.setattr("flotilla.fleetd.daemon.read_own_cgroup", lambda: cgroup)
     assert await daemon._is_final_stop() is final
 
 

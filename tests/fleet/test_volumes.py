@@ -22,10 +22,10 @@ from typing import Any
 
 import pytest
 
-from flotilla_fleet.ctl import replica, restic, volumes
-from flotilla_fleet.ctl.errors import CtlError
-from flotilla_fleet.ctl.replica import Record, age, chosen, described, is_restored, needed, unsaved, with_copies
-from flotilla_fleet.ctl.restic import Backup, ProgramError, read_backups
+from flotilla.client.errors import CtlError
+from flotilla.node import replica, restic, volumes
+from flotilla.node.replica import Record, age, chosen, described, is_restored, needed, unsaved, with_copies
+from flotilla.node.restic import Backup, ProgramError, read_backups
 
 NOON = datetime(2026, 12, 20, 12, tzinfo=UTC)
 HOUR = timedelta(hours=1)

@@ -25,9 +25,9 @@ from memory_etcd import Server as Store
 from simulated import SimulatedCluster, machine
 from support.wait import wait
 
-from flotilla_fleet.ctl import web
-from flotilla_fleet.ctl.main import main
-from flotilla_fleet.keys import Keys
+from flotilla.cli.fleetctl import web
+from flotilla.cli.fleetctl.main import main
+from flotilla.fleetd.keys import Keys
 
 HOST, ORIGIN = {"host": "127.0.0.1:80"}, {"origin": "http://127.0.0.1:80"}
 SECRET = {"authorization": "Bearer s"}
@@ -87,7 +87,7 @@ def start(tmp_path: Path) -> Iterator[Callable[..., Page]]:
             server.wait(task)
 
         def run(*flags: str) -> Page:
-            command = [sys.executable, "-m", "flotilla_fleet.ctl.main", f"--endpoint=unix://{server.path}", "web"]
+            command = [sys.executable, "-m", "flotilla.cli.fleetctl.main", f"--endpoint=unix://{server.path}", "web"]
             folder = Path(web.__file__).parents[2]
             process = subprocess.Popen(
                 [*command, "--no-browser", *flags], cwd=folder, stdout=subprocess.PIPE, text=True

@@ -25,11 +25,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 from memory_store import MemoryStore
 
-from flotilla_fleet.api.connections import Connections
-from flotilla_fleet.ctl.main import main
-from flotilla_fleet.ctl.wire import Connection, Response, WireError
+from flotilla.cli.fleetctl.main import main
+from flotilla.client.wire import Connection, Response, WireError
+from flotilla.fleetd.api.connections import Connections
 
-FLEET = Path(__file__).resolve().parents[2] / "fleet"
+FLEET = Path(__file__).resolve().parents[2] / "src"
 
 
 def answer(raw: bytes) -> Response:
@@ -242,7 +242,7 @@ def _flags(pki: Pki, client: str = "client") -> list[str]:
 def test_https_with_a_client_certificate(
     https: str, pki: Pki, capfd: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture, tmp_path: Path
 ) -> None:
-    caplog.set_level("INFO", "flotilla_fleet.audit")
+    caplog.set_level("INFO", "flotilla.audit")
     unit = tmp_path / "a.service"
     unit.write_text("[Service]\nExecStart=/bin/true\n")
     assert main(["--endpoint", https, *_flags(pki), "submit", str(unit)]) == 0
@@ -344,7 +344,7 @@ def test_list_commands_load_little(tmp_path: Path) -> None:
     """What makes Python slow to start must not come back by an import."""
     with Server(MemoryStore(), tmp_path / "s"):
         program = (
-            "import sys; from flotilla_fleet.ctl.main import main;"
+            "import sys; from flotilla.cli.fleetctl.main import main;"
             f"assert main(['--endpoint=unix://{tmp_path}/s', 'list-machines']) == 0;"
             "print([m for m in ('http.client', 'ssl', 'email', 'dataclasses', 'argparse', 'asyncio', 'aiohttp',"
             "'subprocess', 'inspect') if m in sys.modules], file=sys.stderr)"
@@ -363,14 +363,20 @@ def test_output_that_nobody_reads(tmp_path: Path) -> None:
     with Server(MemoryStore(), tmp_path / "s"):
         read, write = os.pipe()
         os.close(read)
-        command = [sys.executable, "-m", "flotilla_fleet.ctl.main", f"--endpoint=unix://{tmp_path}/s", "list-machines"]
+        command = [
+            sys.executable,
+            "-m",
+            "flotilla.cli.fleetctl.main",
+            f"--endpoint=unix://{tmp_path}/s",
+            "list-machines",
+        ]
         done = subprocess.run(command, cwd=FLEET, stdout=write, stderr=subprocess.PIPE, text=True, timeout=30)
         os.close(write)
     assert (done.returncode, done.stderr) == (1, "")
 
 
 def test_fd_forward_joins_a_socket(tmp_path: Path) -> None:
-    command = [sys.executable, "-m", "flotilla_fleet.ctl.main", "fd-forward"]
+    command = [sys.executable, "-m", "flotilla.cli.fleetctl.main", "fd-forward"]
     with Server(MemoryStore(), tmp_path / "s"):
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "cwd": FLEET}
         with subprocess.Popen([*command, f"{tmp_path}/s"], **pipes) as process:  # type: ignore[call-overload]

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from flotilla_fleet.engine.scheduler import plan
-from flotilla_fleet.engine.snapshot import Change, Snapshot
-from flotilla_fleet.model import Assignment, BackupState, JobState, Machine, Target, Unit, UnitState
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.backups import BackupState
+from flotilla.common.unit.option import UnitOption
+from flotilla.fleetd.engine.scheduler import plan
+from flotilla.fleetd.engine.snapshot import Change, Snapshot
+from flotilla.fleetd.model import Assignment, JobState, Machine, Target, Unit, UnitState
 
 A, B, C = "a" * 32, "b" * 32, "c" * 32
 

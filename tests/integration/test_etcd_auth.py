@@ -26,10 +26,10 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "fleet"))
 
 from fakes import FakeMachine
 
-from flotilla_fleet import etcd as e
-from flotilla_fleet.etcd import EtcdError
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.unit.file import parse_unit
+from flotilla import etcd as e
+from flotilla.common.unit.file import parse_unit
+from flotilla.etcd import EtcdError
+from flotilla.fleetd.keys import Keys
 
 pytestmark = pytest.mark.etcd
 

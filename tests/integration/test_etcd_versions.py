@@ -21,7 +21,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import versions
+from ansible_collections.flotilla.cluster.plugins.module_utils._common import etcd_versions as versions
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.snapshot_revision import read_revision
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
 from support import debian

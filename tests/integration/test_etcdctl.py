@@ -20,7 +20,7 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run
 from support.etcd import EtcdProcess, running_etcd
 from support.wait import wait
 
-from flotilla_fleet import etcdctl
+from flotilla.node import etcdctl
 
 pytestmark = pytest.mark.etcd
 

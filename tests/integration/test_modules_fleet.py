@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit import events as _events
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import events as _events
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
 from support.etcd import running_etcd
 from support.fleet_modules import TEXT, Run, life_of_a_unit, template_and_global

@@ -28,13 +28,13 @@ SERVICES = [
 
 
 def command_line(lab: Lab, *words: str) -> list[str]:
-    return [sys.executable, "-m", "flotilla_fleet.ctl.main", f"--cluster={lab.folder}/pki/fleetctl.conf", *words]
+    return [sys.executable, "-m", "flotilla.cli.fleetctl.main", f"--cluster={lab.folder}/pki/fleetctl.conf", *words]
 
 
 def ctl(lab: Lab, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         command_line(lab, *words),
-        cwd=ROOT / "fleet",
+        cwd=ROOT / "src",
         input="",
         capture_output=True,
         text=True,
@@ -61,7 +61,7 @@ def following(lab: Lab, *words: str) -> Iterator[Path]:
     path = lab.folder / words[0]
     with (
         path.open("w") as file,
-        subprocess.Popen(command_line(lab, *words), cwd=ROOT / "fleet", stdout=file) as process,
+        subprocess.Popen(command_line(lab, *words), cwd=ROOT / "src", stdout=file) as process,
     ):
         try:
             yield path

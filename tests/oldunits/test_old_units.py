@@ -20,8 +20,8 @@ import pytest
 from support import debian
 from support.lab import Lab, unchanged
 
-from flotilla_fleet.ctl.check import findings
-from flotilla_fleet.unit.records import HAS_RUN
+from flotilla.cli.fleetctl.check import findings
+from flotilla.common.unit.records import HAS_RUN
 
 from .registry import registry
 

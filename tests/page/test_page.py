@@ -23,11 +23,11 @@ from simulated import SimulatedCluster, machine
 from support.etcd import running_etcd
 from support.wait import wait_async
 
-from flotilla_fleet.api.app import make_app, make_runner
-from flotilla_fleet.api.registry import Registry
-from flotilla_fleet.engine.notices import Notice
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.remote_exec import Answer
+from flotilla.fleetd.api.app import make_app, make_runner
+from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.engine.notices import Notice
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.remote_exec import Answer
 
 ROOT = Path(__file__).resolve().parents[2]
 LIVE = "document.querySelector('body[data-live]') !== null"
@@ -47,9 +47,9 @@ async def page_of(registry: Registry, folder: Path, *flags: str, height: int = 8
     runner = make_runner(make_app(registry, "f" * 32))
     await runner.setup()
     await web.UnixSite(runner, str(socket)).start()
-    command = ("-m", "flotilla_fleet.ctl.main", f"--endpoint=unix://{socket}", "web", "--no-browser", *flags)
+    command = ("-m", "flotilla.cli.fleetctl.main", f"--endpoint=unix://{socket}", "web", "--no-browser", *flags)
     process = await asyncio.create_subprocess_exec(
-        sys.executable, *command, cwd=ROOT / "fleet", stdout=asyncio.subprocess.PIPE
+        sys.executable, *command, cwd=ROOT / "src", stdout=asyncio.subprocess.PIPE
     )
     assert process.stdout is not None
     try:

@@ -16,13 +16,13 @@ from pathlib import Path
 
 import pytest
 
-from flotilla_fleet.agent.quadlets import Quadlets
-from flotilla_fleet.agent.states import NotUpError
-from flotilla_fleet.ctl.change import files_of, read_file
-from flotilla_fleet.ctl.errors import CtlError
-from flotilla_fleet.model import Assignment
-from flotilla_fleet.unit.file import parse_unit
-from flotilla_fleet.unit.quadlet import Options, quadlet_options, refusals, services, sources, with_parts
+from flotilla.cli.fleetctl.change import files_of, read_file
+from flotilla.client.errors import CtlError
+from flotilla.common.unit.file import parse_unit
+from flotilla.common.unit.quadlet import Options, quadlet_options, refusals, services, sources, with_parts
+from flotilla.fleetd.agent.quadlets import Quadlets
+from flotilla.fleetd.agent.states import NotUpError
+from flotilla.fleetd.model import Assignment
 
 ROOT = Path(__file__).resolve().parents[2]
 OUTPUT = ROOT / "tests/output/quadlets"

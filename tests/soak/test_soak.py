@@ -21,8 +21,8 @@ from soak.growth import Sample, judge
 from support.commands import ROOT
 from support.wait import wait
 
-from flotilla_fleet.etcd import Etcd, op_put
-from flotilla_fleet.unit.file import parse_unit
+from flotilla.common.unit.file import parse_unit
+from flotilla.etcd import Etcd, op_put
 
 SHOP = ROOT / "examples/services/shop.yml"
 SECONDS = 60 * float(os.environ.get("SOAK_MINUTES", "5"))

@@ -16,12 +16,12 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.limits import Limits, certificate_findings
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.check import read_certificates
-from ansible_collections.flotilla.cluster.plugins.module_utils._limits import Limits, certificate_findings
 from faults import clocks
 from faults.cluster import FaultCluster, Host, names, witness
 
-from flotilla_fleet.etcd import EtcdError, op_put
+from flotilla.etcd import EtcdError, op_put
 
 DAY = 86400
 YEAR = 365 * DAY

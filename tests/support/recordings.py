@@ -20,7 +20,7 @@ from typing import Any
 from unittest import mock
 
 from ansible.parsing.dataloader import DataLoader
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit.records import FILES
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.records import FILES
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import compose, service
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 from ansible_collections.flotilla.cluster.tests.unit.plugins import planned

@@ -16,21 +16,21 @@ from dependencies import Graph
 PLUGINS = "ansible_collections.flotilla.cluster.plugins"
 LAYERS = check.CONVENTIONS["*.py"]
 TREE = {
-    "plugins/module_utils/_unit/file.py": "",
+    "plugins/module_utils/_common/unit/file.py": "",
     "plugins/module_utils/_unused.py": "",
     "plugins/plugin_utils/_plan/units.py": "from ...module_utils._unit import (\n    file,\n)",
     "plugins/plugin_utils/_plan/other.py": 'FOLDER = f"{ROOT}/roles/etcd/defaults"',
     "plugins/modules/etcd_kv.py": "",
     "roles/etcd/defaults/main.yml": "",
     "roles/fleet/tasks/main.yml": "",
-    "fleet/flotilla_fleet/agent.py": "def run():\n    from .unit.file import parse",
-    "tests/fleet/test_agent.py": "from flotilla_fleet import agent",
+    "src/flotilla/fleetd/agent.py": "def run():\n    from .unit.file import parse",
+    "tests/fleet/test_agent.py": "from flotilla import agent",
     "tests/unit/conftest.py": f"import {PLUGINS}.plugin_utils._plan.units\n@pytest.fixture\ndef plan(): ...",
     "tests/unit/test_units.py": "def test_it(plan): ...",
     "tests/unit/test_other.py": f"from {PLUGINS}.plugin_utils._plan import other, deleted",
     "tests/unit/test_kv.py": 'run_module("etcd_kv")',
     "tests/tools/test_tasks.py": 'ROOT.glob("roles/*/tasks/**/*.yml")',
-    "tests/faults/test_agent.py": "import flotilla_fleet.agent",
+    "tests/faults/test_agent.py": "import flotilla.fleetd.agent",
 }
 
 
@@ -42,15 +42,15 @@ def write(root: Path, files: dict[str, str]) -> None:
 
 def choice(root: Path, changed: str) -> check.Choice:
     write(root, TREE)
-    (root / "fleet/flotilla_fleet/unit").symlink_to("../../plugins/module_utils/_unit")
-    files = [*TREE, "fleet/flotilla_fleet/unit"]
+    (root / "src/flotilla/unit").symlink_to("../../plugins/module_utils/_common/unit")
+    files = [*TREE, "src/flotilla/unit"]
     return check.choose(Graph(root, files), files, [changed])
 
 
 @pytest.mark.parametrize(
     ("changed", "tests"),
     [
-        ("plugins/module_utils/_unit/file.py", "fleet/test_agent unit/test_units"),
+        ("plugins/module_utils/_common/unit/file.py", "fleet/test_agent unit/test_units"),
         ("plugins/plugin_utils/_plan/deleted.py", "unit/test_other"),
         ("plugins/modules/etcd_kv.py", "tools/test_plugin_docs unit/test_kv"),
         ("roles/etcd/defaults/main.yml", "unit/test_other"),
@@ -72,7 +72,7 @@ def test_a_file_without_tests_is_named(tmp_path: Path) -> None:
 
 
 def test_slow_suites_are_named_and_not_run(tmp_path: Path) -> None:
-    chosen = choice(tmp_path, "fleet/flotilla_fleet/agent.py")
+    chosen = choice(tmp_path, "src/flotilla/fleetd/agent.py")
     assert chosen == check.Choice(["tests/fleet/test_agent.py", LAYERS], [], ["tests/faults"])
 
 

@@ -18,7 +18,7 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import d
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 from support.compose_files import Files
 
-PROGRAM = Path(__file__).resolve().parents[2] / "roles/docker/files/container_run.py"
+PROGRAM = Path(__file__).resolve().parents[2] / "src/flotilla/node/container/run.py"
 PASSWORD = 'canary %i "q" \\1 $x ü'
 FILE = """
 services:

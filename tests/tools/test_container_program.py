@@ -23,7 +23,9 @@ from typing import Any
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import firewall
 
-PROGRAM = Path(__file__).resolve().parents[2] / "roles/docker/files/container_run.py"
+ROOT = Path(__file__).resolve().parents[2]
+PROGRAM = ROOT / "src/flotilla/node/container/run.py"
+IMAGES_SCRIPT = ROOT / "roles/docker/files/docker-images.sh"
 SHORTER = {"SETTLE = 2.0": 0.1, "CHECKED = 5.0": 0.3, "LATE = 60.0": 1.0, "OTHER_PORTS = 10.0": 0.5}
 AWAY = "away"
 GONE = "gone"
@@ -56,11 +58,12 @@ class Engine:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        for file in PROGRAM.parent.glob("container*.py"):
+        (root / "container").mkdir()
+        for file in PROGRAM.parent.glob("*.py"):
             text = re.sub("/(run|var/lib|proc)/", f"{root}/", file.read_text())
             for line, seconds in SHORTER.items():
                 text = text.replace(line, f"{line.split()[0]} = {seconds}")
-            (root / file.name).write_text(text)
+            (root / "container" / file.name).write_text(text)
         self._play("docker", COMMAND.format(root=root))
         self._play("systemd-run", f'#!/bin/sh\necho "$*" >>{root}/systemd-run\n')
         self.notified = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -86,7 +89,8 @@ class Engine:
             "PATH": f"{self.root}/bin:{os.environ['PATH']}",
             "NOTIFY_SOCKET": str(self.root / "notify"),
         }
-        command = [sys.executable, "-IS", str(self.root / "container.py"), *words]
+        launcher = f"import sys; sys.path[:0] = ['{self.root}']; from container.main import main"
+        command = [sys.executable, "-IS", "-c", f"{launcher}; sys.exit(main(sys.argv[1:]))", *words]
         done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=30, check=False)
         return done.returncode, done.stdout, done.stderr
 
@@ -275,7 +279,7 @@ def test_images_go_a_week_after_their_last_container(docker: Docker) -> None:
     images.mkdir()
     note = images / "ab"
     note.touch()
-    script = PROGRAM.with_name("docker-images.sh").read_text().replace("/var/lib/flotilla", str(docker.root))
+    script = IMAGES_SCRIPT.read_text().replace("/var/lib/flotilla", str(docker.root))
     path = {"PATH": f"{docker.root}/bin:{os.environ['PATH']}"}
 
     def look(container: str, removal: str = "0 Deleted: sha256:ab") -> bool:
@@ -304,7 +308,7 @@ def test_images_go_a_week_after_their_last_container(docker: Docker) -> None:
 def test_an_image_that_was_built_stays_while_a_unit_of_the_cluster_names_it(docker: Docker) -> None:
     """Nobody could pull it when the unit moves here."""
     script = docker.root / "docker-images"
-    script.write_text(PROGRAM.with_name("docker-images.sh").read_text().replace("/var/lib/flotilla", str(docker.root)))
+    script.write_text(IMAGES_SCRIPT.read_text().replace("/var/lib/flotilla", str(docker.root)))
     path = {"PATH": f"{docker.root}/bin:{os.environ['PATH']}"}
     subprocess.run(["sh", script, "shop/web:0a", "shop/web:0b", "sha256:ab"], check=True, env=path, timeout=30)
     assert (docker.root / "systemd-run").read_text().split()[-1] == str(script), "no unit may ever start here"

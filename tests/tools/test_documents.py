@@ -14,12 +14,12 @@ from typing import Any
 
 import pytest
 import yaml
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import file as _unit_file
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 from run_ansible_test import is_ignored
 from support.markdown import dead_links, links
 
-from flotilla_fleet.ctl.commands import COMMANDS
+from flotilla.cli.fleetctl.commands import COMMANDS
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = sorted(

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-SOURCES = ("fleet/flotilla_fleet", "plugins", "roles", "playbooks")
+SOURCES = ("src/flotilla", "plugins", "roles", "playbooks")
 SUFFIXES = (".py", ".yml", ".j2", ".sh")
 
 DATA_IN_NAME = re.compile(r"restic|snapshot|restore|backup|volume|recover|reset|drain|reboot")

@@ -15,7 +15,7 @@ from support.collection import install
 from support.commands import ROOT
 from support.markdown import dead_links, links
 
-SHIPPED = "docs|examples|extensions|fleet/flotilla_fleet|inventories|playbooks|plugins|roles|vagrant"
+SHIPPED = "docs|examples|extensions|src/flotilla|inventories|playbooks|plugins|roles|vagrant"
 MADE = ("vagrant/boxes", "vagrant/seeds", "vagrant/user-data")
 """What commands or their users make."""
 FOR_DEVELOPERS = ("CONTRIBUTING.md", "docs/design.md", "docs/testing.md")

@@ -7,22 +7,23 @@ from __future__ import annotations
 
 import ast
 import graphlib
+import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-FLEET = ROOT / "fleet/flotilla_fleet"
-# What launchers on hosts start, and nothing imports.
-ENTRY_POINTS = (FLEET / "daemon.py", FLEET / "etcdctl.py")
+FLEET = ROOT / "src/flotilla"
+#: The folders of the package, from the top down. Each imports only those of later layers.
+LAYERS = (("cli",), ("deploy", "node", "fleetd"), ("client", "etcd"), ("common",))
 
 
 def imported(path: Path) -> Iterator[Path]:
     """The project's own files that a file imports."""
     for node in ast.walk(ast.parse(path.read_text())):
         if isinstance(node, ast.ImportFrom):
-            base = path.parents[node.level - 1] if node.level else ROOT / "fleet"
+            base = path.parents[node.level - 1] if node.level else ROOT / "src"
             module = base.joinpath(*(node.module or "").split("."))
             for candidate in (module, *(module / alias.name for alias in node.names)):
                 files = (candidate.with_suffix(".py"), candidate / "__init__.py")
@@ -36,9 +37,9 @@ def package(path: Path) -> Path:
     return path.parent if path.parent.name.startswith("_") else path
 
 
-def fleet_package(path: Path) -> Path:
-    """The folder that a file of fleet is in. Only entry points may lead from the top to those that build on it."""
-    return path if path in ENTRY_POINTS else path.parent
+def layer_of(path: Path) -> str:
+    """The folder of the package that a file is in; the package's own __init__.py counts as common."""
+    return path.relative_to(FLEET).parts[0] if FLEET in path.parent.parents else "common"
 
 
 def circle(folder: Path, unit: Callable[[Path], Path] = Path) -> list[str]:
@@ -57,17 +58,33 @@ def circle(folder: Path, unit: Callable[[Path], Path] = Path) -> list[str]:
     return []
 
 
-@pytest.mark.parametrize("folder", ["plugins", "fleet/flotilla_fleet"])
+@pytest.mark.parametrize("folder", ["plugins", "src/flotilla"])
 def test_no_circle(folder: str) -> None:
     assert circle(ROOT / folder) == []
 
 
 def test_no_circle_between_folders() -> None:
     assert circle(ROOT / "plugins", package) == []
-    assert circle(FLEET, fleet_package) == []
+    assert circle(FLEET, lambda path: path.parent if path.parent != FLEET / "deploy" else path) == []
 
 
-@pytest.mark.parametrize("folder", ["plugins", "fleet", "roles", "tools"])
+def test_imports_run_downwards() -> None:
+    depth = {name: number for number, names in enumerate(LAYERS) for name in names}
+    upwards = [
+        f"{path.relative_to(FLEET)} imports {layer_of(other)}"
+        for path in FLEET.rglob("*.py")
+        for other in imported(path)
+        if layer_of(other) != layer_of(path) and depth[layer_of(other)] <= depth[layer_of(path)]
+    ]
+    assert upwards == []
+
+
+def test_the_package_never_imports_ansible() -> None:
+    files = [*FLEET.rglob("*.py"), *(FLEET / "common").resolve().rglob("*.py")]
+    assert [path for path in files if re.search(r"^ *(from|import) ansible", path.read_text(), re.MULTILINE)] == []
+
+
+@pytest.mark.parametrize("folder", ["plugins", "src", "roles", "tools"])
 def test_no_file_is_longer_than_600_lines(folder: str) -> None:
     lengths = {str(path): len(path.read_text().splitlines()) for path in (ROOT / folder).rglob("*.py")}
     assert {path: length for path, length in lengths.items() if length > 600} == {}, "split it where its jobs part"

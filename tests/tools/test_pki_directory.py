@@ -16,7 +16,7 @@ DOCUMENTATION = {"doc_fragments", "modules", "meta"}
 def test_only_documentation_repeats_the_folder() -> None:
     naming = [
         str(path.relative_to(ROOT))
-        for folder in ("examples", "fleet", "playbooks", "plugins", "roles")
+        for folder in ("examples", "src", "playbooks", "plugins", "roles")
         for path in (ROOT / folder).rglob("*")
         if path.suffix in (".py", ".yml", ".j2", ".sh") and path.parent.name not in DOCUMENTATION
         if PKI_DIRECTORY in path.read_text()

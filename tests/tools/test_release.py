@@ -14,19 +14,19 @@ import release
 import yaml
 from support.commands import ROOT, done
 
-import flotilla_fleet
+import flotilla
 
 VERSION = yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
 FILES = (
     "galaxy.yml",
-    "fleet/flotilla_fleet/__init__.py",
+    "src/flotilla/__init__.py",
     "changelogs/changelog.yaml",
     "changelogs/previous-release.yml",
 )
 
 
 def test_fleet_has_the_version_of_the_collection() -> None:
-    assert flotilla_fleet.__version__ == VERSION
+    assert flotilla.__version__ == VERSION
 
 
 def test_the_changelog_ends_with_the_previous_release_and_this_one() -> None:
@@ -59,7 +59,7 @@ def test_a_new_version_is_set_and_the_release_before_is_recorded_once(clone: Pat
         previous = yaml.safe_load((clone / "changelogs/previous-release.yml").read_text())
         assert previous == {"version": VERSION, "commit": git(clone, "rev-parse", "HEAD~")}
     assert yaml.safe_load((clone / "galaxy.yml").read_text())["version"] == "99.0.0"
-    assert '__version__ = "99.0.0"' in (clone / "fleet/flotilla_fleet/__init__.py").read_text()
+    assert '__version__ = "99.0.0"' in (clone / "src/flotilla/__init__.py").read_text()
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import tomllib
 from packaging.requirements import Requirement
 
 FOLDER = Path(__file__).resolve().parent.parent.parent / "requirements"
@@ -40,10 +39,3 @@ def test_lock_pins_one_version_with_hashes() -> None:
 
 def test_lock_names_no_server() -> None:
     assert "://" not in (FOLDER / "dev.txt").read_text()
-
-
-def test_fleets_package_has_all_its_folders() -> None:
-    fleet = FOLDER.parent / "fleet"
-    listed = tomllib.loads((fleet / "pyproject.toml").read_text())["tool"]["setuptools"]["packages"]
-    files = (fleet / "flotilla_fleet").glob("**/*.py", recurse_symlinks=True)
-    assert sorted(listed) == sorted({".".join(path.parent.relative_to(fleet).parts) for path in files})

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 import yaml
-from ansible_collections.flotilla.cluster.plugins.plugin_utils import _reserved_ports
+from ansible_collections.flotilla.cluster.plugins.module_utils._common import reserved_ports as _reserved_ports
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cluster, discovery, netboot
 from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
 from support.commands import ROOT

@@ -25,7 +25,7 @@ from memory_etcd import file_store
 from memory_store import MACHINES, Behaviour, Cluster, MemoryStore
 from support import docker_compose
 
-from flotilla_fleet.remote_exec import Answer
+from flotilla.fleetd.remote_exec import Answer
 
 ROOT = Path(__file__).resolve().parents[2]
 Host = dict[str, Any]

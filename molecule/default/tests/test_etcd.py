@@ -11,7 +11,7 @@ import socket
 from dataclasses import replace
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.versions import FLOORS, minor_of, parse
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.etcd_versions import FLOORS, minor_of, parse
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 from support import etcd_permissions

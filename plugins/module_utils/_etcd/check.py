@@ -16,9 +16,9 @@ from contextlib import closing
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
+from .._common.limits import Certificate, Limits, certificate_findings, quota_findings
 from .._http import Tls
 from .._http_errors import ClusterError, OptionError
-from .._limits import Certificate, Limits, certificate_findings, quota_findings
 from .cluster import OpenMember, View
 
 _QUOTA_METRIC = "etcd_server_quota_backend_bytes"

@@ -14,11 +14,11 @@ import time
 import typing as t
 from urllib.parse import urlencode
 
+from .._common.unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
+from .._common.unit.records import Machine, Unit, UnitState
 from .._http import HttpClient, Reply, Tls, base_url, check_seconds
 from .._http_errors import ClusterError, HttpError, printable
 from .._pki.directory import PKI_DIRECTORY
-from .._unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
-from .._unit.records import Machine, Unit, UnitState
 
 # The documentation that belongs to it: plugins/doc_fragments/_fleet.py.
 FLEET_ARGUMENTS: dict[str, dict[str, t.Any]] = {

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import typing as t
 
+from .._common.config import normal_prefix
+from .._common.unit.name import is_machine_id
 from .._etcd.auth import Names, Step
 from .._etcd.client import prefix_end, request_delete, request_range, unmodified
 from .._http_errors import OptionError
-from .._unit.name import is_machine_id
-from .config import normal_prefix
 from .users import machine_of
 
 if t.TYPE_CHECKING:

@@ -14,11 +14,11 @@ import typing as t
 from contextlib import closing
 from dataclasses import dataclass
 
+from .._common.unit.events import Events
+from .._common.unit.records import KEPT, Machine
+from .._common.unit.relocation import Outcome, Relocation
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
-from .._unit.events import Events
-from .._unit.records import KEPT, Machine
-from .._unit.relocation import Outcome, Relocation
 from .client import describe_machine, fleet_client, with_names
 
 MACHINE_ID = "/etc/machine-id"

@@ -16,10 +16,8 @@ import typing as t
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
-from .._http import Deadline, check_seconds
-from .._http_errors import ClusterError, OptionError, printable
-from .._unit.events import Events
-from .._unit.file import (
+from .._common.unit.events import Events
+from .._common.unit.file import (
     Requirements,
     UnitFileError,
     check_options,
@@ -29,9 +27,9 @@ from .._unit.file import (
     runs_once,
     serialize,
 )
-from .._unit.name import UnitNameError, append_suffix, is_part, is_template, template_of, validate_unit_name
-from .._unit.option import UnitOption
-from .._unit.progress import (
+from .._common.unit.name import UnitNameError, append_suffix, is_part, is_template, template_of, validate_unit_name
+from .._common.unit.option import UnitOption
+from .._common.unit.progress import (
     DONE,
     ENDED,
     IN_ORDER,
@@ -44,9 +42,11 @@ from .._unit.progress import (
     everywhere,
     progress,
 )
-from .._unit.quadlet import quadlet_options
-from .._unit.records import NO_IMAGE, Machine, Unit, UnitState
-from .._unit.resources import quadlet_warnings
+from .._common.unit.quadlet import quadlet_options
+from .._common.unit.records import NO_IMAGE, Machine, Unit, UnitState
+from .._common.unit.resources import quadlet_warnings
+from .._http import Deadline, check_seconds
+from .._http_errors import ClusterError, OptionError, printable
 from .client import FleetClient, describe, fleet_client, with_names
 
 if t.TYPE_CHECKING:

@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from .._unit.name import is_machine_id
+from .._common.unit.name import is_machine_id
 
 _MACHINE = "fleet-machine-"
 

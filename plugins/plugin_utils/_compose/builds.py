@@ -11,7 +11,7 @@ import hashlib
 import re
 import typing as t
 
-from ...module_utils._unit.records import BUILT
+from ...module_utils._common.unit.records import BUILT
 from . import options
 from .context import INLINE, Context
 from .report import Project, Report

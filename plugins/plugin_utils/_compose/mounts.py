@@ -12,7 +12,7 @@ import os
 import re
 import typing as t
 
-from ...module_utils._unit.records import FILE_MAX, SYSTEM_FOLDERS
+from ...module_utils._common.unit.records import FILE_MAX, SYSTEM_FOLDERS
 from .._service import problems as _service_problems
 from . import options
 from .report import Model, Project, Report

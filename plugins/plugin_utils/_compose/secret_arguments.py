@@ -5,7 +5,7 @@
 """Keeps values that come from variables out of units, because any of them may be a password. Pure.
 
 Each such value moves into the service's C(secret_environment), as a JSON string. The unit has a placeholder in its
-place, which the program "container" (roles/docker/files/container_run.py) replaces when it calls the engine.
+place, which the program "container" (src/flotilla/node/container/run.py) replaces when it calls the engine.
 """
 
 from __future__ import annotations

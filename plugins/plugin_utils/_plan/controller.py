@@ -30,10 +30,11 @@ from .secrets import LENGTH, directory
 #: Programs that run on hosts: folders with their files, which are all but compiled ones, by where these go.
 PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
     "collection": {"": ("..", "meta/*.yml", "playbooks/**/*.yml", "plugins/**/*.py", "roles/**/*.*[!c]")},
+    "container": {"container/": ("../src/flotilla/node/container", "*.py")},
     "fleet": {
-        "": ("../fleet", "flotilla_fleet/**/*.*[!c]"),
+        "": ("../src", "flotilla/**/*.*[!c]"),
         # a link, which ansible-galaxy drops when it installs from a relative path
-        "flotilla_fleet/unit/": ("../plugins/module_utils/_unit", "*.py"),
+        "flotilla/common/": ("../plugins/module_utils/_common", "**/*.py"),
     },
     "pki": {
         "": (

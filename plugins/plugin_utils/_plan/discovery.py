@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from ...module_utils._etcd.versions import parse
+from ...module_utils._common.etcd_versions import parse
 from .hosts import Cluster, Controller, Host, address, in_url, is_address
 from .settings import Discovery
 

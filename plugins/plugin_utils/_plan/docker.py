@@ -18,6 +18,7 @@ from .hosts import Cluster, Controller, Host
 from .settings import Docker
 
 LIBRARY = "/usr/lib/flotilla"
+CONTAINER_PROGRAM = f"{LIBRARY}/container-program"
 SYSTEM = "/etc/systemd/system"
 LISTEN = f"{SYSTEM}/docker.socket.d/flotilla-listen.conf"
 WRITTEN = "# Written by role flotilla.cluster.docker\n"
@@ -383,16 +384,13 @@ class Machine:
 
     def _container_files(self) -> list[File]:
         """What units of role service run, and what removes the containers and images that they have left."""
-        # -IS leaves out what other programs have brought, and the search for it, which is a third of the start
-        program = "#!/usr/bin/python3 -IS\n" + self._render("container.py")
+        program = self._render("container.j2", {**self.host.values, "root": CONTAINER_PROGRAM})
         drop_in = (
             f"{WRITTEN}[Unit]\n# However often it dies, it is needed.\nStartLimitIntervalSec=0\n\n[Service]\n"
             # "-": a container that cannot be removed must not keep docker from starting
             f"ExecStartPost=-{LIBRARY}/docker-leftovers\n"
         )
-        parts = ("container_run.py", "container_update.py")
         return [
-            *({"path": f"{LIBRARY}/{name}", "content": self._render(name), "restart": False} for name in parts),
             {"path": f"{LIBRARY}/container", "content": program, "mode": "0755", "restart": False},
             self._script("docker-leftovers"),
             self._script("docker-images"),
@@ -438,6 +436,7 @@ class Machine:
                 *([self._script("docker-probe")] if asked.probe else []),
                 *registries,
             ],
+            "trees": [{"root": CONTAINER_PROGRAM, "packed": self.controller.program("container"), "restart": False}],
             "absent": [] if asked.listen or self.podman else [LISTEN],
             # Not every package restarts docker when it is replaced: its list of sums is another one then.
             "reads": [*self.tls_files, *(f"/var/lib/dpkg/info/{name}.md5sums" for name in sums)],

@@ -10,8 +10,8 @@ import dataclasses
 import re
 import typing as t
 
+from ...module_utils._common.etcd_versions import floor_warning, parse
 from ...module_utils._etcd.local import parse_data_dir
-from ...module_utils._etcd.versions import floor_warning, parse
 from . import etcd_programs, etcd_start, etcd_values
 from .hosts import Cluster, Controller, Host, address, in_url
 from .settings import Etcd

@@ -11,7 +11,7 @@ import os
 import re
 import typing as t
 
-from ...module_utils._etcd.versions import DEFAULT, archive_name, archive_sum, parse
+from ...module_utils._common.etcd_versions import DEFAULT, archive_name, archive_sum, parse
 from .hosts import Host
 from .settings import Etcd
 

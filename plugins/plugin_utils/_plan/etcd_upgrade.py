@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from ...module_utils._etcd.versions import flush_needed, parse, upgrade_problems
+from ...module_utils._common.etcd_versions import flush_needed, parse, upgrade_problems
 from .hosts import Cluster, Controller, Host
 
 

@@ -12,7 +12,7 @@ import json
 import re
 import typing as t
 
-from ...module_utils._etcd.versions import discovery_problem, flag_problems
+from ...module_utils._common.etcd_versions import discovery_problem, flag_problems
 from .etcd_programs import Release
 from .hosts import Cluster, Host
 from .settings import Etcd

@@ -12,7 +12,7 @@ import json
 import re
 import typing as t
 
-from .._reserved_ports import NAMES_PORT, REPLICA_PORTS
+from ...module_utils._common.reserved_ports import NAMES_PORT, REPLICA_PORTS
 from .docker_values import OF_DOCKER
 from .hosts import Cluster, Controller, Host, address
 from .removal import removed

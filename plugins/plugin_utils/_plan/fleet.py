@@ -12,7 +12,7 @@ import json
 import re
 import typing as t
 
-from ...module_utils._fleet import config
+from ...module_utils._common import config
 from ...module_utils._fleet.users import machine_role
 from ...module_utils._host.credentials import ETCD_CREDENTIALS, FILES, FILES_KEY, OTHER_FILES_KEYS
 from .._variables import defaults

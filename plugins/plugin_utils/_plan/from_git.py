@@ -11,7 +11,7 @@ import json
 import re
 import typing as t
 
-from ...module_utils._unit.records import FILES
+from ...module_utils._common.unit.records import FILES
 from .._compose.program import is_current
 from .._service import command_line as _command_line
 from .._service import proxy as _proxy

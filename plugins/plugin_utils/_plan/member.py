@@ -13,7 +13,7 @@ import dataclasses
 import json
 import typing as t
 
-from ...module_utils._fleet.config import ETCD_WAITS
+from ...module_utils._common.config import ETCD_WAITS
 from ...module_utils._host.credentials import MEMBER_SETTINGS
 from . import fleet
 from .hosts import Cluster, Controller, Host, address

@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import typing as t
 
-from ...module_utils._fleet.config import ETCD_WAITS, normal_prefix
+from ...module_utils._common.config import ETCD_WAITS, normal_prefix
 from ...module_utils._host.before import replaced_path
 from .._variables import defaults
 from . import discovery, firewall, netboot

@@ -10,7 +10,7 @@ import dataclasses
 import difflib
 import typing as t
 
-from ...module_utils._unit.records import FILES, HAS_RUN
+from ...module_utils._common.unit.records import FILES, HAS_RUN
 from .._service import backup, changes, data, ports, problems, units
 from .hosts import Cluster, Controller, Host
 

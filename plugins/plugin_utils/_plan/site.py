@@ -15,7 +15,7 @@ import shlex
 import textwrap
 import typing as t
 
-from ...module_utils._etcd.versions import parse
+from ...module_utils._common.etcd_versions import parse
 from . import steps
 from .groups import DEFAULTS
 from .hosts import Cluster, Controller, Host

@@ -12,9 +12,9 @@ import errno
 import json
 import typing as t
 
-from ...module_utils._unit import file as unit_file
-from ...module_utils._unit.option import UnitOption
-from ...module_utils._unit.records import HAS_RUN
+from ...module_utils._common.unit import file as unit_file
+from ...module_utils._common.unit.option import UnitOption
+from ...module_utils._common.unit.records import HAS_RUN
 from .hosts import Cluster, Controller, Host
 from .reboot import DRAINED, LOCK
 

@@ -10,8 +10,8 @@ import dataclasses
 import re
 import typing as t
 
-from ...module_utils._unit import file as _unit_file
-from ...module_utils._unit.records import FILES
+from ...module_utils._common.unit import file as _unit_file
+from ...module_utils._common.unit.records import FILES
 from . import data as _data
 from . import https as _https
 from . import names as _names

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import typing as t
 
-from ...module_utils._unit import file as _unit_file
+from ...module_utils._common.unit import file as _unit_file
 
 # what a line has room for, beside the option's name and what continues the line
 _MAX = _unit_file.LINE_MAX - len("ExecStart= \\\n")

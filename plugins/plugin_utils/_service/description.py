@@ -15,7 +15,7 @@ import json
 import re
 import typing as t
 
-from ...module_utils._unit.records import SYSTEM_FOLDERS
+from ...module_utils._common.unit.records import SYSTEM_FOLDERS
 from . import command_line as _command_line
 from . import proxy as _proxy
 from . import turns as _turns

@@ -15,7 +15,7 @@ import re
 import typing as t
 import zlib
 
-from .._reserved_ports import NAMES_PORT as PORT
+from ...module_utils._common.reserved_ports import NAMES_PORT as PORT
 from . import proxy as _proxy
 from .description import Service
 from .https import Proxy

@@ -14,7 +14,7 @@ import itertools
 import re
 import typing as t
 
-from ...module_utils._unit.option import UnitOption
+from ...module_utils._common.unit.option import UnitOption
 from . import https as _https
 from .description import Service
 from .https import Proxy

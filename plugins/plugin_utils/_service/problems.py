@@ -10,9 +10,9 @@ import json
 import re
 import typing as t
 
-from ...module_utils._unit.records import FILE_MAX
+from ...module_utils._common.reserved_ports import NAMES_PORT, REPLICA_PORTS
+from ...module_utils._common.unit.records import FILE_MAX
 from .. import _variables
-from .._reserved_ports import NAMES_PORT, REPLICA_PORTS
 from . import backup as _backup
 from . import command_line as _command_line
 from . import names as _names

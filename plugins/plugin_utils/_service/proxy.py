@@ -14,7 +14,7 @@ import ipaddress
 import re
 import typing as t
 
-from ...module_utils._unit.records import FILES
+from ...module_utils._common.unit.records import FILES
 from . import https as _https
 from .https import Listen, Proxy
 

@@ -14,10 +14,10 @@ import functools
 import re
 import typing as t
 
-from ...module_utils._unit import file as _unit_file
-from ...module_utils._unit import glob as _unit_glob
-from ...module_utils._unit import name as _unit_name
-from ...module_utils._unit.option import UnitOption
+from ...module_utils._common.unit import file as _unit_file
+from ...module_utils._common.unit import glob as _unit_glob
+from ...module_utils._common.unit import name as _unit_name
+from ...module_utils._common.unit.option import UnitOption
 
 Unit = dict[str, t.Any]
 

@@ -14,8 +14,8 @@ import dataclasses
 import re
 import typing as t
 
-from ...module_utils._unit.option import UnitOption
-from ...module_utils._unit.records import FILES
+from ...module_utils._common.unit.option import UnitOption
+from ...module_utils._common.unit.records import FILES
 from . import backup as _backup
 from . import names as _names
 from . import order as _order

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 
 def apply() -> None:
-    from flotilla_fleet.engine import engine
+    from flotilla.fleetd.engine import engine
 
     async def commit(self: engine.Engine, batch: Sequence[engine.Write]) -> bool:
         operations = [operation for write in batch for operation in write.operations]

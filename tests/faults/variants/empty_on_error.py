@@ -9,8 +9,8 @@ import asyncio
 
 
 def apply() -> None:
-    from flotilla_fleet.agent.assignments import Assignments
-    from flotilla_fleet.etcd import EtcdError, RangeResult
+    from flotilla.etcd import EtcdError, RangeResult
+    from flotilla.fleetd.agent.assignments import Assignments
 
     async def run(self: Assignments) -> None:
         while True:

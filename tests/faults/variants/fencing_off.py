@@ -9,7 +9,7 @@ import asyncio
 
 
 def apply() -> None:
-    from flotilla_fleet.agent.fencing import Fence
+    from flotilla.fleetd.agent.fencing import Fence
 
     async def run(self: Fence) -> None:
         await asyncio.Event().wait()

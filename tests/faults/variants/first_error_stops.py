@@ -9,9 +9,9 @@ import asyncio
 
 
 def apply() -> None:
-    from flotilla_fleet.agent import agent
-    from flotilla_fleet.etcd import EtcdError
-    from flotilla_fleet.systemd import SystemdError
+    from flotilla.etcd import EtcdError
+    from flotilla.fleetd.agent import agent
+    from flotilla.fleetd.systemd import SystemdError
 
     async def work_on_all(self: agent.Agent) -> None:
         while True:

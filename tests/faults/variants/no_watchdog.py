@@ -7,7 +7,7 @@ from __future__ import annotations
 
 
 def apply() -> None:
-    from flotilla_fleet import daemon
+    from flotilla.fleetd import daemon
 
     tell = daemon.notify
 

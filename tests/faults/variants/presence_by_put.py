@@ -7,8 +7,8 @@ from __future__ import annotations
 
 
 def apply() -> None:
-    from flotilla_fleet import etcd as e
-    from flotilla_fleet import presence
+    from flotilla import etcd as e
+    from flotilla.fleetd import presence
 
     keep = presence.Presence._hold
 

@@ -43,7 +43,7 @@ def note(done: asyncio.Task[bool]) -> None:
 
 
 def apply() -> None:
-    from flotilla_fleet.engine import engine
+    from flotilla.fleetd.engine import engine
 
     commit = engine.Engine._commit
 

@@ -16,12 +16,13 @@ from dbus_fast import Message
 from fakes import ME, SLEEP, Rig
 from support.wait import wait_async
 
-from flotilla_fleet.agent import agent as agents
-from flotilla_fleet.agent import states
-from flotilla_fleet.agent.local import Local, Step, Way, next_step, way_to
-from flotilla_fleet.agent.states import GATHER_STATES
-from flotilla_fleet.etcd import KV, RangeResult, WatchEvent
-from flotilla_fleet.model import (
+from flotilla.common.unit.file import parse_unit, serialize
+from flotilla.etcd import KV, RangeResult, WatchEvent
+from flotilla.fleetd.agent import agent as agents
+from flotilla.fleetd.agent import states
+from flotilla.fleetd.agent.local import Local, Step, Way, next_step, way_to
+from flotilla.fleetd.agent.states import GATHER_STATES
+from flotilla.fleetd.model import (
     Assignment,
     JobState,
     UnitState,
@@ -30,15 +31,8 @@ from flotilla_fleet.model import (
     encode_assignment,
     encode_state,
 )
-from flotilla_fleet.presence import Lease, now
-from flotilla_fleet.systemd import (
-    MANAGER,
-    MANAGER_PATH,
-    ActiveState,
-    Ended,
-    Systemd,
-)
-from flotilla_fleet.unit.file import parse_unit, serialize
+from flotilla.fleetd.presence import Lease, now
+from flotilla.fleetd.systemd import MANAGER, MANAGER_PATH, ActiveState, Ended, Systemd
 
 TEXT = "[Service]\nExecStart=/bin/true\n"
 
@@ -184,7 +178,7 @@ async def test_a_question_about_a_unit_at_rest_raises_no_other(tmp_path: Path) -
 async def test_a_unit_of_the_machine_is_not_taken_for_fleets(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folder: str
 ) -> None:
-    monkeypatch.setattr(f"flotilla_fleet.agent.agent.{folder}", tmp_path)
+    monkeypatch.setattr(f"flotilla.fleetd.agent.agent.{folder}", tmp_path)
     (tmp_path / "u.service").write_text(TEXT)
     rig = Rig(tmp_path / "fleet")
     rig.systemd.active["u.service"] = "the administrator's"

@@ -12,13 +12,13 @@ import pytest
 from fakes import Rig
 from support.wait import wait_async
 
-from flotilla_fleet.agent import quadlets
-from flotilla_fleet.agent.fencing import fence
-from flotilla_fleet.agent.quadlets import Quadlets
-from flotilla_fleet.model import Assignment, JobState
-from flotilla_fleet.systemd import Ended
-from flotilla_fleet.unit.file import parse_unit
-from flotilla_fleet.unit.quadlet import Options, quadlet_options, with_parts
+from flotilla.common.unit.file import parse_unit
+from flotilla.common.unit.quadlet import Options, quadlet_options, with_parts
+from flotilla.fleetd.agent import quadlets
+from flotilla.fleetd.agent.fencing import fence
+from flotilla.fleetd.agent.quadlets import Quadlets
+from flotilla.fleetd.model import Assignment, JobState
+from flotilla.fleetd.systemd import Ended
 
 GENERATOR = r"""#!/bin/sh
 if [ "$1" = -version ]; then echo 5.4.2; exit; fi

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from flotilla_fleet.agent.fencing import fence, must_fence
-from flotilla_fleet.daemon import main
-from flotilla_fleet.presence import now
-from flotilla_fleet.state_files import StateFiles
+from flotilla.fleetd.agent.fencing import fence, must_fence
+from flotilla.fleetd.daemon import main
+from flotilla.fleetd.presence import now
+from flotilla.fleetd.state_files import StateFiles
 
 
 @pytest.mark.parametrize(

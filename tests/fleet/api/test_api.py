@@ -24,14 +24,14 @@ from hypothesis import strategies as st
 from memory_store import MACHINES, MemoryStore
 from support.wait import wait
 
-from flotilla_fleet.api import answers, app, handlers, streams
-from flotilla_fleet.api.access import Role, client_of
-from flotilla_fleet.api.connections import Connections
-from flotilla_fleet.api.registry import Event
-from flotilla_fleet.metrics import Metrics
-from flotilla_fleet.model import JobState, Target, Unit, UnitState
-from flotilla_fleet.services import ServiceRegistry
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.unit.option import UnitOption
+from flotilla.fleetd.api import answers, app, handlers, streams
+from flotilla.fleetd.api.access import Role, client_of
+from flotilla.fleetd.api.connections import Connections
+from flotilla.fleetd.api.registry import Event
+from flotilla.fleetd.metrics import Metrics
+from flotilla.fleetd.model import JobState, Target, Unit, UnitState
+from flotilla.fleetd.services import ServiceRegistry
 
 HELLO = [{"section": "Service", "name": "ExecStart", "value": "/bin/sleep infinity"}]
 JSON = ("application/json",)
@@ -242,7 +242,7 @@ def test_a_body_of_more_than_a_mebibyte(server: Server, store: MemoryStore) -> N
 
 
 def test_a_line_or_header_that_is_too_long(server: Server, caplog: pytest.LogCaptureFixture) -> None:
-    caplog.set_level(logging.INFO, "flotilla_fleet.http")
+    caplog.set_level(logging.INFO, "flotilla.http")
     long = "x" * (app.LINE_MAX + 1)
     assert server.get(f"units/{long}").status in (400, 414)
     assert server.call("GET", "/fleet/v1/units", content_types=(long,)).status == 400
@@ -408,12 +408,12 @@ def test_metadata_operations_are_all_checked_before_any_is_applied(server: Serve
 
 @pytest.fixture
 def audit(caplog: pytest.LogCaptureFixture) -> pytest.LogCaptureFixture:
-    caplog.set_level(logging.INFO, "flotilla_fleet.audit")
+    caplog.set_level(logging.INFO, "flotilla.audit")
     return caplog
 
 
 def _lines(caplog: pytest.LogCaptureFixture) -> list[str]:
-    return [r.getMessage() for r in caplog.records if r.name == "flotilla_fleet.audit"]
+    return [r.getMessage() for r in caplog.records if r.name == "flotilla.audit"]
 
 
 def test_every_write_is_logged(server: Server, audit: pytest.LogCaptureFixture) -> None:

@@ -14,11 +14,11 @@ from api_server import Server
 from memory_store import MACHINES, MemoryStore
 from support.wait import wait
 
-from flotilla_fleet.api.access import Role, needed, role_of
-from flotilla_fleet.engine.rebalance import Move
-from flotilla_fleet.model import Target, Unit
-from flotilla_fleet.remote_exec import Answer, Request
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.unit.option import UnitOption
+from flotilla.fleetd.api.access import Role, needed, role_of
+from flotilla.fleetd.engine.rebalance import Move
+from flotilla.fleetd.model import Target, Unit
+from flotilla.fleetd.remote_exec import Answer, Request
 
 HERE, THERE = MACHINES[0].id, MACHINES[1].id
 

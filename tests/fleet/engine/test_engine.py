@@ -16,10 +16,12 @@ from memory_etcd import MemoryEtcd, Server
 from support.wait import wait_async
 from world import A, B, C
 
-from flotilla_fleet.api.registry import Registry
-from flotilla_fleet.cluster_guard import ClusterGuard, accept
-from flotilla_fleet.engine import engine as engines
-from flotilla_fleet.engine.engine import (
+from flotilla.common.unit.file import parse_unit
+from flotilla.etcd import op_put, prefix_end
+from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.cluster_guard import ClusterGuard, accept
+from flotilla.fleetd.engine import engine as engines
+from flotilla.fleetd.engine.engine import (
     PAUSE,
     PAUSE_MOST,
     RETURN_SECONDS,
@@ -29,14 +31,9 @@ from flotilla_fleet.engine.engine import (
     return_wait,
     takeover_limit,
 )
-from flotilla_fleet.etcd import (
-    op_put,
-    prefix_end,
-)
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import Machine, Target, encode_machine, encode_target
-from flotilla_fleet.state_files import StateFiles
-from flotilla_fleet.unit.file import parse_unit
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.model import Machine, Target, encode_machine, encode_target
+from flotilla.fleetd.state_files import StateFiles
 
 
 @pytest.mark.parametrize(

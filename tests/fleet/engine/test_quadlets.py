@@ -10,9 +10,12 @@ from dataclasses import replace
 import pytest
 from world import A, B, C, World
 
-from flotilla_fleet.agent.local import Way, way_to
-from flotilla_fleet.engine.rebalance import rebalance
-from flotilla_fleet.model import (
+from flotilla.common.unit.file import parse_unit
+from flotilla.common.unit.name import is_part, is_template
+from flotilla.common.unit.quadlet import quadlet_options, sources
+from flotilla.fleetd.agent.local import Way, way_to
+from flotilla.fleetd.engine.rebalance import rebalance
+from flotilla.fleetd.model import (
     Assignment,
     JobState,
     Machine,
@@ -23,9 +26,6 @@ from flotilla_fleet.model import (
     encode_machine,
     encode_target,
 )
-from flotilla_fleet.unit.file import parse_unit
-from flotilla_fleet.unit.name import is_part, is_template
-from flotilla_fleet.unit.quadlet import quadlet_options, sources
 
 
 def quadlet(name: str, *lines: str, needs: str = "", desired: JobState = "launched") -> Unit:

@@ -31,13 +31,15 @@ from hypothesis.stateful import (
 )
 from memory_etcd import MemoryEtcd, Server
 
-from flotilla_fleet import etcd as e
-from flotilla_fleet.api.registry import Registry
-from flotilla_fleet.engine import engine as engines
-from flotilla_fleet.engine import scheduler
-from flotilla_fleet.etcd import EtcdError
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import (
+from flotilla import etcd as e
+from flotilla.common.unit.glob import glob_match
+from flotilla.common.unit.option import UnitOption
+from flotilla.etcd import EtcdError
+from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.engine import engine as engines
+from flotilla.fleetd.engine import scheduler
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.model import (
     LAUNCHED,
     Assignment,
     JobState,
@@ -50,9 +52,7 @@ from flotilla_fleet.model import (
     encode_machine,
     encode_state,
 )
-from flotilla_fleet.presence import LeaseLost
-from flotilla_fleet.unit.glob import glob_match
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.fleetd.presence import LeaseLost
 
 T = TypeVar("T")
 

@@ -13,11 +13,11 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 from world import A, B, C, World, unit, world
 
-from flotilla_fleet.engine.rebalance import rebalance
-from flotilla_fleet.engine.scheduler import plan
-from flotilla_fleet.model import JobState, Machine, Target, Unit
-from flotilla_fleet.unit.glob import glob_match
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.unit.glob import glob_match
+from flotilla.common.unit.option import UnitOption
+from flotilla.fleetd.engine.rebalance import rebalance
+from flotilla.fleetd.engine.scheduler import plan
+from flotilla.fleetd.model import JobState, Machine, Target, Unit
 
 
 def test_spreads_to_the_least_loaded_then_the_lowest_id() -> None:

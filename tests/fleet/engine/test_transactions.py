@@ -14,14 +14,14 @@ from fakes import FakeMachine, active
 from support.etcd import EtcdProcess, running_etcd
 from support.wait import wait_async
 
-from flotilla_fleet.api.handlers import BODY_MAX
-from flotilla_fleet.engine.image import Image
-from flotilla_fleet.engine.snapshot import Change
-from flotilla_fleet.engine.transactions import Write, batches, writes_of
-from flotilla_fleet.etcd import MAX_TXN_BYTES, MAX_TXN_OPS, op_put
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import Assignment, Target, Unit, encode_unit
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.unit.option import UnitOption
+from flotilla.etcd import MAX_TXN_BYTES, MAX_TXN_OPS, op_put
+from flotilla.fleetd.api.handlers import BODY_MAX
+from flotilla.fleetd.engine.image import Image
+from flotilla.fleetd.engine.snapshot import Change
+from flotilla.fleetd.engine.transactions import Write, batches, writes_of
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.model import Assignment, Target, Unit, encode_unit
 
 LINE = UnitOption("Service", "Environment", "X" * 1000)
 

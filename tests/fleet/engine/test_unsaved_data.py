@@ -13,14 +13,15 @@ import pytest
 from memory_etcd import MemoryEtcd, Server
 from world import A, B, World, unit, world
 
-from flotilla_fleet.api.registry import Registry
-from flotilla_fleet.engine import notices
-from flotilla_fleet.engine.image import Image
-from flotilla_fleet.etcd import op_put
-from flotilla_fleet.keys import Keys
-from flotilla_fleet.model import BackupState, Machine, Unit, UnitState, encode_state
-from flotilla_fleet.unit import records, relocation
-from flotilla_fleet.unit.option import UnitOption
+from flotilla.common.backups import BackupState
+from flotilla.common.unit import records, relocation
+from flotilla.common.unit.option import UnitOption
+from flotilla.etcd import op_put
+from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.engine import notices
+from flotilla.fleetd.engine.image import Image
+from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.model import Machine, Unit, UnitState, encode_state
 
 DB, SAVER, PROXY = "db@1.service", "db-backup@1.service", "names.service"
 RUNS, FAILED = BackupState(unsaved_on=A, revision=1), BackupState(unsaved_on=A, error="locked", revision=2)

@@ -21,16 +21,8 @@ from proxy import Proxy
 from support.etcd import EtcdProcess
 from support.wait import wait_async
 
-from flotilla_fleet.etcd import (
-    Etcd,
-    EtcdError,
-    ForeignCluster,
-    Unreachable,
-    follow,
-    nearest_first,
-    op_put,
-)
-from flotilla_fleet.etcd.client import _keep_tcp_alive
+from flotilla.etcd import Etcd, EtcdError, ForeignCluster, Unreachable, follow, nearest_first, op_put
+from flotilla.etcd.client import _keep_tcp_alive
 
 
 async def revision_of(url: str) -> int:
@@ -220,7 +212,7 @@ async def test_a_call_ends_in_time_however_many_members_are_silent(etcd_process:
 async def test_a_machine_returns_to_its_own_member_and_does_not_hang_on_another(
     etcd_process: EtcdProcess, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("flotilla_fleet.etcd.client.RETURN_SECONDS", 0.1)
+    monkeypatch.setattr("flotilla.etcd.client.RETURN_SECONDS", 0.1)
     near, far = Proxy(etcd_process.url), Proxy(etcd_process.url)
     for proxy in (near, far):
         await proxy.start()

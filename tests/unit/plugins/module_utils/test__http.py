@@ -13,9 +13,9 @@ import time
 import pytest
 import requests
 from ansible_collections.flotilla.cluster.plugins.module_utils import _http
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.events import Events
 from ansible_collections.flotilla.cluster.plugins.module_utils._http import Deadline, HttpClient, Reply, Tls, base_url
 from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import HttpError, OptionError, printable
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit.events import Events
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import Exchange
 
 

@@ -16,8 +16,8 @@ from unittest import mock
 import pytest
 from ansible.module_utils.testing import patch_module_args
 from ansible_collections.flotilla.cluster.plugins.module_utils import _http
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import api as _api
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import client as _fleet
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit import api as _api
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import MODULES
 from hypothesis import given, settings
 from hypothesis import strategies as st

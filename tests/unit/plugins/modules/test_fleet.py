@@ -13,11 +13,11 @@ import typing as t
 from pathlib import Path
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import events as _events
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import progress as _progress
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.file import parse_unit, unit_hash
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import client as _fleet
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import units as _fleet_unit
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit import events as _events
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit import progress as _progress
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit.file import parse_unit, unit_hash
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import ANY, Exchange, ScriptedServer
 
 M1, M2 = "f1" + "0" * 30, "f2" + "0" * 30

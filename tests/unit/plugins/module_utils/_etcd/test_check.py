@@ -10,7 +10,7 @@ import dataclasses
 import datetime
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils import _limits as limits
+from ansible_collections.flotilla.cluster.plugins.module_utils._common import limits
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import check
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import Member, Status, View
 from ansible_collections.flotilla.cluster.plugins.module_utils._http_errors import OptionError

@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import versions
+from ansible_collections.flotilla.cluster.plugins.module_utils._common import etcd_versions as versions
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,10 @@
 from __future__ import annotations
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.file import parse_unit, unit_hash
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.option import UnitOption
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.progress import DONE, ENDED, WAITING
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.records import Machine, Unit, UnitState
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet.units import (
     Action,
     Observation,
@@ -17,14 +21,6 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._fleet.units impo
     plan,
     steps,
 )
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit.file import parse_unit, unit_hash
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit.option import UnitOption
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit.progress import (
-    DONE,
-    ENDED,
-    WAITING,
-)
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit.records import Machine, Unit, UnitState
 
 ONE = tuple(parse_unit("[Service]\nExecStart=/bin/one\n"))
 TWO = tuple(parse_unit("[Service]\nExecStart=/bin/two\n"))

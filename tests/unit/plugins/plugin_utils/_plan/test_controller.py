@@ -78,9 +78,9 @@ def test_fleet_is_whole_where_ansible_galaxy_has_dropped_a_link(tmp_path, monkey
     (copied / "plugins").mkdir(parents=True)
     (copied / "roles").mkdir()
     (copied / "plugins/module_utils").symlink_to(source / "plugins/module_utils")
-    shutil.copytree(source / "fleet", copied / "fleet", ignore=shutil.ignore_patterns("unit"))
+    shutil.copytree(source / "src", copied / "src", ignore=shutil.ignore_patterns("common"))
     monkeypatch.setattr(controller, "FOLDER", str(copied / "roles"))
-    assert not (copied / "fleet/flotilla_fleet/unit").exists()
+    assert not (copied / "src/flotilla/common").exists()
     assert Disk("/", False).program("fleet") == whole
 
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import typing as t
 
-from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import versions
+from ansible_collections.flotilla.cluster.plugins.module_utils._common import etcd_versions as versions
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.etcd_programs import (
     Release,
     has,

@@ -10,7 +10,7 @@ import json
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit.file import check_requirements, parse_unit
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.file import check_requirements, parse_unit
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import from_git
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
 

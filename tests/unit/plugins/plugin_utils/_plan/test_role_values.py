@@ -9,7 +9,7 @@ from __future__ import annotations
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._fleet import config
+from ansible_collections.flotilla.cluster.plugins.module_utils._common import config
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import fleet, pki
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
 from cryptography.hazmat.primitives import serialization

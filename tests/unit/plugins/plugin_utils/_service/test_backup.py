@@ -8,7 +8,7 @@ import json
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import file as _unit_file
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 
 BACKUP = {"target": "rest:http://192.0.2.1/shop/", "password": "correct horse", "environment": {"TOKEN": "battery"}}

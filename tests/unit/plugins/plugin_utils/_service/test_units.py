@@ -12,7 +12,7 @@ import time
 import typing as t
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._unit import file as _unit_file
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import file as _unit_file
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _variables
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import command_line as _command_line
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._service import description, https

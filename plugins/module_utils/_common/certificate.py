@@ -1,0 +1,30 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""How long a certificate lives. fleetctl uses it, too, which has nothing but Python's own library."""
+
+from __future__ import annotations
+
+import datetime
+import ssl
+import subprocess
+from pathlib import Path
+
+from .limits import Certificate
+
+
+def read_certificate(path: Path) -> Certificate:
+    """One PEM file, of several certificates in it the first. ``openssl`` spares fleetd the memory of a library."""
+    command = ["openssl", "x509", "-noout", "-dates", "-ext", "basicConstraints", "-in", str(path)]
+    try:
+        done = subprocess.run(command, capture_output=True, text=True, timeout=10, check=False)
+        told = dict(line.partition("=")[::2] for line in done.stdout.splitlines())
+        if "notAfter" not in told:
+            return Certificate(str(path), problem=(done.stderr.strip().splitlines() or ["openssl says nothing"])[0])
+        since, until = (
+            datetime.datetime.fromtimestamp(ssl.cert_time_to_seconds(told[name]), datetime.timezone.utc)
+            for name in ("notBefore", "notAfter")
+        )
+    except (OSError, ValueError, subprocess.TimeoutExpired) as exc:
+        return Certificate(str(path), problem=str(exc))
+    return Certificate(str(path), "CA:TRUE" in done.stdout, until, since=since)

@@ -1,0 +1,13 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Ports of machines that the cluster uses for services. The firewall closes them, and no service may publish them."""
+
+from __future__ import annotations
+
+#: First and last host port at which machines reach each other's replicas; node/container/run.py hands them
+#: out. They lie above the kernel's default range, from which the engine picks ports for anybody's containers.
+REPLICA_PORTS = (62100, 62999)
+#: Port of the proxy by which containers reach services by name.
+NAMES_PORT = 61980

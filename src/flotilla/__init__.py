@@ -1,0 +1,9 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Flotilla: applications and systemd units over many machines, on etcd v3. docs/design.md describes the layers."""
+
+from __future__ import annotations
+
+# The version of the collection (galaxy.yml), which is not on the machines; "make release" sets both.
+__version__ = "2.0.0"

@@ -1,0 +1,258 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""drain, undrain, metadata, rebalance: what changes machines, or moves units between them."""
+
+from __future__ import annotations
+
+import math
+import re
+import sys
+import time
+from contextlib import ExitStack, closing
+from typing import Any
+
+from ...client import wait
+from ...client.errors import CtlError, UsageError
+from ...client.session import Session, err, out
+from ...common.unit.name import is_machine_id
+from ...common.unit.progress import DONE, ENDED, FAILED, UNPLACED, WAITING, Goal, Patience, Progress, progress
+from ...common.unit.records import Machine, Unit, UnitState
+from ...common.unit.relocation import POSSIBLE, Outcome, Relocation
+from .show import metadata_text
+from .table import Column, Columns, fields_of, to_text
+
+Json = dict[str, Any]
+
+_METADATA_KEY = re.compile(r"[A-Za-z0-9_.-]+")
+_TELL = 2.0  # seconds between two lines about what is left on a machine
+_STAYS = 10.0  # seconds after which a unit that has not left its machine is not going to
+_NAMES = 5  # units named in a line that tells what is left
+
+
+# -- drain ---------------------------------------------------------------------
+
+
+def _chosen(session: Session, arguments: list[str]) -> list[str]:
+    """Ids of the machines; one that is switched off is known by its whole id only."""
+    if not arguments:
+        raise UsageError("No machine given")
+    ids = [
+        text if session.find_machine(text) is None and is_machine_id(text) else session.machine(text).id
+        for text in arguments
+    ]
+    return list(dict.fromkeys(ids))
+
+
+def _name_volumes(session: Session, machine: str) -> None:
+    try:
+        if volumes := session.client.unsaved(machine):
+            legend = session.machine_legend(machine)
+            err(f"WARNING: {legend} has the only copy of these volumes, which do not move: {', '.join(volumes)}")
+    except CtlError as exc:
+        err(f"WARNING: volumes without a backup may stay behind: {session.with_names(str(exc))}")
+
+
+def _after(session: Session, ids: list[str], draining: bool) -> list[Machine]:
+    """The machines as they are when they are drained, or used again."""
+    known = session.machines()
+    return [known.get(one, Machine(one, "", {}))._replace(draining=draining) for one in ids]
+
+
+def drain(session: Session, arguments: list[str]) -> int:
+    machines = _chosen(session, arguments)
+    for machine in filter(session.machines().__contains__, machines):
+        _name_volumes(session, machine)
+    relocation = Relocation(session.client, _after(session, machines, draining=True))
+    for machine in machines:
+        session.client.set_drain(machine, True)
+    if session.options.on("no-block"):
+        for machine in machines:
+            out(f"Triggered drain of machine {session.machine_legend(machine)}")
+        return 0
+    status = _wait(session, relocation)
+    if status:
+        err(f"The drain stays in effect. To end it: fleetctl undrain {' '.join(arguments)}")
+    return status
+
+
+def left_text(names: list[str]) -> str:
+    """``3 units left: a, b, c``."""
+    more = f" and {len(names) - _NAMES} more" if len(names) > _NAMES else ""
+    return f"{len(names)} unit{'s' * (len(names) != 1)} left: {', '.join(names[:_NAMES])}{more}"
+
+
+class _Reporter:
+    """Tells how far a change of machines is, with at most one line in ``_TELL`` seconds about what is not done."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._drained: set[str] = set()
+        self._told = ""
+        self._told_at = -_TELL
+        self._begun = time.monotonic()
+
+    def __call__(self, outcome: Outcome) -> None:
+        legend, now = self._session.machine_legend, time.monotonic()
+        for machine, names in outcome.left.items():
+            if not names and machine not in self._drained:
+                self._drained.add(machine)
+                out(f"Machine {legend(machine)} is drained")
+        lines = [f"Machine {legend(machine)}: {left_text(names)}" for machine, names in outcome.left.items() if names]
+        starting = [name for name, step in outcome.pending.items() if step.kind not in (UNPLACED, POSSIBLE)]
+        if not lines and starting and now - self._begun >= _TELL:
+            lines = [f"Waiting until they are up: {', '.join(starting[:_NAMES])}"]
+        text = "\n".join(lines)
+        if text and text != self._told and now - self._told_at >= _TELL:
+            self._told, self._told_at = text, now
+            err(text)
+
+
+def _wait(session: Session, relocation: Relocation) -> int:
+    """Wait for the units that a change of machines affects; 1 if one has not moved or is not up, with the reason."""
+    seconds = session.options.number("block-attempts") * wait.ROUND or math.inf
+    with ExitStack() as stack:
+        outcome = relocation.wait(
+            lambda: stack.enter_context(closing(wait.Events(session.client))), seconds, _Reporter(session)
+        )
+    for step in outcome.pending.values():
+        err(session.with_names(f"{step.text[0].upper()}{step.text[1:]}"))
+    for machine, names in outcome.left.items():
+        if names:
+            err(f"Gave up on machine {session.machine_legend(machine)}: {left_text(names)}")
+    return 1 if outcome.pending else 0
+
+
+def undrain(session: Session, arguments: list[str]) -> int:
+    machines = _chosen(session, arguments)
+    relocation = Relocation(session.client, _after(session, machines, draining=False))
+    for machine in machines:
+        session.client.set_drain(machine, False)
+        out(f"Machine {session.machine_legend(machine)} is used again")
+    return 0 if session.options.on("no-block") else _wait(session, relocation)
+
+
+# -- metadata ------------------------------------------------------------------
+
+
+def changes_of(words: list[str]) -> dict[str, str]:
+    """Values by key of ``key=value`` words; "" takes the key away."""
+    changes = {}
+    for word in words:
+        key, equals, value = word.partition("=")
+        if not (equals and _METADATA_KEY.fullmatch(key)):
+            raise UsageError(
+                f"{word!r} is not KEY=VALUE, or KEY= to remove the key; keys are letters, digits, '_', '.' and '-'"
+            )
+        changes[key] = value
+    return changes
+
+
+def metadata(session: Session, arguments: list[str]) -> int:
+    if not arguments:
+        raise UsageError("No machine given")
+    changes = changes_of(arguments[1:])
+    machine = session.machine(arguments[0])
+    if not changes:
+        out(metadata_text(machine))
+        return 0
+    wanted = machine._replace(metadata={key: value for key, value in {**machine.metadata, **changes}.items() if value})
+    relocation = Relocation(session.client, [wanted], changes)
+    session.client.patch_metadata(machine.id, changes)
+    session.forget()
+    after = session.machines().get(machine.id)
+    if after is None:
+        raise CtlError(f"Machine {machine.id} is not present any more")
+    out(metadata_text(after))
+    return 0 if session.options.on("no-block") else _wait(session, relocation)
+
+
+# -- rebalance -----------------------------------------------------------------
+
+
+def rebalance(session: Session, arguments: list[str]) -> int:
+    if arguments:
+        raise UsageError("rebalance takes no arguments")
+    options = session.options
+    columns: Columns = {
+        "unit": Column(lambda m, _full: m["name"], lambda m: m["name"]),
+        "from": Column(lambda m, full: session.machine_legend(m["source"], full), lambda m: m["source"]),
+        "to": Column(lambda m, full: session.machine_legend(m["target"], full), lambda m: m["target"]),
+    }
+    fields = fields_of(options, columns)
+    moves = session.client.rebalance(options.number("most"), options.on("apply"))
+    as_json = options.text("format") == "json"
+    if moves or as_json:
+        sys.stdout.write(to_text(options, columns, fields, moves))
+    if not moves:
+        err("No move would even out the machines.")
+    elif not options.on("apply"):
+        err("Nothing was changed; add --apply to make these moves.")
+    elif options.on("no-block"):
+        err(f"Asked for {len(moves)} move{'s' * (len(moves) != 1)}; see fleetctl list-units --watch")
+    else:
+        return _Moves(session, moves).run()
+    return 0
+
+
+def _with_followers(moves: list[Json], units: list[Unit]) -> dict[str, Json]:
+    """Moves by the name of their unit, with those of the units that have to be beside one that moves."""
+    found = {move["name"]: move for move in moves}
+    names = list(found)
+    for name in names:
+        for unit in units:
+            if name in unit.needs.peers and unit.desired_state != "inactive" and unit.name not in found:
+                found[unit.name] = {**found[name], "name": unit.name}
+                names.append(unit.name)
+    return found
+
+
+class _Moves:
+    """Waits until units are what they shall be on the machines they were moved to."""
+
+    def __init__(self, session: Session, moves: list[Json]) -> None:
+        self._session = session
+        self._pending = _with_followers(moves, session.client.units())
+        self._begun = time.monotonic()
+        self._end = self._begun + (session.options.number("block-attempts") * wait.ROUND or math.inf)
+        self._failed = False
+        self._patience = Patience({UNPLACED: _STAYS})
+
+    def run(self) -> int:
+        with closing(wait.Events(self._session.client)) as events:
+            while self._look():
+                events.pause(set(self._pending), min(max(self._end - time.monotonic(), 0.1), _TELL))
+        return int(self._failed)
+
+    def _look(self) -> bool:
+        """Whether something is left to wait for."""
+        units, states, _machines = wait.read(self._session.client, set(self._pending))
+        out_of_time = time.monotonic() >= self._end
+        for name, move in list(self._pending.items()):
+            step = self._step(move, units.get(name), states[name])
+            if step.kind == WAITING and out_of_time:
+                step = step._replace(kind=FAILED, text=f"Gave up on the move of {name}: {step.text}")
+            if step.kind == DONE:
+                err(f"Unit {name} is on {self._session.machine_legend(units[name].machine_id)}")
+            elif step.kind != WAITING:
+                err(step.text)
+                self._failed = True
+            if step.kind != WAITING:
+                del self._pending[name]
+        return bool(self._pending)
+
+    def _step(self, move: Json, unit: Unit | None, states: list[UnitState]) -> Progress:
+        name = move["name"]
+        if unit is not None and unit.machine_id == move["source"]:
+            legend = self._session.machine_legend(move["source"])
+            if time.monotonic() - self._begun < _STAYS:
+                return Progress(WAITING, f"it is on {legend} still")
+            why = "by now it would not be better off elsewhere"
+            if unit.moved and (error := self._session.client.backup(name).get("error")):
+                why = f"its final backup failed: {error}"
+            return Progress(FAILED, f"Unit {name} stayed on {legend}: {why}")
+        step = progress(Goal(name, "launched" if unit is None else unit.desired_state), unit, states)
+        if step.kind == ENDED:  # it has arrived
+            return step._replace(kind=DONE)
+        # A unit that is between two machines has no place for a moment, and what it needs may be moving as well.
+        return step._replace(kind=WAITING) if self._patience.left(name, step, time.monotonic()) else step

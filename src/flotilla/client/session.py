@@ -1,0 +1,162 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the commands share: the client, the machines, and where output goes."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from ..common.unit.name import append_suffix
+from ..common.unit.records import Machine
+from .api import Client, Endpoint
+from .errors import CtlError
+from .flags import Options
+
+if TYPE_CHECKING:
+    from .ssh import Tunnel
+
+MACHINE_ID_FILE = "/etc/machine-id"
+
+
+def out(text: str) -> None:
+    sys.stdout.write(text + "\n")
+
+
+def tell(text: str) -> None:
+    """At once, for what goes on for long and whose reader is a journal."""
+    out(text)
+    sys.stdout.flush()
+
+
+def err(text: str) -> None:
+    sys.stdout.flush()  # in the order in which things happened, also in a pipe
+    sys.stderr.write(text + "\n")
+
+
+def mangle(argument: str) -> str:
+    """The unit name that an argument (a name or a path) means."""
+    return append_suffix(os.path.basename(argument))
+
+
+def local_machine_id() -> str:
+    """The id of the machine that this runs on; "" when it has none."""
+    try:
+        with open(MACHINE_ID_FILE, encoding="ascii") as file:
+            return file.read().strip()
+    except (OSError, UnicodeDecodeError):
+        return ""
+
+
+class Session:
+    """One run of a command: its options, and what it has learned from the server."""
+
+    def __init__(self, options: Options) -> None:
+        self.options = options
+        self.asks = True
+        """Whether fleetd can ask machines for status, journal and restart, as far as is known."""
+        self._client: Client | None = None
+        self._machines: dict[str, Machine] | None = None
+        self._names: dict[str, str] = {}
+        self._tunnel: Tunnel | None = None
+        self._gates = [host.strip() for host in options.text("tunnel").split(",")]
+
+    @property
+    def client(self) -> Client:
+        if self._client is None:
+            self._client = self._open()
+        return self._client
+
+    def _open(self) -> Client:
+        text = self.options.text
+        files = (text("ca-file"), text("cert-file"), text("key-file"))
+        endpoint = Endpoint(text("endpoint"), *files)
+        if any(self._gates):
+            from .ssh import Ssh, first_tunnel
+
+            self._tunnel = first_tunnel(Ssh.from_options(self.options), self._gates, endpoint)
+            self.options.put("tunnel", self._tunnel.host)  # by which other machines are reached, too
+            endpoint = Endpoint(text("endpoint"), *files, self._tunnel.path)
+        return Client(endpoint, self.options.seconds("request-timeout"), self.options.on("debug"))
+
+    def mend(self) -> None:
+        """For what goes on for long: when the tunnel has ended, the next request opens another one."""
+        if self._tunnel is not None and self._tunnel.ended:
+            self.close()
+            self._client = self._tunnel = None
+
+    def close(self) -> None:
+        if self._client is not None:
+            self._client.close()
+        if self._tunnel is not None:
+            self._tunnel.close()
+
+    # machines
+
+    def machines(self) -> dict[str, Machine]:
+        """Machines by id, read once."""
+        if self._machines is None:
+            self._machines = {machine.id: machine for machine in self.client.machines()}
+            self._names = names_of(self._machines.values()) if sys.stdout.isatty() else {}
+        return self._machines
+
+    def forget(self) -> None:
+        """Read again what has been read once."""
+        self._machines = None
+
+    def machine_legend(self, machine_id: str, full: bool = False) -> str:
+        """``core-01/10.78.0.11`` for people, as upstream ``f1000000.../10.78.0.11`` elsewhere; "-" for no machine."""
+        if not machine_id:
+            return "-"
+        known = self.machines().get(machine_id)
+        shown = machine_id if full else self._names.get(machine_id) or short_id(machine_id)
+        return f"{shown}/{known.primary_ip}" if known is not None and known.primary_ip else shown
+
+    def short_name(self, machine_id: str) -> str:
+        """What may stand behind unit@, and needs no dots: the name for people, the beginning of the id elsewhere."""
+        self.machines()
+        return self._names.get(machine_id) or machine_id[:8]
+
+    def host(self, machine_id: str) -> str:
+        """The name of a machine's host, "" when it is not known."""
+        known = self.machines().get(machine_id) if machine_id else None
+        return known.name if known is not None else ""
+
+    def with_names(self, text: str) -> str:
+        """For people: a sentence of fleetd with names in place of machine ids."""
+        if sys.stdout.isatty() and " machine " in text:
+            for machine_id in self.machines():
+                text = text.replace(machine_id, self._names.get(machine_id, machine_id))
+        return text
+
+    def find_machine(self, text: str) -> Machine | None:
+        """The machine of this name or address, or whose id begins so; more than one is an error."""
+        if text in self.machines():
+            return self.machines()[text]
+        matches = [machine for machine in self.machines().values() if machine.is_called(text)]
+        if len(matches) > 1:
+            ids = ", ".join(sorted(f"{machine.id} {machine.name}".strip() for machine in matches))
+            raise CtlError(f"More than one machine is called {text}, give the id: {ids}")
+        return matches[0] if matches else None
+
+    def machine(self, text: str) -> Machine:
+        """As :meth:`find_machine`, where none is an error too."""
+        machine = self.find_machine(text)
+        if machine is None:
+            raise CtlError(f"There is no machine {text}: see fleetctl list-machines")
+        return machine
+
+
+def names_of(machines: Iterable[Machine]) -> dict[str, str]:
+    """Names of hosts by machine id, without those that two machines have."""
+    ids: dict[str, list[str]] = {}
+    for machine in machines:
+        ids.setdefault(machine.name, []).append(machine.id)
+    return {same[0]: name for name, same in ids.items() if name and len(same) == 1}
+
+
+def short_id(machine_id: str) -> str:
+    return f"{machine_id[:8]}..." if len(machine_id) > 8 else machine_id

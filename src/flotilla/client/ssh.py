@@ -1,0 +1,160 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The user's own ssh program, with its configuration, agent and known hosts; the flags only add to them."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import os
+import shlex
+import shutil
+import subprocess
+import tempfile
+import time
+from typing import NamedTuple
+
+from .api import Endpoint, unix_socket
+from .errors import CtlError
+from .flags import Options
+
+ALIVE = 4  # seconds between signs of life of a tunnel's host; it is gone after three that do not come
+
+
+class Ssh(NamedTuple):
+    """How to call the ssh program. Empty values leave it to ssh's own configuration."""
+
+    user: str = ""
+    port: int = 0
+    timeout: int = 10
+    check_host_keys: str = ""
+    known_hosts: str = ""
+    tunnel: str = ""
+    forward_agent: bool = False
+    terminal: bool = False
+    more: tuple[str, ...] = ()
+
+    @classmethod
+    def from_options(cls, options: Options) -> Ssh:
+        given = options.given
+        check = "ask" if options.on("strict-host-key-checking") else "no"
+        try:
+            more = tuple(shlex.split(options.text("ssh-options")))
+        except ValueError as exc:
+            raise CtlError(f"--ssh-options is {options.text('ssh-options')!r}: {str(exc).lower()}") from None
+        return cls(
+            user=options.text("ssh-username"),
+            port=options.number("ssh-port") if "ssh-port" in given else 0,
+            timeout=max(int(options.seconds("ssh-timeout")), 1),
+            check_host_keys=check if "strict-host-key-checking" in given else "",
+            known_hosts=options.text("known-hosts-file"),
+            tunnel=options.text("tunnel"),
+            forward_agent=options.on("forward-agent") if "forward-agent" in given else False,
+            more=more,
+        )
+
+    def options(self) -> list[str]:
+        words = [*self.more, "-o", f"ConnectTimeout={self.timeout}"]
+        if self.check_host_keys:
+            words += ["-o", f"StrictHostKeyChecking={self.check_host_keys}"]
+        if self.known_hosts:
+            words += ["-o", f"UserKnownHostsFile={os.path.expanduser(self.known_hosts)}"]
+        if self.user:
+            words += ["-l", self.user]
+        return words
+
+    def command(self, address: str, remote: list[str]) -> list[str]:
+        """The call that runs ``remote`` (words as the remote shell takes them) at ``address``."""
+        words = ["ssh", *self.options()]
+        if self.port:
+            words += ["-p", str(self.port)]
+        if self.tunnel:
+            # With -J ssh would leave the options out on the way.
+            way = shlex.join(["ssh", *self.options()]).replace("%", "%%")
+            words += ["-o", f"ProxyCommand={way} -W '[%h]:%p' {shlex.join(_destination(self.tunnel))}"]
+        if self.forward_agent:
+            words.append("-A")
+        if self.terminal:
+            words.append("-t")
+        return [*words, "--", address, *remote]
+
+
+def _destination(text: str) -> list[str]:
+    """The words for HOST[:PORT]; an IPv6 address is in brackets before a port."""
+    name, _colon, port = text.rpartition(":")
+    if not name or not port.isdigit() or (":" in name and not name.endswith("]")):
+        name, port = text, ""
+    return [*(["-p", port] if port else []), "--", name.strip("[]")]
+
+
+def first_tunnel(ssh: Ssh, hosts: list[str], endpoint: Endpoint) -> Tunnel:
+    """Through the first of the hosts that can be reached."""
+    for host in hosts[:-1]:
+        with contextlib.suppress(CtlError):
+            return Tunnel(ssh, host, endpoint)
+    return Tunnel(ssh, hosts[-1], endpoint)
+
+
+class Tunnel:
+    """A local socket that ssh leads to the endpoint as seen from another host, while this lives."""
+
+    def __init__(self, ssh: Ssh, host: str, endpoint: Endpoint) -> None:
+        self._folder = tempfile.mkdtemp(prefix="fleetctl-")
+        self.path = os.path.join(self._folder, "socket")
+        self.host = host
+        far = endpoint.path
+        if endpoint.scheme != "unix":
+            far = f"{endpoint.host}:{endpoint.port or (443 if endpoint.scheme == 'https' else 80)}"
+        asks = os.isatty(0)
+        words = ["ssh", *ssh.options(), "-o", "ExitOnForwardFailure=yes", *([] if asks else ["-o", "BatchMode=yes"])]
+        words += [f"-oServerAliveInterval={ALIVE}"]  # a host that loses its power says nothing
+        words += ["-N", "-L", f"{self.path}:{far}", *_destination(host)]
+        self._process = _popen(words)
+        # At a terminal ssh asks about a host that it does not know, and the user may take as long as it takes.
+        self._await(host, math.inf if asks else ssh.timeout + 5)
+
+    def _await(self, host: str, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        while not self._listens():
+            status = self._process.poll()
+            if status is not None or time.monotonic() > end:
+                self.close()
+                how = "took too long" if status is None else f"ended with status {status}"
+                raise CtlError(f"cannot open a tunnel to {host}: ssh {how}")
+            time.sleep(0.02)
+
+    def _listens(self) -> bool:
+        """The file is there a moment earlier."""
+        try:
+            unix_socket(self.path, 1).close()
+        except OSError:
+            return False
+        return True
+
+    @property
+    def ended(self) -> bool:
+        return self._process.poll() is not None
+
+    def close(self) -> None:
+        self._process.terminate()
+        self._process.wait()
+        shutil.rmtree(self._folder, ignore_errors=True)
+
+
+def no_program(words: list[str]) -> CtlError:
+    return CtlError(f"cannot run {words[0]}: there is no such program on this machine")
+
+
+def _popen(words: list[str]) -> subprocess.Popen[bytes]:
+    try:
+        return subprocess.Popen(words, stdin=subprocess.DEVNULL)
+    except FileNotFoundError:
+        raise no_program(words) from None
+
+
+def call(words: list[str], keep_input: bool) -> int:
+    try:
+        return subprocess.call(words, stdin=None if keep_input else subprocess.DEVNULL)
+    except FileNotFoundError:
+        raise no_program(words) from None

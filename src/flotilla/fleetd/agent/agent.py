@@ -1,0 +1,591 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The agent of one machine.
+
+Each unit has a worker of its own, so that one that hangs or fails holds up no other. What to do next is decided by the
+pure :func:`~.local.next_step`; it never depends on what an error, an unreadable record or a missing answer might have
+meant: a unit is stopped only because etcd was read and does not assign it any more.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Collection, Coroutine
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from ... import etcd as e
+from ...common.atomic_file import write_atomic
+from ...common.unit.file import parse_unit, requirements, runs_once, serialize
+from ...common.unit.option import UnitOption
+from ...common.unit.quadlet import pod_of, service_of, triggered
+from ..files import Cipher, FileError, FileStore
+from ..keys import Keys
+from ..model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState, digest_of
+from ..presence import Lease
+from ..state_files import StateFiles
+from ..systemd import ActiveState, Ended, StopCanceledError, Systemd, SystemdError
+from .assignments import Assignments
+from .fencing import Fence, stop_in_time
+from .files import UnitFiles
+from .installer import Installer
+from .local import GivenUp, Local, LocalUnits, Step, Way, next_step, way_to
+from .quadlets import Quadlets
+from .states import AT_REST, NotUpError, Overtaken, Publisher, UnitStates
+
+log = logging.getLogger(__name__)
+
+RETRY_FIRST = 1.0
+RETRY_MOST = 30.0
+HALT_FIRST = 5.0
+"""Seconds after which a unit is started again that somebody else has stopped on this machine, or that did not start."""
+HALT_MOST = 300.0
+"""The time doubles up to this when that happens again and again, as with a unit that conflicts with it."""
+TOLD_IN = 0.1  # seconds in which systemd signals a change after a start; without a signal it is asked
+OWN_UNITS, PACKAGED_UNITS = Path("/etc/systemd/system"), Path("/lib/systemd/system")  # count before and after fleet's
+UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
+
+
+def why_not_started(name: str, ended: Ended, options: Collection[UnitOption]) -> str:
+    """For people: why systemd gave up a start before it ran anything of the unit."""
+    if ended.result == "failed":
+        service = triggered(name, options)
+        return f"systemd has not loaded {service}, which it starts: load that on the same machine (MachineOf=)"
+    if ended.result == "dependency":
+        return f"{ended.culprit or 'a unit'}, which it needs, did not start"
+    if ended.result == "assert":
+        lines = [f"{o.name}={o.value}" for o in options if o.section == "Unit" and o.name.startswith("Assert")]
+        return f"an assertion failed: {', '.join(lines)}"
+    return f"systemd gave up its start ({ended.result})"
+
+
+class Agent:
+    """``jobs`` are to be run side by side; ``on_state``, ``on_job`` and ``on_reloaded`` take systemd's signals."""
+
+    def __init__(
+        self,
+        machine_id: str,
+        client: e.Etcd,
+        keys: Keys,
+        systemd: Systemd,
+        units_directory: Path,
+        state_files: StateFiles,
+        grace: float,
+        cipher: Cipher | None = None,
+        quadlets: Quadlets | None = None,
+    ) -> None:
+        self.machine_id = machine_id
+        self.systemd = systemd
+        self.units_directory = units_directory
+        self.grace = grace
+        self.draining = False
+        self.errors: dict[str, str] = {}
+        """What keeps units from being as they are wanted."""
+        self.local = LocalUnits(units_directory, state_files)
+        self.assignments = Assignments(client, keys, machine_id, self._on_assignment, self._kick_all)
+        self.publisher = Publisher(self.assignments, self.state_of)
+        self.states = UnitStates(systemd, self.local, self.publisher.changed)
+        self.fence = Fence(state_files, self.publisher, self._on_fence)
+        self.installer = Installer(systemd)
+        self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
+        store = FileStore(client, keys, cipher or Cipher())
+        self.files = UnitFiles(store, units_directory.parent / "files", units_directory, self._reload_or_restart)
+        self._starts: dict[str, asyncio.Task[None]] = {}
+        """Start jobs that systemd has not ended yet."""
+        self._blocked: dict[str, str] = {}
+        """Units that systemd did not start, each with the unit whose failure was the reason, or ""."""
+        self._halts: dict[str, tuple[float, float]] = {}
+        """When each unit was last stopped by somebody else, and how many seconds later it was started again."""
+        self._workers: dict[str, asyncio.Task[None]] = {}
+        self._changed: dict[str, asyncio.Event] = {}
+        """Set when a worker has to look at its unit again."""
+        self._systemd_up = asyncio.Event()
+
+    def jobs(self) -> list[Coroutine[Any, Any, None]]:
+        return [self.assignments.run(), self.publisher.run(), self.fence.run(), self.files.run()]
+
+    def _set_local(self, name: str, local: Local | None) -> None:
+        if name.endswith(".pod"):
+            for member, want in self.assignments.wanted.items():
+                if pod_of(member, want.options) == name:
+                    self._kick(member)
+        if local is None:
+            self.local.forget(name)
+            self.states.forget(name)
+            self._halts.pop(name, None)
+        else:
+            if name not in self.local:
+                for trigger in self.local.triggers:
+                    self._kick(trigger)
+            self.local.keep(name, local)
+        self.publisher.changed(name)
+
+    def wanted(self, name: str) -> Assignment | None:
+        """What is assigned; while the machine may be taken for dead, no more than "loaded" for a fenced unit."""
+        if self.draining:
+            return None
+        want, have = self.assignments.wanted.get(name), self.local.get(name)
+        if self.fence.is_up and want is not None and have is not None and have.fenced:
+            return replace(want, desired=LOADED)
+        return want
+
+    def view(self) -> dict[str, e.Json]:
+        """What is known of each unit here or assigned, for people to read."""
+        wanted = self.assignments.wanted
+        return {
+            name: {
+                "assigned": wanted[name].desired if name in wanted else None,
+                "held": vars(self.local[name]) if name in self.local else None,
+                "systemd": vars(self.states[name]) if name in self.states else None,
+                "error": self.errors.get(name),
+            }
+            for name in sorted({*wanted, *self.local})
+        }
+
+    # -- workers -----------------------------------------------------------------
+
+    def systemd_is_up(self, up: bool) -> None:
+        """Told by the owner of the D-Bus connection; without it nothing is done and nothing is concluded."""
+        if up:
+            self._systemd_up.set()
+            self._kick_all()
+        else:
+            self._systemd_up.clear()
+
+    def _on_assignment(self, name: str) -> None:
+        if name in self.assignments.unusable:
+            self.errors[name] = self.assignments.unusable[name]
+            self.publisher.changed(name)
+        else:
+            self._kick(name)
+
+    def _on_fence(self, reason: str) -> None:
+        names = [name for name, local in self.local.items() if local.fenced]
+        if names:
+            log.warning("%s: %s", reason, ", ".join(sorted(names)))
+        for name in names:
+            self._kick(name)
+
+    def _kick_all(self) -> None:
+        for name in {*self.local, *self.errors, *self.assignments.wanted}:
+            self._kick(name)
+
+    def _kick(self, name: str) -> None:
+        """See to it that somebody looks at this unit."""
+        self._changed.setdefault(name, asyncio.Event()).set()
+        worker = self._workers.get(name)
+        if worker is None or worker.done():
+            self._workers[name] = asyncio.create_task(self._work(name))
+
+    async def _work(self, name: str) -> None:
+        delay = RETRY_FIRST
+        changed = self._changed[name]
+        while changed.is_set():
+            changed.clear()
+            await self._systemd_up.wait()
+            try:
+                await self._converge(name)
+            except Overtaken:
+                continue
+            except (SystemdError, OSError, e.EtcdError, FileError) as exc:
+                self._complain(name, str(exc))
+                delay = RETRY_MOST if isinstance(exc, NotUpError) else delay
+            except Exception as exc:  # a worker that ended here would leave its unit as it is, and nobody would know
+                log.exception("unit %s: unexpected error", name)
+                self._complain(name, f"fleetd has an internal error ({type(exc).__name__}): see journalctl -u fleet")
+                delay = RETRY_MOST
+            else:
+                if name not in self._starts or name not in self._blocked:
+                    self._content(name)
+                continue
+            try:
+                async with asyncio.timeout(delay):
+                    await changed.wait()
+                delay = RETRY_FIRST
+            except TimeoutError:
+                delay = min(delay * 2, RETRY_MOST)
+                changed.set()
+        self._workers.pop(name, None)
+        if name not in self.local and name not in self.assignments.wanted:
+            self._changed.pop(name, None)
+
+    def _complain(self, name: str, text: str) -> None:
+        if self.errors.get(name) != text:
+            given_up = name in self.local and self.local[name].given_up
+            log.warning("unit %s: %s%s", name, text, "" if given_up else "; trying again")
+            self.errors[name] = text
+            self.publisher.changed(name)
+
+    def _content(self, name: str) -> None:
+        """There is nothing to complain of any more."""
+        if name in self.assignments.unusable:
+            return
+        self._blocked.pop(name, None)
+        if self.errors.pop(name, None) is not None:
+            log.info("unit %s: no longer in trouble", name)
+            self.publisher.changed(name)
+
+    async def _converge(self, name: str) -> None:
+        while name not in self.assignments.unusable:
+            want, have = self.wanted(name), self.local.get(name)
+            if want is None and not self.assignments.known and not self.draining:
+                return
+            have = self._check_given_up(name, want, have)
+            way = self._way(want, have)
+            step = next_step(want, have, way)
+            if step is Step.NOTHING:
+                return
+            if self._has_to_wait(step, want, have):
+                return
+            await self._check(want, have)
+            if name not in self.errors:  # what fails is tried again and again
+                log.info("unit %s: %s", name, step.value)
+            if step in (Step.INSTALL, Step.START) and want is not None:
+                with self.publisher.starting():
+                    await (self._start(want, have) if have and step is Step.START else self._install(want, have))
+            elif step is Step.UPDATE and want is not None and have is not None:
+                await self._update(want, have, way)
+            elif step is Step.STOP and have is not None:
+                await self._stop(name, have, want)
+            elif step is Step.REMOVE:
+                await self._remove(name)
+
+    def _check_given_up(self, name: str, want: Assignment | None, have: Local | None) -> Local | None:
+        """NotUpError while an update is wanted that was given up; else what is held, which forgets that update."""
+        if have is None or have.given_up is None:
+            return have
+        if have.given_up.holds_for(want) and have.job == LAUNCHED:
+            raise NotUpError(have.given_up.text)
+        self._set_local(name, replace(have, given_up=None))
+        self._content(name)  # who waits for the next try would take it for that one's end
+        return self.local[name]
+
+    async def _check(self, want: Assignment | None, have: Local | None) -> None:
+        """Nothing is stopped for new content that podman refuses."""
+        if want is not None and want.desired == LAUNCHED and not (have and have.is_copy_of(want)):
+            await self.quadlets.make(want)
+
+    def _has_to_wait(self, step: Step, want: Assignment | None, have: Local | None) -> bool:
+        """Whether somebody comes back to the unit later."""
+        if step is Step.START and want is not None and self._waits_for_pod(want):
+            self._tell_of_pod(want)
+            return True
+        if step is Step.START and want is not None and (service := triggered(want.name, want.options)):
+            # systemd refuses a timer whose service it does not have yet
+            coming = (one for one in self.assignments.wanted.values() if one.name not in self.local)
+            return any(service_of(one.name, one.options) == service for one in coming)
+        # Not registered, perhaps because another machine has this id: on_lease comes back to it.
+        return step is Step.INSTALL and have is None and self.publisher.lease is None
+
+    def _waits_for_pod(self, want: Assignment | None) -> bool:
+        """Whether the pod of a container has yet to be started: systemd would bring up the one of before."""
+        pod = pod_of(want.name, want.options) if want else ""
+        have, wanted = self.local.get(pod), self.assignments.wanted.get(pod)
+        return wanted is not None and not (have and have.is_copy_of(wanted) and have.job == LAUNCHED)
+
+    def _tell_of_pod(self, want: Assignment) -> None:
+        """Say what keeps the pod from being started, if it is not only late."""
+        pod = pod_of(want.name, want.options)
+        if self.assignments.wanted[pod].desired == LOADED:
+            raise NotUpError(f"its pod is stopped: fleetctl start {pod}")
+        if pod in self.errors:
+            raise NotUpError(f"its pod {pod} does not start: {self.errors[pod]}")
+
+    def _way(self, want: Assignment | None, have: Local | None) -> Way:
+        """How new content would reach the unit now."""
+        if want is None or have is None or have.once or have.is_copy_of(want):
+            return Way.RESTART
+        before = (self.units_directory / want.name).read_text(encoding="utf-8", errors="surrogateescape")
+        if digest_of(before) != have.digest:  # an update was cut off, and nobody knows how far it got
+            way = Way.RELOAD if requirements(want.name, want.options).update_by == "reload" else Way.RESTART
+        else:
+            way = way_to(want.options, parse_unit(before))
+        state = self.states.get(want.name, AT_REST)
+        # what has run to its end and counts as up (RemainAfterExit) has nothing that could replace itself
+        is_up = state.active in ("active", "reloading") and state.sub != "exited"
+        return way if way is Way.REWRITE or (is_up and have.reloads) else Way.RESTART
+
+    async def _install(self, want: Assignment, have: Local | None) -> None:
+        service = next(iter(await self.quadlets.make(want)), want.name)
+        other = self.local.unit_of(service)
+        if other != want.name and other in self.local:
+            raise NotUpError(f"systemd would call it {service}, as it does {other} on this machine: rename one of them")
+        if have is None and (own := await self._own_unit(service)):
+            raise NotUpError(f"this machine has a unit of that name, {own}: stop and remove it, or take another name")
+        stale = have is not None or await self.systemd.is_loaded(service)
+        await self._write(want, reload=stale)
+        self.files.release(want.name, serialize(want.options))
+        self._set_local(want.name, await self._local_of(want))
+        if want.desired == LOADED:
+            await self.states.ask(want.name)
+
+    async def _own_unit(self, service: str) -> Path | None:
+        """The file of a unit that is not fleet's, and that systemd would report and stop in place of fleet's."""
+        first, packaged = OWN_UNITS / service, PACKAGED_UNITS / service
+        if first.is_file() and not first.resolve().is_relative_to(self.units_directory.parent):
+            return first
+        runs = packaged.is_file() and (await self.systemd.states([service]))[service].active == "active"
+        return packaged if runs else None
+
+    async def _write(self, want: Assignment, reload: bool) -> None:
+        """Hand the unit's file to systemd, which may hold an older one (``reload``)."""
+        path, text = self.units_directory / want.name, serialize(want.options)
+        await self.files.provide(want.name, text)
+        write_atomic(path, text)
+        enable = any(option.section == "Install" for option in want.options)
+        changed = self.quadlets.write(await self.quadlets.make(want)) or {path: True}
+        own, *parts = changed
+        stale = [part for part in parts if changed[part] and await self.systemd.is_loaded(part.name)]
+        install = self.installer.install
+        await asyncio.gather(install(own, enable, reload), *(install(part, False, part in stale) for part in parts))
+
+    async def _local_of(self, want: Assignment) -> Local:
+        fenced = requirements(want.name, want.options).on_partition == "stop"
+        services = tuple(await self.quadlets.make(want))
+        return Local(want.digest, want.hash, fenced=fenced, once=runs_once(want.options), services=services)
+
+    async def _update(self, want: Assignment, have: Local, way: Way) -> None:
+        """Bring new content to a unit that runs on meanwhile; where it does not come up, the old file comes back."""
+        path = self.units_directory / want.name
+        before = path.read_text(encoding="utf-8", errors="surrogateescape")
+        service = self.local.service_of(want.name)
+        status = await self.systemd.status(service) if way is Way.RELOAD else ""
+        await self._write(want, reload=True)
+        if way is Way.RELOAD and (await self.systemd.reload_unit(service)).result != "done":
+            failure = await self.systemd.reload_failure(service)
+            told = "it timed out" if failure == "timeout" else await self.systemd.status(service)
+            await self._write(replace(want, options=tuple(parse_unit(before))), reload=True)
+            self.files.release(want.name, before)
+            if failure != "harmless":
+                text = f"its new version did not come up: {told}; deploy again for another try"
+                given_up = GivenUp(want.digest, want.revision, text)
+                self._set_local(want.name, replace(self.local[want.name], given_up=given_up))
+                raise NotUpError(text)
+            why = f": {told}" if told != status else ""
+            raise NotUpError(f"its new version did not come up, and the old one still runs{why}")
+        self.files.release(want.name, serialize(want.options))
+        new = replace(await self._local_of(want), job=have.job, revision=want.revision, reloads=have.reloads)
+        self._set_local(want.name, new)
+
+    async def _start(self, want: Assignment, have: Local) -> None:
+        name = want.name
+        reloads = requirements(name, want.options).update_by == "reload"
+        started = replace(have, job=LAUNCHED, stopped=False, done=want.done, revision=want.revision, reloads=reloads)
+        if want.done:
+            self._set_local(name, started)
+            return
+        await self.publisher.permit(name)
+        signals = self.states.signals.get(name, 0)
+        try:
+            job = await self.systemd.start(self.local.service_of(name))
+        except SystemdError:
+            self._blocked[name] = ""
+            await self.states.ask(name)  # what systemd made of the file is worth telling
+            raise
+        asyncio.get_running_loop().call_later(TOLD_IN, self._ask_without_signal, name, signals)
+        self._set_local(name, started)
+        self._starts[name] = asyncio.create_task(self._await_start(name, started, job))
+
+    def _ask_without_signal(self, name: str, signals: int) -> None:
+        """A start that changed nothing, as the unit was active already, comes with no signal."""
+        if name in self.local and self.states.signals.get(name, 0) == signals:
+            self.states.ask_soon(name)
+
+    async def _await_start(self, name: str, started: Local, job: asyncio.Future[Ended]) -> None:
+        """See a start to its end, which for a one-shot unit is that of its process."""
+        done, _pending = await asyncio.wait([job], timeout=TOLD_IN)
+        if not done and self.local.get(name) == started and self.states.is_at_rest(name):
+            self._set_local(name, replace(started, pending=True))
+        try:
+            ended = await asyncio.shield(job)
+        except SystemdError:
+            return
+        finally:
+            if self._starts.get(name) is asyncio.current_task():
+                del self._starts[name]
+        local = self.local.get(name)
+        if local is None or replace(local, pending=False) != started:
+            return  # it was replaced or started anew meanwhile
+        if next_step(self.wanted(name), local) is not Step.NOTHING:
+            return  # it is being stopped
+        # systemd leaves a timer, path or socket inactive, and not failed, if it does not have the unit that it starts
+        lacks_service = ended.result == "failed" and name in self.local.triggers and self.states.is_inactive(name)
+        if lacks_service or ended.result not in ("done", "failed", "condition"):
+            self._not_started(name, ended)
+            return
+        if name in self._blocked:
+            self._content(name)
+        if self.states.is_at_rest(name):
+            self.publisher.changed(name)  # it was told as not launched yet
+        is_done = started.once and ended.result == "done"
+        new = replace(started, done=is_done, pending=ended.result == "condition")
+        if new != local:
+            self._set_local(name, new)
+
+    def _not_started(self, name: str, ended: Ended) -> None:
+        """Nothing of the unit has run: it is tried again, at once when what it needs comes up.
+
+        Another job may have come in between, as when a network that Quadlets share is made anew for one of them. That
+        is worth telling only when it happens again.
+        """
+        delay = self._start_later(name)
+        if ended.result != "canceled" or delay > HALT_FIRST:
+            want = self.assignments.wanted.get(name)
+            self._complain(name, why_not_started(name, ended, want.options if want else ()))
+            self._blocked[name] = self.local.unit_of(ended.culprit)
+
+    def _start_later(self, name: str) -> float:
+        """Start a unit again after a while, the later the more often it comes to that; the seconds until then."""
+        moment = time.monotonic()
+        last, delay = self._halts.get(name, (0.0, 0.0))
+        delay = min(2 * delay, HALT_MOST) if delay and moment - last < 2 * HALT_MOST else HALT_FIRST
+        self._halts[name] = (moment, delay)
+        self._set_local(name, replace(self.local[name], job=LOADED, pending=False))
+        asyncio.get_running_loop().call_later(delay, self._kick, name)
+        return delay
+
+    async def _stop(self, name: str, have: Local, want: Assignment | None) -> None:
+        service = self.local.service_of(name)
+        if self.fence.is_up and have.fenced:
+            await stop_in_time(self.systemd, service, self.grace)
+        else:
+            await self.systemd.stop(service)
+        if not have.is_copy_of(want):
+            for part in self.local.alone(name, running=True):  # they are run again with the next version
+                with suppress(StopCanceledError):  # a unit that has just come needs it
+                    await self.systemd.stop(part)
+            if have.services:  # how the old one ended would be told of the new one while its image is built
+                await self.systemd.reset_failed(service)
+        self._blocked.pop(name, None)
+        self._set_local(name, replace(have, job=LOADED, stopped=not have.is_copy_of(want), done=False))
+
+    async def _remove(self, name: str) -> None:
+        for service in (self.local.service_of(name), *self.local.alone(name)):
+            await self.installer.disable(service)
+            await self.systemd.reset_failed(service)
+            self.quadlets.remove(service)
+        self.quadlets.forget(name)
+        (self.units_directory / name).unlink(missing_ok=True)
+        self.files.release(name)
+        self._set_local(name, None)
+
+    async def _reload_or_restart(self, name: str) -> None:
+        service, want = self.local.service_of(name), self.assignments.wanted.get(name)
+        if want is not None and pod_of(name, want.options) and not self.states.is_at_rest(name):
+            await self.systemd.stop(service)
+            await self.systemd.start(service)
+        else:
+            await self.systemd.reload_or_restart(service)
+
+    async def drain(self, deadline: float) -> bool:
+        """Stop and remove everything; False when that is not done after ``deadline`` seconds."""
+        self.draining = True
+        for name in list(self.local):
+            self._kick(name)
+        end = time.monotonic() + deadline
+        while self.local and time.monotonic() < end:
+            workers = [worker for worker in self._workers.values() if not worker.done()]
+            if not workers:
+                break
+            await asyncio.wait(workers, timeout=end - time.monotonic(), return_when=asyncio.FIRST_COMPLETED)
+        return not self.local
+
+    # -- what systemd says ---------------------------------------------------------
+
+    def on_state(self, name: str, state: ActiveState) -> None:
+        """A signal of systemd; parts that it does not tell are ""."""
+        name = self.local.unit_of(name)
+        local = self.local.get(name)
+        if local is not None:
+            self.states.on_signal(name, state)
+            if local.pending and not self.states.is_at_rest(name):
+                self._set_local(name, replace(local, pending=False))
+        if state.active == "active":
+            if name in self._halts:  # it is up before its time, as after a restart by hand in two steps
+                self._kick(name)
+            for blocked, culprit in self._blocked.items():
+                if name in (blocked, culprit):
+                    self._kick(blocked)
+
+    def on_job(self, name: str, ended: Ended) -> None:
+        """Somebody else's job of a unit is over. When one that shall run here was stopped by it, it is started again.
+
+        What ended by itself stays as it is: whether it is started again is said in its Restart=.
+        """
+        name = self.local.unit_of(name)
+        local = self.local.get(name)
+        if local is None or local.job != LAUNCHED or local.once or local.done or self.draining:
+            return
+        worker = self._workers.get(name)
+        if name not in self.states or not self.states.is_at_rest(name) or (worker is not None and not worker.done()):
+            return
+        if ended.result in ("assert", "dependency"):
+            self._not_started(name, ended)
+        elif self._waits_for_pod(self.assignments.wanted.get(name)):
+            self._set_local(name, replace(local, job=LOADED))  # it was stopped with its pod, and is started with it
+        elif ended.result == "done":
+            delay = self._start_later(name)
+            log.warning("%s was stopped on this machine, and not by fleet; it is started again in %.0f s", name, delay)
+
+    def on_reloaded(self) -> None:
+        """systemd has loaded all units anew; what may have ended or been mended meanwhile is asked for.
+
+        Nothing is asked when systemd drops a unit from memory: only one at rest goes, and a question would load it, to
+        be dropped again.
+        """
+        self.states.ask_soon(*(name for name, state in self.states.items() if state != AT_REST))
+
+    async def refresh(self) -> None:
+        """Read the states of all local units anew, after a (re)connection."""
+        await self.states.ask(*self.local)
+        for name, local in list(self.local.items()):
+            if local.job != LAUNCHED or local.done or self.states[name].active != "inactive":
+                continue
+            if local.pending:
+                self._set_local(name, replace(local, job=LOADED, pending=False))
+            elif local.once:
+                # It ended while nobody looked; had it failed, systemd would say so.
+                self._set_local(name, replace(local, done=True))
+
+    # -- what etcd is told -----------------------------------------------------------
+
+    async def on_lease(self, lease: Lease | None) -> None:
+        """The machine is registered with this lease, or no more."""
+        if lease is None:
+            self.publisher.lease = None
+            return
+        await self.publisher.on_lease(lease, self.local.keys())
+        for name in {*self.errors, *self.assignments.wanted}:
+            self._kick(name)
+
+    async def mend(self, lease: Lease) -> None:
+        """Write again what somebody else has overwritten or removed of this machine's states."""
+        await self.publisher.mend(lease, {*self.local, *self.errors})
+
+    def state_of(self, name: str) -> UnitState | None:
+        """What others are told of a unit that is here, or that should be and cannot; None for any other."""
+        local, want, error = self.local.get(name), self.assignments.wanted.get(name), self.errors.get(name, "")
+        if local is None:
+            if want is None or name not in self.errors:
+                return None
+            return UnitState(name, self.machine_id, want.hash, "error", "failed", "failed", INACTIVE, error=error)
+        seen = self.states.get(name, AT_REST)
+        if not error and seen.load in UNUSABLE and self.states.is_at_rest(name):
+            error = f"systemd cannot use its file ({seen.load})"
+        error = error or self.states.reasons.get(name, "")
+        job = local.job
+        if name in self._blocked:
+            job = LAUNCHED  # as upstream says of all that it has tried to start, and its clients wait for
+        elif name in self._starts and self.states.is_at_rest(name):
+            job = LOADED
+        done = local.revision if local.done else 0
+        digest = local.digest if local.services else ""
+        given_up = local.given_up is not None
+        return UnitState(
+            name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest, given_up
+        )

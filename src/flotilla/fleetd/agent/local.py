@@ -1,0 +1,248 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What this machine holds of its units, across restarts of fleetd, and what to do next with each of them."""
+
+from __future__ import annotations
+
+import enum
+import logging
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+from ...common.unit.file import UnitFileError, parse_unit, requirements, unit_hash
+from ...common.unit.name import UnitNameError, is_part, is_quadlet, is_template, validate_unit_name
+from ...common.unit.option import UnitOption
+from ...common.unit.quadlet import implied_by, own_options, service_of, triggered
+from ..model import LAUNCHED, LOADED, Assignment, JobState, digest_of
+from ..state_files import StateFiles
+
+log = logging.getLogger(__name__)
+
+
+class Step(enum.Enum):
+    """The next thing to do for one unit."""
+
+    NOTHING = "nothing"
+    INSTALL = "install"
+    START = "start"
+    UPDATE = "update"
+    STOP = "stop"
+    REMOVE = "remove"
+
+
+class Way(enum.Enum):
+    """How new content reaches a unit that runs."""
+
+    REWRITE = "rewrite"
+    """What runs is as it shall be: systemd reads the new file, and that is all."""
+    RELOAD = "reload"
+    """The unit replaces what runs when it is told to reload."""
+    RESTART = "restart"
+
+
+READ_LATER = (
+    *("Description", "Documentation", "ExecReload", "ExecStop", "ExecStopPost", "RemainAfterExit", "Restart"),
+    *("RestartSec", "SuccessExitStatus", "RestartForceExitStatus", "TimeoutStartSec", "TimeoutStopSec"),
+)
+"""Options that systemd looks at only when their moment has come: a change of them needs no restart."""
+OF_FLEET = ("X-Fleet", "X-Flotilla")
+"""Sections that say where a unit runs and whose it is, not what it does."""
+
+
+MADE_ONCE = re.compile(r".+\.(?:network|volume):.+")
+"""Sections of networks and volumes that a Quadlet names. podman keeps those that it has as they are."""
+
+
+def _restarts(option: UnitOption) -> bool:
+    """Whether a unit that runs has to end for another value of the option."""
+    if MADE_ONCE.fullmatch(option.section):
+        return option.name in ("NetworkName", "VolumeName", "ServiceName", "NetworkDeleteOnStop")
+    return option.section not in OF_FLEET and option.name not in READ_LATER
+
+
+def way_to(new: Iterable[UnitOption], old: Iterable[UnitOption]) -> Way:
+    """How a unit that runs with ``old`` comes to run with ``new``."""
+    new, old = tuple(new), tuple(old)
+    # a Quadlet that only makes what the unit names may come and go: what runs has that already
+    implied = {*implied_by("", new), *implied_by("", old)}
+
+    def deciding(options: Iterable[UnitOption]) -> list[UnitOption]:
+        return [one for one in options if _restarts(one) and one.section.rpartition(":")[0] not in implied]
+
+    if deciding(old) == deciding(new):
+        return Way.REWRITE
+    return Way.RELOAD if requirements("", new).update_by == "reload" else Way.RESTART
+
+
+class GivenUp(NamedTuple):
+    """An update that is not tried again, as each try stops what runs, with what people are told of it."""
+
+    digest: str
+    revision: int
+    text: str
+
+    def holds_for(self, want: Assignment | None) -> bool:
+        """The old version stays until the unit is deployed again, or stopped."""
+        return want is not None and (want.digest, want.revision, want.desired) == (self.digest, self.revision, LAUNCHED)
+
+
+@dataclass(frozen=True)
+class Local:
+    """What this machine holds of a unit: the digest of the file written, its fleet hash, and how far it was taken."""
+
+    digest: str
+    hash: str
+    job: JobState = LOADED
+    stopped: bool = False
+    """The old content was stopped so that the new one can be installed (or the file removed)."""
+    fenced: bool = False
+    """It must not run when this machine cannot know whether it is still meant to (OnPartition=stop)."""
+    once: bool = False
+    """Type=oneshot without RemainAfterExit: when it becomes inactive it has run to completion."""
+    done: bool = False
+    revision: int = 0
+    """The revision of the unit that was started last."""
+    pending: bool = False
+    """systemd was told to start it and has not begun: it waits for other units, or a condition is not met."""
+    reloads: bool = False
+    """It was started with UpdateBy=reload, so that what runs knows of such updates."""
+    services: tuple[str, ...] = ()
+    """systemd's units of a Quadlet, its own first, and those of its parts; any other unit is its own."""
+    given_up: GivenUp | None = None
+
+    def is_copy_of(self, want: Assignment | None) -> bool:
+        return want is not None and want.digest == self.digest
+
+
+def check_runnable(name: str) -> None:
+    """Raise UnitNameError for a name that systemd would not run."""
+    validate_unit_name(name)
+    if is_template(name):
+        raise UnitNameError(f"{name} is a template and cannot run")
+    if is_part(name):
+        raise UnitNameError(f"{name} is there for units that name it, and cannot run by itself")
+
+
+def next_step(want: Assignment | None, have: Local | None, way: Way = Way.RESTART) -> Step:
+    """What to do next so that the machine comes to match ``want``; applied until it is NOTHING.
+
+    ``way`` is how new content can reach the unit now.
+    """
+    if have is None:
+        return Step.NOTHING if want is None else Step.INSTALL
+    if want is None or not have.is_copy_of(want):
+        if want is not None and way is not Way.RESTART and not have.stopped and want.desired == have.job == LAUNCHED:
+            return Step.UPDATE
+        if not have.stopped:
+            return Step.STOP
+        return Step.REMOVE if want is None else Step.INSTALL
+    if want.desired == LAUNCHED and have.job != LAUNCHED:
+        return Step.START
+    if have.job == LAUNCHED and (want.desired == LOADED or (have.once and want.revision != have.revision)):
+        # A job with another revision was stopped and started, perhaps too fast for anybody to see it stopped.
+        return Step.STOP
+    return Step.NOTHING
+
+
+class LocalUnits(dict[str, Local]):
+    """All of them by name; ``keep`` and ``forget`` write what the next fleetd has to know."""
+
+    def __init__(self, directory: Path, state_files: StateFiles) -> None:
+        """Take up the records of the process before this one, and adopt unit files that have none."""
+        super().__init__()
+        self._state_files = state_files
+        self._units: dict[str, str] = {}
+        """Quadlets by the name of their service."""
+        self.triggers: set[str] = set()
+        """Timers, paths and sockets, which may wait for their service to come."""
+        directory.mkdir(mode=0o755, parents=True, exist_ok=True)
+        for record_name in state_files.names("unit-"):
+            self._recall(state_files.read(record_name))
+        for path in sorted(directory.iterdir()):
+            if path.name not in self and path.is_file() and not path.name.startswith("."):
+                self._adopt(path)
+
+    def keep(self, name: str, local: Local) -> None:
+        self._enter(name, local)
+        self._state_files.write(_record_name(name), {"name": name, **vars(local)})
+
+    def _enter(self, name: str, local: Local) -> None:
+        self[name] = local
+        if triggered(name, ()):
+            self.triggers.add(name)
+        if local.services:
+            self._units[local.services[0]] = name
+
+    def service_of(self, name: str) -> str:
+        """What systemd calls a unit."""
+        local = self.get(name)
+        return local.services[0] if local and local.services else name
+
+    def services(self) -> dict[str, str]:
+        """What systemd calls each unit."""
+        return {name: self.service_of(name) for name in self}
+
+    def unit_of(self, service: str) -> str:
+        """The unit that systemd calls so."""
+        return self._units.get(service, service)
+
+    def alone(self, name: str, running: bool = False) -> tuple[str, ...]:
+        """Services of the parts of a Quadlet that no other unit here, or none that is ``running``, has as well."""
+        others = (local for other, local in self.items() if other != name and (local.job == LAUNCHED or not running))
+        shared = {service for local in others for service in local.services}
+        return tuple(service for service in self[name].services[1:] if service not in shared)
+
+    def forget(self, name: str) -> None:
+        self._units.pop(self.service_of(name), None)
+        self.triggers.discard(name)
+        self.pop(name, None)
+        self._state_files.remove(_record_name(name))
+
+    def _recall(self, record: dict[str, object]) -> None:
+        name, digest, unit_digest = record.get("name"), record.get("digest"), record.get("hash")
+        if not (isinstance(name, str) and isinstance(digest, str) and isinstance(unit_digest, str)):
+            return
+        try:
+            check_runnable(name)
+        except UnitNameError:
+            return
+        job: JobState = LAUNCHED if record.get("job") == LAUNCHED else LOADED
+        flags = {flag: record.get(flag) is True for flag in ("stopped", "fenced", "once", "done", "pending", "reloads")}
+        revision, services = record.get("revision"), record.get("services")
+        names = tuple(map(str, services)) if isinstance(services, list) else ()
+        count = revision if isinstance(revision, int) else 0
+        failed = record.get("given_up")
+        given_up = GivenUp(*failed) if isinstance(failed, list) and list(map(type, failed)) == [str, int, str] else None
+        self._enter(name, Local(digest, unit_digest, job, revision=count, services=names, given_up=given_up, **flags))
+
+    def _adopt(self, path: Path) -> None:
+        """One file that systemd cannot run would make it refuse every question about units that names it too.
+
+        Upstream's fleetd leaves templates here, and answers nothing from then on.
+        """
+        try:
+            check_runnable(path.name)
+        except UnitNameError as exc:
+            template = is_template(path.name)
+            log.warning("%s is %s: %s", path, "removed" if template else "left alone", exc)
+            if template:
+                path.unlink(missing_ok=True)
+            return
+        try:
+            text = path.read_text(encoding="utf-8", errors="surrogateescape")
+            options = tuple(parse_unit(text))
+            services = (service_of(path.name, options),) if is_quadlet(path.name) else ()
+            own = unit_hash(own_options(path.name, options))
+            self._enter(path.name, Local(digest_of(text), own, services=services))
+        except (OSError, UnitFileError) as exc:
+            log.warning("%s is no unit file of ours: %s", path, exc)
+            self._enter(path.name, Local("", ""))
+
+
+def _record_name(name: str) -> str:
+    # A unit name may be as long as a file name can be, so the record is named by its hash.
+    return "unit-" + digest_of(name)[:32]

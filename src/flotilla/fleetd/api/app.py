@@ -1,0 +1,235 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The API as an aiohttp application: ``make_app`` gives it, ``make_runner`` what serves it with our limits.
+
+Where it differs from upstream on purpose is listed in ``tests/fleet/test_contract.py``, with the reasons. New here:
+``Unit.reason`` (why a wanted unit is not placed), ``namePrefix`` and ``withReason`` of ``/units``,
+``GET /fleet/v1/events``, what a machine says of a unit (``/units/NAME/status``, ``journal``, ``restart``),
+``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
+``/backups``, and roles over TCP.
+``GET /records`` is for the page of ``fleetctl web``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, cast
+
+from aiohttp import hdrs, web
+from aiohttp.http_exceptions import HttpProcessingError
+
+from ... import __version__
+from ...common.unit.name import quote
+from ...etcd import EtcdError
+from ..engine.notices import Notice
+from ..files import FileStore
+from ..metrics import CONTENT_TYPE as METRICS_TYPE
+from ..metrics import Metrics
+from ..model import RecordError
+from ..services import ServiceRegistry
+from .access import NO_TLS, ORGANIZATION, needed
+from .answers import ApiError, json_answer
+from .connections import CONNECTION, Connections, Listener
+from .files import Files
+from .handlers import BODY_MAX, Handlers
+from .registry import Registry
+from .streams import Streams
+
+log = logging.getLogger(__name__)
+audit = logging.getLogger("flotilla.audit")
+
+PREFIXES = ("/fleet/v1", "/v1-alpha")
+TOKEN_LIMIT = 100  # items on a page
+LINE_MAX = 16 * 1024  # bytes of a request line or a header: a name of 256 bytes, escaped, is 768
+SERVER = f"fleetd/{__version__}"
+_WRITES = (hdrs.METH_PUT, hdrs.METH_DELETE, hdrs.METH_PATCH, hdrs.METH_POST)
+_METHODS = (*_WRITES, hdrs.METH_GET, hdrs.METH_HEAD, hdrs.METH_OPTIONS)
+
+Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
+
+
+def _check_role(request: web.Request, resource: str) -> None:
+    """Refuse what the client's role does not allow."""
+    client, wanted = CONNECTION.get().client, needed(request.method, resource)
+    if client.plain:
+        raise ApiError(403, NO_TLS)
+    if client.role < wanted:
+        raise ApiError(
+            403,
+            f"{request.method} of {resource} needs the role {wanted.name.lower()}, the client's certificate has "
+            f"{client.role.name.lower()}: its organization (O) must be {ORGANIZATION}{wanted.name.lower()}",
+        )
+
+
+def _resource(name: str, refusal: tuple[int, str] | None = None, **methods: Handler) -> Handler:
+    """A handler for one path: by method, with upstream's words for the methods it does not know."""
+    known = " and ".join(", ".join(methods).rsplit(", ", 1))
+    status, text = refusal or (405, f"only {known} supported against this resource")
+
+    async def dispatch(request: web.Request) -> web.StreamResponse:
+        CONNECTION.get().resource = name
+        handler = methods.get(request.method)
+        if handler is None:
+            raise ApiError(status, text)
+        _check_role(request, name)
+        return await handler(request)
+
+    return dispatch
+
+
+async def _nothing(_request: web.Request) -> web.Response:
+    raise ApiError(405)
+
+
+async def _answer(request: web.Request, handler: Handler) -> tuple[web.StreamResponse, str]:
+    """The handler's answer, or the error that it ended with and its message."""
+    try:
+        return await handler(request), ""
+    except ApiError as exc:
+        status, message = exc.status, exc.message
+    except (EtcdError, RecordError) as exc:
+        status, message = 503, str(exc)
+    except web.HTTPException as exc:
+        status, message = exc.status, ""
+    except Exception:
+        log.exception("cannot answer %s %s", request.method, quote(request.path))
+        status, message = 500, ""
+    return json_answer({"error": {"code": status, "message": message}}, status), message
+
+
+async def _on_prepare(_request: web.Request, response: web.StreamResponse) -> None:
+    response.headers[hdrs.SERVER] = SERVER
+    if response.headers.get(hdrs.CONTENT_TYPE) == "application/octet-stream":
+        del response.headers[hdrs.CONTENT_TYPE]  # aiohttp's default for an answer without a body
+
+
+def _routes(units: Handlers, streams: Streams, files: Files) -> dict[str, Handler]:
+    return {
+        "": _nothing,
+        "/units": _resource("units", GET=units.list_units),
+        "/units/{name}": _resource("unit", GET=units.get_unit, PUT=units.put_unit, DELETE=units.delete_unit),
+        "/machines": _resource("machines", GET=units.list_machines, PATCH=units.patch_machines),
+        "/state": _resource("states", GET=units.list_states),
+        "/state/{name}": _resource("state", GET=units.get_state),
+        "/units/{name}/status": _resource("status", GET=units.get_status),
+        "/units/{name}/journal": _resource("journal", GET=units.get_journal),
+        "/units/{name}/restart": _resource("restart", POST=units.post_restart),
+        "/machines/{machine}/drain": _resource("drain", POST=units.set_drain, DELETE=units.set_drain),
+        "/machines/{machine}/usage": _resource("usage", GET=units.get_usage),
+        "/machines/{machine}/volumes": _resource("volumes", GET=units.get_volumes),
+        "/files": _resource("files", GET=files.list, PUT=files.put, POST=files.reencrypt, DELETE=files.delete),
+        "/backups": _resource("backups", GET=units.get_backup, PATCH=units.patch_backup),
+        "/notices": _resource("notices", GET=units.list_notices),
+        "/rebalance": _resource("rebalance", GET=units.rebalance, POST=units.rebalance),
+        "/events": _resource("events", GET=streams.get_events),
+        "/records": _resource("records", GET=streams.get_records),
+        "/announcements": _resource("announcements", GET=streams.get_announcements, POST=streams.post_announcement),
+        "/discovery": _resource(
+            "discovery", (400, "only HTTP GET supported against this resource"), GET=units.get_discovery
+        ),
+    }
+
+
+def make_app(
+    registry: Registry,
+    machine_id: str,
+    *,
+    token_limit: int = TOKEN_LIMIT,
+    metrics: Metrics | None = None,
+    services: ServiceRegistry | None = None,
+    notices: Callable[[], Sequence[Notice]] = tuple,
+    files: FileStore | None = None,
+) -> web.Application:
+    """The API over ``registry`` as an aiohttp application.
+
+    ``token_limit`` is the number of items on a page, 1 to 65535. ``metrics`` are shown at ``/metrics`` beside those of
+    the API itself; the caller may declare its own there. ``notices`` gives what needs attention now.
+    """
+    if not 1 <= token_limit <= 0xFFFF:
+        raise ValueError(f"token_limit is {token_limit}, not 1 to 65535")
+    shown = metrics or Metrics()
+    shown.counter("fleet_http_requests_total", "Requests answered by the API.")
+    labels = {"machine_id": machine_id, "version": __version__}
+    shown.gauge("fleet_info", "The daemon that exports these metrics.", lambda: 1, labels)
+
+    @web.middleware
+    async def answer(request: web.Request, handler: Handler) -> web.StreamResponse:
+        """Make errors into answers; count, and log what writes."""
+        connection = CONNECTION.get()
+        with connection.request():
+            response, message = await _answer(request, handler)
+            if request.method in _WRITES:
+                what = connection.what or f"path={quote(request.path)}"
+                result = f"{response.status} {quote(message)}" if message else str(response.status)
+                audit.info(
+                    "%s %s %s by %s: %s", request.method, connection.resource, what, connection.client.name, result
+                )
+            method = request.method if request.method in _METHODS else "other"
+            counted = {"code": str(response.status), "method": method, "resource": connection.resource}
+            shown.count("fleet_http_requests_total", counted)
+            return response
+
+    async def get_metrics(_request: web.Request) -> web.Response:
+        return web.Response(body=shown.render().encode(), headers={hdrs.CONTENT_TYPE: METRICS_TYPE})
+
+    app = web.Application(middlewares=[answer], client_max_size=BODY_MAX)
+    streams = Streams(registry, services)
+    app.on_response_prepare.append(_on_prepare)
+    app.on_shutdown.append(streams.close)
+    routes = _routes(Handlers(registry, token_limit, notices), streams, Files(files))
+    for prefix in PREFIXES:
+        for path, handler in routes.items():
+            app.router.add_route("*", prefix + path, handler)
+    app.router.add_route("*", "/", _nothing)
+    app.router.add_route("*", "/metrics", _resource("metrics", GET=get_metrics))
+    return app
+
+
+def _shorten(record: logging.LogRecord) -> bool:
+    """A request that is no HTTP is the client's fault: one line, not a traceback."""
+    fault = record.exc_info[1] if record.exc_info else None
+    if isinstance(fault, HttpProcessingError):
+        record.levelno, record.levelname = logging.INFO, "INFO"
+        record.msg = "refused a malformed request: %s"
+        record.args = (" ".join(fault.message.split()),)
+        record.exc_info = record.exc_text = None
+    return True
+
+
+class _Runner(web.AppRunner):
+    """Serves an application to no more clients than ``connections`` allows."""
+
+    def __init__(self, app: web.Application, connections: Connections, **options: Any) -> None:
+        super().__init__(app, **options)
+        self._connections = connections
+
+    @property
+    def server(self) -> web.Server | None:
+        """Each listener asks for it once, and counts for itself."""
+        server = super().server
+        return None if server is None else cast(web.Server, Listener(self._connections, server))
+
+    async def cleanup(self) -> None:
+        await super().cleanup()
+        self._connections.abort()
+        await asyncio.sleep(0)
+
+
+def make_runner(
+    app: web.Application, connections: Connections | None = None, shutdown_timeout: float = 2.0
+) -> web.AppRunner:
+    """What serves the application: limits on request lines, headers and connections, no access log.
+
+    ``shutdown_timeout`` is how many seconds ``cleanup()``
+    waits for answers that are being sent.
+    """
+    options: dict[str, Any] = {"max_line_size": LINE_MAX, "max_field_size": LINE_MAX}
+    if "shutdown_timeout" in inspect.signature(web.BaseRunner.__init__).parameters:
+        options["shutdown_timeout"] = shutdown_timeout  # aiohttp 3.9; before it, a site had one
+    http_log = logging.getLogger("flotilla.http")
+    http_log.addFilter(_shorten)
+    return _Runner(app, connections or Connections(), access_log=None, logger=http_log, **options)

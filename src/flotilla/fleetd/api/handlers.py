@@ -1,0 +1,293 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the API does for units, their states and machines."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import asdict
+
+from aiohttp import hdrs, web
+
+from ...common.backups import BACKUP_FIELDS
+from ...common.unit.file import unit_hash
+from ...common.unit.name import is_machine_id, quote
+from ..engine.notices import Notice, show
+from ..model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError, encode_backup
+from ..remote_exec import Request, RequestError, command
+from . import schema
+from .answers import ApiError, has_reason, json_answer, machine_json, page_answer, state_json, unit_json
+from .connections import CONNECTION
+from .registry import Registry, UnitView
+from .requests import changes_of, check_content_type, decide_put, decode_body, wanted_of
+from .streams import stream_text
+
+BODY_MAX = 1024 * 1024  # bytes
+BODY_TIMEOUT = 30.0  # seconds a client may take to send its body
+PUT_ATTEMPTS = 10  # reads and writes of a unit that others keep changing
+GO_CLIENT = "google-api-go-client/"  # how upstream's fleetctl and others made with its package name themselves
+
+
+def _is_upstreams(request: web.Request) -> bool:
+    return request.headers.get(hdrs.USER_AGENT, "").startswith(GO_CLIENT)
+
+
+def _backup_name(request: web.Request) -> str:
+    if not (name := request.query.get("name", "")):
+        raise ApiError(400, "name is missing: give that of a unit, or UNIT/HOST for a global one")
+    return name
+
+
+def _period(request: web.Request) -> tuple[int, int]:
+    """``since`` and ``until`` of a request for a journal, in seconds since the epoch; 0: no limit."""
+    texts = {key: request.query.get(key, "0") for key in ("since", "until")}
+    for key, text in texts.items():
+        if not text.isascii() or not text.isdigit() or len(text) > 10:
+            raise ApiError(400, f"{key} is {quote(text)}, allowed are seconds since 1970")
+    return int(texts["since"]), int(texts["until"])
+
+
+async def read_body(request: web.Request) -> bytes:
+    try:
+        async with asyncio.timeout(BODY_TIMEOUT):
+            return await request.read()
+    except TimeoutError:
+        raise ApiError(408, f"the body did not arrive within {BODY_TIMEOUT:g} s") from None
+    except web.HTTPRequestEntityTooLarge:
+        raise ApiError(413, f"the body is larger than {BODY_MAX} bytes") from None
+
+
+class Handlers:
+    """The handlers, and what they share. ``token_limit`` is the number of items on a page."""
+
+    def __init__(self, registry: Registry, token_limit: int, notices: Callable[[], Sequence[Notice]]) -> None:
+        self.registry = registry
+        self.notices = notices
+        self.token_limit = token_limit
+        self._halted: set[str] = set()
+        """Units that upstream's fleetctl has set to loaded and that it was not yet told to be launched."""
+
+    # machines
+
+    async def list_machines(self, request: web.Request) -> web.Response:
+        return page_answer(request, "machines", await self.registry.machines(), self.token_limit, machine_json)
+
+    async def patch_machines(self, request: web.Request) -> web.Response:
+        changes = changes_of(decode_body(await read_body(request)))
+        CONNECTION.get().what = " ".join(
+            f"{machine}/{key}={quote(value) if value else '(removed)'}" for machine, key, value in changes
+        )
+        if changes:
+            await self.registry.patch_metadata(changes)
+        return web.Response(status=204, content_type="application/json")
+
+    # units
+
+    async def list_units(self, request: web.Request) -> web.Response:
+        views = await self.registry.unit_views()
+        prefix = request.query.get("namePrefix", "")
+        if prefix:
+            views = [view for view in views if view.unit.name.startswith(prefix)]
+        if request.query.get("withReason", "") in ("1", "true"):
+            views = [view for view in views if has_reason(view)]
+        return page_answer(request, "units", views, self.token_limit, lambda view: unit_json(view, listed=True))
+
+    async def get_unit(self, request: web.Request) -> web.Response:
+        view = await self.registry.unit_view(request.match_info["name"])
+        if view is None:
+            raise ApiError(404, "unit does not exist")
+        shown = unit_json(view)
+        if view.unit.name in self._halted and not view.unit.is_global and _is_upstreams(request):
+            shown["currentState"] = self._halting(view)
+        return json_answer(shown)
+
+    def _halting(self, view: UnitView) -> JobState:
+        """The state of a unit that upstream's fleetctl has set to loaded, as its ``restart`` needs it.
+
+        That waits for "launched" before it starts the unit, as upstream's daemon does not act for a second. Here it is
+        told so once, when the unit has stopped; ``stop`` asks again. Until then neither of them goes on.
+        """
+        if view.current != LOADED:
+            return INACTIVE
+        self._halted.discard(view.unit.name)
+        return LAUNCHED
+
+    async def put_unit(self, request: web.Request) -> web.Response:
+        name = request.match_info["name"]
+        connection = CONNECTION.get()
+        connection.what = f"unit={quote(name)}"
+        check_content_type(request)
+        wanted = wanted_of(name, decode_body(await read_body(request)))
+        # Most units that come with their content are new: that is tried first, and etcd says when it is not so.
+        guess = bool(wanted.options)
+        for _attempt in range(PUT_ATTEMPTS):
+            view = None if guess else await self.registry.unit_view(name)
+            stored = None if view is None else view.unit
+            step = decide_put(name, wanted, stored)
+            options = stored.options if step.options is None and stored else step.options or ()
+            connection.what = f"unit={quote(name)} desired={step.desired} hash={unit_hash(options)}"
+            # another revision has a machine try again what it has given up
+            write = step.write or (view is not None and any(state.given_up for state in view.states))
+            if not write or await self.registry.put_unit(name, step.options, step.desired, stored):
+                if _is_upstreams(request) and step.desired == LOADED:
+                    self._halted.add(name)
+                else:
+                    self._halted.discard(name)
+                return web.Response(status=step.status)
+            guess = False
+        raise ApiError(
+            409, f"unit {quote(name)} was changed by others during {PUT_ATTEMPTS} attempts to write it, try again"
+        )
+
+    async def delete_unit(self, request: web.Request) -> web.Response:
+        name = request.match_info["name"]
+        connection = CONNECTION.get()
+        connection.what = f"unit={quote(name)}"
+        digest = await self.registry.delete_unit(name)
+        if digest is None:
+            raise ApiError(404, "unit does not exist")
+        connection.what += f" hash={digest or 'unknown'}"
+        return web.Response(status=204)
+
+    # operating
+
+    async def _machine_of(self, request: web.Request, name: str) -> str:
+        """The machine that runs a command about a unit: the one named, or the unit's only one."""
+        asked = request.query.get("machineID", "")
+        view = await self.registry.unit_view(name)
+        if view is None:
+            raise ApiError(404, "unit does not exist")
+        CONNECTION.get().what = f"unit={quote(name)} hash={view.unit.hash}"
+        if asked:
+            return await self._present(asked)
+        if view.unit.is_global:
+            raise ApiError(400, f"unit {quote(name)} is global, name a machine with machineID")
+        if not view.target.machine:
+            raise ApiError(409, f"unit {quote(name)} is on no machine: {view.target.reason or 'it is inactive'}")
+        return view.target.machine
+
+    async def _present(self, machine: str) -> str:
+        if machine not in [known.id for known in await self.registry.machines()]:
+            raise ApiError(404, f"machine {quote(machine)} is not present")
+        return machine
+
+    async def get_status(self, request: web.Request) -> web.StreamResponse:
+        return await self._execute(request, Request("status", request.match_info["name"]))
+
+    async def get_journal(self, request: web.Request) -> web.StreamResponse:
+        name, query = request.match_info["name"], request.query
+        lines = query.get("lines", "10")
+        if not lines.isascii() or not lines.isdigit() or len(lines) > 6:
+            raise ApiError(400, f"lines is {quote(lines)}, allowed are 0 to 100000")
+        follow = query.get("follow", "") in ("1", "true")
+        wanted = Request("journal", name, int(lines), query.get("output", "short"), follow, *_period(request))
+        return await self._execute(request, wanted)
+
+    async def post_restart(self, request: web.Request) -> web.StreamResponse:
+        name = request.match_info["name"]
+        CONNECTION.get().what = f"unit={quote(name)}"
+        return await self._execute(request, Request("restart", name))
+
+    async def get_volumes(self, request: web.Request) -> web.StreamResponse:
+        """The volumes of a machine that have no backup, for who wants to drain it."""
+        machine = await self._present(request.match_info["machine"])
+        answers = [answer async for answer in self.registry.execute(machine, Request("volumes", ""))]
+        text = "".join(answer.text for answer in answers).strip()
+        if answers[-1].code:
+            raise ApiError(503, f"machine {machine} cannot tell which volumes it has: {text}")
+        return json_answer({"unsaved": text.splitlines()})
+
+    async def get_usage(self, request: web.Request) -> web.StreamResponse:
+        """What units take of a machine, for who looks at it now."""
+        machine = await self._present(request.match_info["machine"])
+        answer = [answer async for answer in self.registry.execute(machine, Request("usage", ""))][-1]
+        if answer.code:
+            raise ApiError(503, f"machine {machine} cannot tell what its units take: {answer.text.strip()}")
+        return web.Response(text=answer.text, content_type="application/json")
+
+    async def _execute(self, request: web.Request, wanted: Request) -> web.StreamResponse:
+        """Have a machine run it; plain text, with the exit status in X-Exit-Status unless the text has no end."""
+        try:
+            command(wanted)
+        except RequestError as exc:
+            raise ApiError(400, str(exc)) from None
+        machine = await self._machine_of(request, wanted.unit)
+        CONNECTION.get().what += f" machine={quote(machine)}"
+        if wanted.follow:
+            return await stream_text(request, self.registry.execute(machine, wanted))
+        text, code = "", 0
+        async for answer in self.registry.execute(machine, wanted):
+            text += answer.text
+            code = answer.code or 0
+        return web.Response(text=text, headers={"X-Exit-Status": str(code), "X-Machine-ID": machine})
+
+    async def set_drain(self, request: web.Request) -> web.Response:
+        machine, draining = request.match_info["machine"], request.method == hdrs.METH_POST
+        CONNECTION.get().what = f"machine={quote(machine)}"
+        if draining and not is_machine_id(machine):  # one that is switched off may be told not to come back
+            await self._present(machine)
+        await self.registry.set_drain(machine, draining)
+        return web.Response(status=204)
+
+    async def get_backup(self, request: web.Request) -> web.Response:
+        """What the cluster remembers of the backups of the replica that the query's ``name`` names."""
+        state = await self.registry.backup(_backup_name(request))
+        return web.Response(text=encode_backup(state), content_type="application/json")
+
+    async def patch_backup(self, request: web.Request) -> web.Response:
+        name = _backup_name(request)
+        CONNECTION.get().what = f"unit={quote(name)}"
+        check_content_type(request)
+        changes = decode_body(await read_body(request))
+        if not isinstance(changes, dict) or not all(
+            k in BACKUP_FIELDS and isinstance(v, str) for k, v in changes.items()
+        ):
+            raise ApiError(400, f"give an object with some of {', '.join(BACKUP_FIELDS)}, which are text")
+        state = await self.registry.patch_backup(name, changes)
+        return web.Response(text=encode_backup(state), content_type="application/json")
+
+    async def rebalance(self, request: web.Request) -> web.Response:
+        """Moves that would even out the machines; a POST asks for them to be made."""
+        most = request.query.get("most", "10")
+        if not most.isascii() or not most.isdigit() or len(most) > 4 or not 1 <= int(most) <= 1000:
+            raise ApiError(400, f"most is {quote(most)}, allowed are 1 to 1000")
+        moves = await self.registry.rebalance_moves(int(most))
+        if request.method == hdrs.METH_POST:
+            CONNECTION.get().what = f"moves={len(moves)}"
+            await self.registry.request_moves(moves)
+        return json_answer({"moves": [asdict(move) for move in moves]})
+
+    async def list_notices(self, _request: web.Request) -> web.Response:
+        """What needs attention; this machine's fleetd knows it, also while etcd is away."""
+        return json_answer({"notices": [show(notice) for notice in self.notices()]})
+
+    # states
+
+    async def list_states(self, request: web.Request) -> web.Response:
+        states = await self.registry.states(
+            machine=request.query.get("machineID", ""), unit=request.query.get("unitName", "")
+        )
+        launched = await self._launched({state.name for state in states if state.job == LOADED})
+        return page_answer(request, "states", states, self.token_limit, lambda state: state_json(state, launched))
+
+    async def _launched(self, names: set[str]) -> set[str]:
+        """Those of these units whose desired state is launched."""
+        if len(names) > 1:
+            views: Sequence[UnitView | None] = await self.registry.unit_views()
+        else:
+            try:
+                views = [await self.registry.unit_view(name) for name in names]
+            except RecordError:  # its states are shown all the same
+                views = []
+        return {view.unit.name for view in views if view and view.unit.name in names and view.unit.desired == LAUNCHED}
+
+    async def get_state(self, request: web.Request) -> web.Response:
+        states = await self.registry.states(unit=request.match_info["name"])
+        if not states:
+            raise ApiError(404, "unit state does not exist")
+        return json_answer(state_json(states[0]))
+
+    async def get_discovery(self, _request: web.Request) -> web.Response:
+        return json_answer(schema.document())

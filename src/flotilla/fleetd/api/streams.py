@@ -1,0 +1,267 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Answers that go on while the client listens: events, announcements, journals."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from contextlib import aclosing, asynccontextmanager, suppress
+from dataclasses import asdict
+from typing import Any, TypeVar, cast
+
+from aiohttp import hdrs, web
+
+from ...common.unit.name import quote
+from ...etcd import EtcdError, WatchEvent
+from ..remote_exec import Answer
+from ..services import Announcement, AnnouncementError, ServiceRegistry, check
+from .answers import ApiError
+from .connections import CONNECTION
+from .records import KINDS, records_line
+from .registry import Event, Registry
+
+log = logging.getLogger(__name__)
+T = TypeVar("T")
+
+HEARTBEAT = 15.0  # seconds between two lines on a stream
+WRITE_TIMEOUT = 30.0  # seconds a stream waits for a client to take what it is sent
+EVENTS_BEHIND = 10_000  # events a client may be behind before its stream is ended
+
+
+def _stream(content_type: str = "application/x-ndjson") -> web.StreamResponse:
+    return web.StreamResponse(headers={hdrs.CONTENT_TYPE: content_type, hdrs.CACHE_CONTROL: "no-store"})
+
+
+async def _send(response: web.StreamResponse, data: bytes) -> None:
+    if data:
+        async with asyncio.timeout(WRITE_TIMEOUT):
+            await response.write(data)
+
+
+def _line(record: object) -> bytes:
+    return json.dumps(record, sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode() + b"\n"
+
+
+class EventHub:
+    """One stream of the registry for all clients that listen, open only while there is one."""
+
+    def __init__(self, registry: Registry) -> None:
+        self._registry = registry
+        self._queues: set[asyncio.Queue[Event | None]] = set()
+        self._task: asyncio.Task[None] | None = None
+
+    @asynccontextmanager
+    async def listen(self) -> AsyncIterator[asyncio.Queue[Event | None]]:
+        """A queue of the changes from now on; None: the stream is lost, or the reader too slow."""
+        queue: asyncio.Queue[Event | None] = asyncio.Queue(EVENTS_BEHIND)
+        self._queues.add(queue)
+        if self._task is None:
+            self._task = asyncio.create_task(self._distribute(), name="fleet-api-events")
+        try:
+            yield queue
+        finally:
+            self._queues.discard(queue)
+            if not self._queues and self._task is not None:
+                self._task.cancel()
+                self._task = None
+
+    async def _distribute(self) -> None:
+        try:
+            async for event in self._registry.events():
+                for queue in list(self._queues):
+                    try:
+                        queue.put_nowait(event)
+                    except asyncio.QueueFull:
+                        self._end(queue)
+        except EtcdError as exc:
+            log.warning("event streams end, as the registry's stream is lost: %s", exc)
+        except Exception:
+            log.exception("event streams end")
+        # Not cancelled, so there are listeners: the registry's stream ended.
+        self._task = None
+        self.close()
+
+    def _end(self, queue: asyncio.Queue[Event | None]) -> None:
+        self._queues.discard(queue)
+        while not queue.empty():
+            queue.get_nowait()
+        queue.put_nowait(None)
+
+    def close(self) -> None:
+        """End every client's stream."""
+        for queue in list(self._queues):
+            self._end(queue)
+
+
+async def _next_lines(queue: asyncio.Queue[Event | None]) -> bytes:
+    """What to send next: all events that wait, or an empty line; b"" when there will be no more."""
+    try:
+        async with asyncio.timeout(HEARTBEAT):
+            event = await queue.get()
+    except TimeoutError:
+        return b"\n"
+    lines = b""
+    while event is not None:
+        lines += _line(asdict(event))
+        if queue.empty():
+            return lines
+        event = queue.get_nowait()
+    if lines:
+        queue.put_nowait(None)  # told again when these lines are sent
+    return lines
+
+
+def announcements_line(announced: Iterable[Announcement], services: set[str]) -> bytes:
+    """Announcements of these services (none: all) as one line of JSON."""
+    return _line({"announcements": [asdict(item) for item in announced if not services or item.service in services]})
+
+
+async def _first_of(seconds: float, *events: asyncio.Event) -> None:
+    """Wait until one of the events is set, or so long."""
+    waits = [asyncio.ensure_future(event.wait()) for event in events]
+    try:
+        await asyncio.wait(waits, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in waits:
+            task.cancel()
+        await asyncio.gather(*waits, return_exceptions=True)
+
+
+class Streams:
+    """The handlers of events, records and announcements."""
+
+    def __init__(self, registry: Registry, services: ServiceRegistry | None) -> None:
+        self._registry = registry
+        self.hub = EventHub(registry)
+        self._services = services
+        self._followers: set[asyncio.Event] = set()
+        """What ends the streams of records."""
+
+    async def close(self, _app: web.Application) -> None:
+        """End all streams."""
+        self.hub.close()
+        for gone in self._followers:
+            gone.set()
+        if self._services is not None:
+            self._services.closing.set()
+
+    @property
+    def services(self) -> ServiceRegistry:
+        if self._services is None:
+            raise ApiError(503, "this fleetd keeps no announcements")
+        return self._services
+
+    async def get_events(self, request: web.Request) -> web.StreamResponse:
+        """One JSON object a line for each change; an empty line at the start, and when quiet."""
+        response = _stream()
+        async with self.hub.listen() as queue:
+            await response.prepare(request)
+            line = b"\n"
+            with suppress(ConnectionError, asyncio.TimeoutError):
+                while line:
+                    await _send(response, line)
+                    line = await _next_lines(queue)
+        return response
+
+    async def get_records(self, request: web.Request) -> web.StreamResponse:
+        """All that is shown of the cluster in lines with JSON arrays, then an empty line, and then what changes."""
+        keys, response, gone = self._registry.keys, _stream(), CONNECTION.get().gone
+        parts = cast(AsyncGenerator[tuple[WatchEvent, ...], None], self._registry.follow(*KINDS))
+        async with aclosing(parts):
+            part = await anext(parts)  # that etcd does not answer can still be told as an error
+            await response.prepare(request)
+            self._followers.add(gone)
+            try:
+                await _send(response, records_line(keys, part))
+                async with aclosing(_while_connected(parts, ())) as more:
+                    async for part in more:
+                        await _send(response, records_line(keys, part))
+            except (ConnectionError, TimeoutError, EtcdError) as exc:
+                log.debug("a stream of records ends: %s", exc)
+            finally:
+                self._followers.discard(gone)
+        return response
+
+    async def get_announcements(self, request: web.Request) -> web.StreamResponse:
+        """What is announced of the services named, or of all; with ``watch`` a line with all of it for each change."""
+        services, names = self.services, set(request.query.getall("service", ()))
+        if request.query.get("watch", "") not in ("1", "true"):
+            return web.Response(body=announcements_line(await services.read(), names), content_type="application/json")
+        response = _stream()
+        gone = CONNECTION.get().gone
+        sent = b""
+        async with services.listen() as changed:
+            await response.prepare(request)
+            with suppress(ConnectionError, asyncio.TimeoutError):
+                while not (gone.is_set() or services.closing.is_set()):
+                    line = b"" if services.announced is None else announcements_line(services.announced, names)
+                    changed.clear()
+                    # An empty line is a sign of life.
+                    await _send(response, b"\n" if line == sent else line)
+                    sent = line
+                    await _first_of(HEARTBEAT, changed, gone, services.closing)
+        return response
+
+    async def post_announcement(self, request: web.Request) -> web.StreamResponse:
+        """Announce for as long as the client stays connected; a line tells when etcd has it."""
+        services, query = self.services, request.query
+        service, unit, address = query.get("service", ""), query.get("unit", ""), query.get("address", services.address)
+        CONNECTION.get().what = f"service={quote(service)} unit={quote(unit)} address={quote(address)}"
+        if not CONNECTION.get().client.local:
+            raise ApiError(403, "a machine announces what runs on it: use its own socket")
+        try:
+            port = check(service, unit, address, query.get("port", ""))
+        except AnnouncementError as exc:
+            raise ApiError(400, str(exc)) from None
+        CONNECTION.get().what += f" port={port}"
+        response = _stream()
+        gone = CONNECTION.get().gone
+        async with services.announce(service, unit, address, port) as written:
+            await response.prepare(request)
+            announced = False
+            with suppress(ConnectionError, asyncio.TimeoutError):
+                while not (gone.is_set() or services.closing.is_set()):
+                    is_new = written.is_set() and not announced
+                    announced = written.is_set()
+                    await _send(response, b'{"announced":true}\n' if is_new else b"\n")
+                    await _first_of(HEARTBEAT, gone, services.closing, *([] if announced else [written]))
+        return response
+
+
+async def stream_text(request: web.Request, answers: AsyncIterator[Answer]) -> web.StreamResponse:
+    """Pass on what a machine says until there is no more or the client is gone."""
+    response = _stream("text/plain; charset=utf-8")
+    async with aclosing(cast(AsyncGenerator[Answer, None], answers)):
+        # The machine answers at once, if only with nothing: what is wrong can still be told as an error.
+        text = (await anext(answers, Answer(""))).text
+        await response.prepare(request)
+        async with aclosing(_while_connected(answers)) as more:
+            with suppress(ConnectionError, asyncio.TimeoutError, EtcdError):
+                await _send(response, text.encode())
+                async for answer in more:
+                    await _send(response, answer.text.encode())
+    return response
+
+
+async def _while_connected(answers: AsyncIterator[T], when_quiet: T | None = None) -> AsyncGenerator[T, None]:
+    """The answers, until there are no more or the client is gone: a quiet journal would be followed for ever."""
+    gone = asyncio.ensure_future(CONNECTION.get().gone.wait())
+    waiting: set[asyncio.Future[Any]] = {gone}
+    try:
+        while True:
+            answer = asyncio.ensure_future(anext(answers, None))
+            waiting = {gone, answer}
+            while not (await asyncio.wait(waiting, timeout=HEARTBEAT, return_when=asyncio.FIRST_COMPLETED))[0]:
+                if when_quiet is not None:
+                    yield when_quiet
+            if gone.done() or (piece := answer.result()) is None:
+                return
+            yield piece
+    finally:
+        for task in waiting:
+            task.cancel()
+        await asyncio.gather(*waiting, return_exceptions=True)

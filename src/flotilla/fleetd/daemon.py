@@ -1,0 +1,585 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""fleetd: wires agent, engine and API together and lives until it is told to stop."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import contextlib
+import gc
+import grp
+import json
+import logging
+import os
+import re
+import signal
+import socket
+import ssl
+import sys
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+from typing import Any
+
+from aiohttp import web
+
+from .. import __version__
+from .. import etcd as e
+from ..common.config import Config, ConfigError, Login, load, logins
+from ..common.sd_notify import notify
+from . import member
+from .agent.agent import Agent
+from .agent.fencing import LATER, fence, fence_later, must_fence
+from .api.access import NO_TLS
+from .api.app import make_app, make_runner
+from .api.connections import TlsSite
+from .api.registry import Registry
+from .cluster_guard import ClusterGuard, accept
+from .engine.engine import Engine
+from .engine.notices import KINDS
+from .engine.notifier import Notifier
+from .files import Cipher, FileStore
+from .health import HealthCheck, watch_replicas
+from .keys import Keys
+from .metrics import Metrics
+from .model import Machine
+from .presence import LeaseLost, Presence, booted, now, trusted_until
+from .reboot import Members, Rebooter
+from .remote_exec import Executor
+from .services import LEASE_SECONDS, ServiceRegistry
+from .state_files import StateFiles
+from .systemd import ActiveState, Ended, Systemd, SystemdError
+from .upgrade_turn import give_turn, prepare
+
+log = logging.getLogger("flotilla.fleetd.daemon")
+
+DRAIN_SECONDS = 240.0
+WATCHDOG_LEAST = 3.0  # seconds for which fleetd may not answer systemd, at the least; else what its lease lasts
+FIRST_PASSED_FD = 3
+TOLD_AGAIN = 600.0  # seconds after which a failure that comes again and again is logged once more
+TOLD_ANEW = 60.0  # seconds without it after which it is over, and would be logged at once
+NO_SYSTEMD = "has lost its connection to systemd"
+
+
+class StartError(Exception):
+    """fleetd cannot start; the text says why and what to do."""
+
+
+def read_machine_id(path: Path = Path("/etc/machine-id")) -> str:
+    try:
+        text = path.read_text(encoding="ascii").strip()
+    except (OSError, UnicodeDecodeError) as exc:
+        raise StartError(f"cannot read {path}: {exc}") from None
+    if not re.fullmatch(r"[0-9a-f]{32}", text) or set(text) == {"0"}:
+        raise StartError(f"{path} holds {text!r}, not 32 hexadecimal digits: run systemd-machine-id-setup")
+    return text
+
+
+def default_address() -> str:
+    """The IPv4 address from which this machine talks to the world, or ""; nothing is sent."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        try:
+            probe.connect(("192.0.2.1", 9))
+            return str(probe.getsockname()[0])
+        except OSError:
+            return ""
+
+
+class Certificates:
+    """What fleetd shows and trusts, each context with the files that it was made of."""
+
+    def __init__(self, config: Config) -> None:
+        self.etcd = client_tls(config)
+        self.listen = server_tls(config) if config.listen else None
+        pairs = ((config.etcd_certfile, config.etcd_keyfile), (config.listen_certfile, config.listen_keyfile))
+        self._shown = [
+            (one, pair) for one, pair in zip((self.etcd, self.listen), pairs, strict=True) if one and pair[0]
+        ]
+        self._authorities = [Path(name) for name in (config.etcd_cafile, config.listen_cafile) if name]
+        self._trusted = self._read()
+
+    def _read(self) -> list[bytes]:
+        return [path.read_bytes() for path in self._authorities if path.exists()]
+
+    def renew(self) -> bool:
+        """Show the certificates of now in new connections. False when authorities have changed, which a context keeps.
+
+        Raises OSError for files that cannot be used.
+        """
+        if self._read() != self._trusted:
+            return False
+        for context, pair in self._shown:
+            context.load_cert_chain(*pair)
+        return True
+
+
+def client_tls(config: Config) -> ssl.SSLContext | None:
+    if not any(url.startswith("https:") for url in config.etcd_servers):
+        return None
+    try:
+        context = ssl.create_default_context(cafile=config.etcd_cafile or None)
+        if config.etcd_certfile:
+            context.load_cert_chain(config.etcd_certfile, config.etcd_keyfile)
+    except (OSError, ssl.SSLError) as exc:
+        files = f"{config.etcd_cafile}, {config.etcd_certfile}, {config.etcd_keyfile}"
+        raise StartError(f"cannot use the TLS files for etcd ({files}): {exc}") from None
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    return context
+
+
+def api_clients(config: Config, tls: ssl.SSLContext | None) -> Callable[[Sequence[str]], e.Etcd]:
+    """What makes clients that know these members of etcd alone, as the API's user."""
+    user = logins(config)["api"]
+
+    def connect(servers: Sequence[str]) -> e.Etcd:
+        client = e.Etcd(servers, tls, config.etcd_request_timeout, user.name, user.password)
+        client.probe = Keys(config.etcd_key_prefix).leader
+        return client
+
+    return connect
+
+
+def server_tls(config: Config) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.verify_mode = ssl.CERT_REQUIRED
+    try:
+        context.load_cert_chain(config.listen_certfile, config.listen_keyfile)
+        context.load_verify_locations(config.listen_cafile)
+    except (OSError, ssl.SSLError) as exc:
+        files = f"{config.listen_cafile}, {config.listen_certfile}, {config.listen_keyfile}"
+        raise StartError(f"cannot use the TLS files for listen ({files}): {exc}") from None
+    return context
+
+
+def check(config: Config) -> None:
+    """Raise what a fleetd that starts with these settings would raise because of a file that they name."""
+    logins(config)
+    Certificates(config)
+
+
+def passed_sockets() -> list[socket.socket]:
+    """The sockets that systemd hands over (fleet.socket)."""
+    if os.environ.pop("LISTEN_PID", "") != str(os.getpid()):
+        return []
+    count = int(os.environ.pop("LISTEN_FDS", "0"))
+    os.environ.pop("LISTEN_FDNAMES", None)
+    sockets = [socket.socket(fileno=FIRST_PASSED_FD + index) for index in range(count)]
+    for item in sockets:
+        item.setblocking(False)
+        os.set_inheritable(item.fileno(), False)
+    return sockets
+
+
+def read_own_cgroup() -> str:
+    return Path("/proc/self/cgroup").read_text(encoding="utf-8")
+
+
+def own_unit(cgroup: str) -> str:
+    """The systemd unit that a process with this /proc/self/cgroup belongs to, or ""."""
+    services = re.findall(r"/([^/\n]+\.service)", cgroup)
+    return services[-1] if services else ""
+
+
+def metrics_of(engine: Engine, agent: Agent, presence: Presence, client: e.Etcd, notifier: Notifier) -> Metrics:
+    """What the parts of a fleetd tell; those of upstream's that mean something here have its names."""
+    metrics = Metrics()
+    metrics.gauge(
+        "fleet_engine_leader_start_time",
+        "When this machine became leader, in seconds since the epoch; 0: it does not.",
+        lambda: engine.led_since,
+    )
+    metrics.counted("fleet_engine_reconcile_count_total", "Plans made while leading.", lambda: engine.plans)
+    metrics.counted("fleet_engine_writes_total", "Transactions with changes of a plan.", lambda: engine.writes)
+    metrics.counted("fleet_etcd_requests_total", "Requests sent to etcd.", lambda: client.cluster.requests)
+    metrics.gauge("fleet_machine_present", "1 while this machine is known in etcd.", lambda: bool(presence.lease))
+    metrics.gauge(
+        "fleet_machine_frozen", "1 while this machine refuses what etcd says.", lambda: bool(client.cluster.refusal)
+    )
+    metrics.gauge("fleet_units", "Units on this machine.", lambda: len(agent.local))
+    metrics.gauge("fleet_units_in_trouble", "Units that cannot be made as wanted.", lambda: len(agent.errors))
+    metrics.labelled(
+        "fleet_warning",
+        "What will fail on this machine before long, with the command that fixes it.",
+        lambda: [({"text": text}, 1) for text in presence.machine.warnings],
+    )
+    metrics.labelled(
+        "fleet_notices",
+        "What needs an operator's attention in the whole cluster, by kind; fleetctl notices lists it.",
+        lambda: [({"kind": kind}, sum(one.kind == kind for one in notifier.notices)) for kind in KINDS],
+    )
+    metrics.labelled(
+        "fleet_notice",
+        "When each notice first appeared, in seconds since the epoch; figures in the text change, the subject stays.",
+        lambda: [({"kind": one.kind, "subject": one.subject, "text": one.text}, one.since) for one in notifier.notices],
+    )
+    metrics.labelled(
+        "fleet_unit_state",
+        "1 for the state that systemd reports for each unit on this machine.",
+        lambda: [
+            ({"unit": name, "state": state.active}, 1)
+            for name in sorted(agent.local)
+            if (state := agent.state_of(name)) is not None
+        ],
+    )
+    return metrics
+
+
+class Daemon:
+    """One fleetd. ``path`` is where its configuration was read."""
+
+    def __init__(self, config: Config, path: Path) -> None:
+        self.config = config
+        self.path = path
+        self.keys = keys = Keys(config.etcd_key_prefix)
+        self.state_files = state_files = StateFiles(Path(config.state_directory))
+        address = config.public_ip or default_address()
+        users = logins(config)
+        self.certificates = Certificates(config)
+        self.etcd = e.Etcd(
+            e.nearest_first(config.etcd_servers, address),
+            self.certificates.etcd,
+            config.etcd_request_timeout,
+            users["machine"].name,
+            users["machine"].password,
+        )
+        self.etcd.probe = keys.leader
+        self.machine = Machine(
+            read_machine_id(),
+            address,
+            dict(config.metadata),
+            Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip(),
+            version=__version__,
+            memory=os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
+            cpus=float(os.cpu_count() or 1),
+            booted=booted(),
+            name=socket.gethostname(),
+        )
+        self.registry = Registry(self._etcd_as(users["api"]), keys)
+        self.systemd = Systemd(
+            self._on_state, self._on_reloaded, self._on_systemd_lost, self._on_job, user=config.systemd_user
+        )
+        self._systemd_lost = asyncio.Event()
+        units = Path(config.units_directory)
+        self.agent = Agent(self.machine.id, self.etcd, keys, self.systemd, units, state_files, config.partition_grace)
+        engine_etcd = self._etcd_as(users.get("engine", Login()))
+        self.engine = Engine(engine_etcd, keys, self.machine.id, config.engine_ttl, state_files, config.partition_grace)
+        self.cluster_guard = ClusterGuard(self.etcd, state_files, config.etcd_key_prefix, accepted=self.engine.hold)
+        self.presence = Presence(
+            self.etcd, keys, self.machine, config.machine_ttl, state_files, self.agent.on_lease, self.agent.mend
+        )
+        self.engine.presence = self.presence
+        tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
+        self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
+        login = Path(config.state_directory).parent / "motd"
+        self.notifier = Notifier(self.engine, self.presence, self.health.look, login, config.notify_command)
+        self.services = ServiceRegistry(
+            self.etcd, keys, self.machine.id, address, min(LEASE_SECONDS, config.machine_ttl)
+        )
+        self._stop = asyncio.Event()
+        self._reloading: asyncio.Future[None] | None = None
+
+    def _etcd_as(self, user: Login) -> e.Etcd:
+        """The client for a part with a user of its own."""
+        return self.etcd.as_user(user.name, user.password) if user.name else self.etcd
+
+    def _rebooter(self) -> Rebooter:
+        return Rebooter(
+            self.config.reboot_window,
+            self.machine,
+            self.registry.etcd,
+            self.keys,
+            Members(self.config.etcd_servers, api_clients(self.config, self.certificates.etcd)),
+            self.systemd,
+            self.state_files,
+            count_units=lambda: len(self.agent.local),
+            tell=lambda warnings: self.presence.tell_warnings(warnings, about="reboot"),
+        )
+
+    def _on_state(self, name: str, state: ActiveState) -> None:
+        self.agent.on_state(name, state)
+
+    def _on_reloaded(self) -> None:
+        self.agent.on_reloaded()
+
+    def _on_job(self, name: str, ended: Ended) -> None:
+        self.agent.on_job(name, ended)
+
+    def _on_systemd_lost(self) -> None:
+        self.agent.systemd_is_up(False)
+        self.presence.tell_trouble(NO_SYSTEMD)
+        self._systemd_lost.set()
+
+    async def run(self) -> None:
+        loop = asyncio.get_running_loop()
+        for number in (signal.SIGTERM, signal.SIGINT):
+            loop.add_signal_handler(number, self._stop.set)
+        loop.add_signal_handler(signal.SIGHUP, self._on_hangup)
+        loop.add_signal_handler(signal.SIGUSR2, self._on_new_certificates)
+        loop.add_signal_handler(signal.SIGUSR1, lambda: print(json.dumps(self.agent.view()), flush=True))
+        runner = await self._serve()
+        jobs: list[Awaitable[Any]] = [
+            self._keep_systemd(),
+            self._feed_watchdog(),
+            self.cluster_guard.run(),
+            self.presence.run(),
+            *self.agent.jobs(),
+            self.services.run(),
+            self.health.run(),
+            watch_replicas(lambda warnings: self.presence.tell_warnings(warnings, "replicas")),
+            self.notifier.follow(),
+            self.notifier.run(),
+            Executor(self.etcd, self.keys, self.machine.id, self.agent.local.services).run(),
+            self.agent.quadlets.follow(self.presence.tell_podman),
+            self._rebooter().run(),
+        ]
+        if not self.config.disable_engine:
+            jobs.append(self.engine.run())
+        tasks = [asyncio.ensure_future(job) for job in jobs]
+        notify("READY=1")
+        stopping = asyncio.ensure_future(self._stop.wait())
+        done, _pending = await asyncio.wait([*tasks, stopping], return_when=asyncio.FIRST_COMPLETED)
+        try:
+            for task in done - {stopping}:
+                task.result()
+            await self._shut_down()
+        finally:
+            notify("STOPPING=1")
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+            self.cluster_guard.save()
+            await runner.cleanup()
+            await self.systemd.close()
+            await self.etcd.close()
+
+    def _on_hangup(self) -> None:
+        self._reloading = asyncio.ensure_future(self.reload())
+
+    def _on_new_certificates(self) -> None:
+        try:
+            if self.certificates.renew():
+                log.info("using the new certificates")
+                return
+        except OSError as exc:
+            log.warning("cannot use the new certificates yet: %s", exc)
+            return
+        self._on_hangup()
+
+    async def reload(self) -> None:
+        """Take the settings and certificates of now, by a restart, which touches no unit; bad ones change nothing."""
+        log.info("Reloading configuration from %s", self.path)
+        try:
+            check(load(self.path)[0])
+            if os.environ.get("SYSTEMD_EXEC_PID") != str(os.getpid()):
+                raise StartError("systemd did not start this fleetd and cannot restart it")
+            await self.systemd.restart(own_unit(read_own_cgroup()))
+        except (ConfigError, StartError, OSError, SystemdError) as exc:
+            log.error("cannot reload, going on as before: %s", exc)
+
+    async def _keep_systemd(self) -> None:
+        """Hold a D-Bus connection; while there is none the agent does nothing."""
+        delay = 0.2
+        while True:
+            self._systemd_lost.clear()
+            try:
+                await self.systemd.connect()
+                await self.agent.refresh()
+            except SystemdError as exc:
+                log.warning("%s; trying again", exc)
+                self.presence.tell_trouble(NO_SYSTEMD)
+                await self.systemd.close()
+                await asyncio.sleep(delay)
+                delay = min(delay * 2, 5.0)
+                continue
+            delay = 0.2
+            self.agent.systemd_is_up(True)
+            self.presence.tell_trouble("")
+            await self._systemd_lost.wait()
+            log.warning("lost the connection to systemd; units are left as they are until it is back")
+
+    async def _feed_watchdog(self) -> None:
+        """Tell systemd that this process still turns; one that does not is killed, and its fenced units are stopped.
+
+        It is given the time that its lease lasts, after which it would stop them itself: one that is only slow, on a
+        machine that is busy or was paused, loses nothing by it.
+        """
+        seconds = max(WATCHDOG_LEAST, self.config.machine_ttl)
+        notify(f"WATCHDOG_USEC={int(seconds * 1e6)}")
+        while True:
+            notify("WATCHDOG=1")
+            await asyncio.sleep(seconds / 6)
+
+    async def _serve(self) -> web.AppRunner:
+        app = make_app(
+            self.registry,
+            self.machine.id,
+            token_limit=self.config.token_limit,
+            metrics=metrics_of(self.engine, self.agent, self.presence, self.etcd, self.notifier),
+            services=self.services,
+            notices=lambda: self.notifier.notices,
+            files=FileStore(self.registry.etcd, self.keys, Cipher()),
+        )
+        runner = make_runner(app)
+        await runner.setup()
+        sockets = passed_sockets()
+        for item in sockets:
+            if item.family != socket.AF_UNIX:
+                log.warning("systemd handed over %s: %s", item.getsockname(), NO_TLS)
+            await web.SockSite(runner, item).start()
+        if not sockets:
+            await web.SockSite(runner, self._own_socket()).start()
+        if self.config.listen and self.certificates.listen:
+            await TlsSite(runner, *self.config.listen, self.certificates.listen).start()
+        return runner
+
+    def _own_socket(self) -> socket.socket:
+        """The API's socket when systemd hands none over: 0660, group fleet where there is one."""
+        path = Path(self.config.socket)
+        with contextlib.suppress(FileNotFoundError):
+            path.unlink()
+        item = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        old = os.umask(0o117)
+        try:
+            item.bind(str(path))
+        except OSError as exc:
+            raise StartError(f"cannot listen on {path}: {exc}") from None
+        finally:
+            os.umask(old)
+        with contextlib.suppress(KeyError, PermissionError):
+            os.chown(path, -1, grp.getgrnam("fleet").gr_gid)
+        return item
+
+    async def _shut_down(self) -> None:
+        """``systemctl stop`` drains the machine, as upstream did; a restart leaves everything running."""
+        drain = await self._is_final_stop()
+        with contextlib.suppress(e.EtcdError):
+            await self.engine.resign()
+        if not drain:
+            log.info("stopping without touching any unit")
+            with contextlib.suppress(e.EtcdError, LeaseLost):
+                await self.presence.outlast_restart()
+            return
+        log.info("draining: stopping all units of this machine")
+        if not await self.agent.drain(DRAIN_SECONDS):
+            log.warning("some units did not stop in %.0f s: %s", DRAIN_SECONDS, ", ".join(sorted(self.agent.local)))
+        with contextlib.suppress(e.EtcdError):
+            await self.presence.withdraw()
+
+    async def _is_final_stop(self) -> bool:
+        """Whether systemd is to stop this service for good: its queued job tells stop from restart."""
+        unit = own_unit(read_own_cgroup())
+        if not unit or not self.systemd.connected:
+            return False
+        try:
+            return await self.systemd.queued_job_type(unit) == "stop"
+        except SystemdError as exc:
+            log.warning("cannot tell a stop from a restart, leaving all units as they are: %s", exc)
+            return False
+
+
+class Repeats(logging.Filter):
+    """Drops what was said a moment ago of the same exception: much is tried once a second until it works."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._said: dict[str, tuple[float, float]] = {}
+        """For each message when it was let through, and when it came last."""
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        if not any(isinstance(argument, Exception) for argument in record.args or ()):
+            return True
+        moment, text = time.monotonic(), record.getMessage()
+        self._said = {key: times for key, times in self._said.items() if moment - times[1] < TOLD_ANEW}
+        said = self._said.get(text, (moment - TOLD_AGAIN, moment))[0]
+        is_due = moment - said >= TOLD_AGAIN
+        self._said[text] = moment if is_due else said, moment
+        return is_due
+
+
+def configure_logging(verbosity: int) -> None:
+    """To standard error, which the journal takes; it adds the time."""
+    logging.basicConfig(
+        level=logging.DEBUG if verbosity > 0 else logging.INFO,
+        format="%(levelname)s %(name)s: %(message)s",
+        stream=sys.stderr,
+    )
+    if verbosity <= 0:
+        for handler in logging.getLogger().handlers:
+            handler.addFilter(Repeats())
+    logging.getLogger("asyncio").setLevel(logging.WARNING)
+
+
+def arguments(argv: Sequence[str]) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="fleetd", description="The daemon of fleet: agent, engine and HTTP API.")
+    parser.add_argument("-config", "--config", default="/etc/fleet/fleet.conf", help="path of the configuration file")
+    parser.add_argument(
+        "--fence",
+        action="store_true",
+        help="stop the OnPartition=stop units of a fleetd that hangs or cannot start (for ExecStopPost=), and exit",
+    )
+    parser.add_argument(
+        "--accept-registry",
+        action="store_true",
+        help="let this machine, which froze because etcd is another one or in an older state, follow it as it is, "
+        "and exit: units that are not in it are stopped",
+    )
+    parser.add_argument(
+        "--upgrade-turn",
+        choices=("take", "give"),
+        help="wait until no other machine installs updates or reboots, or let the next one go on, and exit",
+    )
+    parser.add_argument("--member", action="store_true", help="on a member of etcd: reboot and warn, and run no unit")
+    parser.add_argument("-version", "--version", action="version", version=f"fleetd version {__version__}")
+    return parser.parse_args(argv)
+
+
+async def _without_units(config: Config, turn: str | None) -> None:
+    """Take or give the turn for updates; with neither, look after a member of etcd."""
+    machine = Machine(read_machine_id(), config.public_ip or default_address(), name=socket.gethostname())
+    certificates = Certificates(config)
+    members = Members(config.etcd_servers, api_clients(config, certificates.etcd))
+    if turn is None:
+        await member.run(config, machine, members, certificates.renew)
+    else:
+        client = members.connect(members.urls)
+        try:
+            await (prepare if turn == "take" else give_turn)(client, machine, members)
+        finally:
+            await client.close()
+
+
+def main(argv: Sequence[str] | None = None) -> int:
+    options = arguments(sys.argv[1:] if argv is None else argv)
+    try:
+        config, warnings = load(Path(options.config))
+        configure_logging(config.verbosity)
+        for warning in warnings:
+            log.warning("%s: %s", options.config, warning)
+        if options.accept_registry:
+            accept(StateFiles(Path(config.state_directory)))
+            return 0
+        if options.fence:
+            state_files = StateFiles(Path(config.state_directory))
+            result, deadline = os.environ.get("SERVICE_RESULT", ""), trusted_until(state_files)
+            if must_fence(result, deadline, now()):
+                fence(state_files, config.partition_grace)
+            elif result not in ("", "success", LATER):
+                fence_later(deadline - now(), [sys.argv[0], "-config", options.config, "--fence"])
+            return 0
+        if options.upgrade_turn or options.member:
+            asyncio.run(_without_units(config, options.upgrade_turn))
+            return 0
+        gc.collect()
+        gc.freeze()  # what is imported stays: looking through it at each collection is a waste
+        asyncio.run(Daemon(config, Path(options.config)).run())
+    except (ConfigError, StartError, OSError) as exc:
+        print(f"fleetd: {exc}", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,356 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a person has to do something about, in the whole cluster: one sentence each with the cure.
+
+Pure functions: problems are seen in what fleet knows, and those that last become notices. What heals by itself, as a
+reboot or a unit that moves, is over before that.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from typing import Any, NamedTuple
+
+from ...common.unit.file import runs_once
+from ...common.unit.records import KEPT, Unit
+from ..model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
+from .image import Image
+
+KINDS = ("command", "etcd", "machine", "unit")
+
+SOON = 60.0
+LATER = 600.0
+"""Seconds that a problem has to last. The longer one is for what a reboot explains."""
+OVER = 90.0
+"""Seconds after which a problem that is not seen any more is over: a fleetd that restarts has no warnings for a while,
+and a unit that ends again and again is up in between."""
+MOST = 100  # notices in the list: it is one value in etcd
+MOST_SHOWN = 5  # at a login
+MOST_TOLD = 16 * 1024  # characters for the command: the kernel takes 128 KiB in one word
+
+
+@dataclass(frozen=True)
+class Notice:
+    """``subject`` says what it is about, and stays the same while figures in the text change."""
+
+    kind: str
+    subject: str
+    text: str
+    machine: str = ""
+    """The only machine that can say whether it is over; "" when others can."""
+    since: int = 0
+    """Seconds since the epoch."""
+    lasts: float = field(default=0.0, compare=False)
+    """Seconds for which it has to be seen before anybody is told."""
+
+    @property
+    def key(self) -> str:
+        return f"{self.kind} {self.subject}"
+
+
+@dataclass(frozen=True)
+class Record:
+    """What the engine that leads keeps in etcd for all machines and for the next engine."""
+
+    notices: tuple[Notice, ...] = ()
+    machines: Mapping[str, str] = field(default_factory=dict)
+    """Names and addresses of all machines that are missed when they are gone, by id."""
+    told: Mapping[str, str] = field(default_factory=dict)
+    """What the command was told of and not yet that it is over: texts by key."""
+    etcd: Mapping[str, bool] = field(default_factory=dict)
+    """Every member of etcd, and whether it answers."""
+
+
+def encode(record: Record) -> str:
+    notices = [{name: value for name, value in asdict(one).items() if name != "lasts"} for one in record.notices]
+    return json.dumps(
+        {
+            "etcd": dict(record.etcd),
+            "machines": dict(record.machines),
+            "notices": notices,
+            "told": dict(record.told),
+        },
+        sort_keys=True,
+        separators=(",", ":"),
+    )
+
+
+def decode(text: bytes | str) -> Record:
+    """An empty record for what is none: the engine writes it anew."""
+    try:
+        value = json.loads(text)
+        notices = tuple(
+            Notice(one["kind"], one["subject"], _line(one["text"]), one["machine"], _moment(one["since"]))
+            for one in value["notices"]
+        )
+        answering = {url: answers is True for url, answers in value.get("etcd", {}).items()}
+        return Record(notices, _texts(value["machines"]), _texts(value["told"]), answering)
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return Record()
+
+
+def _texts(value: Mapping[str, str]) -> dict[str, str]:
+    return {key: _line(text) for key, text in value.items()}
+
+
+def _moment(value: object) -> int:
+    if isinstance(value, int) and 0 <= value < 2**40:
+        return value
+    raise ValueError(f"{value!r} is not a valid time")
+
+
+def _line(text: str) -> str:
+    """One line without control characters: what a unit's error holds must not move the cursor of who logs in."""
+    return "".join(char if char.isprintable() else "?" for char in " ".join(text.split()))
+
+
+# -- problems -------------------------------------------------------------------
+
+
+def _place(machine: Machine) -> str:
+    """Name and address of a machine, as far as they are known."""
+    return "/".join(part for part in (machine.name, machine.ip) if part)
+
+
+def _legend(machine_id: str, place: str) -> str:
+    """As fleetctl shows a machine to people."""
+    if "/" in place:
+        return place
+    return f"{machine_id[:8]}.../{place}" if place else machine_id
+
+
+def of_this_machine(machine: Machine, refusal: str, problem: str) -> Iterator[Notice]:
+    """What only the machine itself can tell, as it cannot write to etcd.
+
+    ``refusal``: why it follows no registry; ``problem``: why it is not present in etcd.
+    """
+    legend = _legend(machine.id, _place(machine))
+    if refusal:
+        yield Notice("machine", f"{machine.id} frozen", f"machine {legend} is frozen: {refusal}", lasts=SOON)
+    elif problem:
+        text = (
+            f"machine {legend} is cut off from the cluster, and its units run on as they are: {problem}; look at "
+            "'systemctl status etcd' on the members of etcd, and at 'journalctl -u fleet' here"
+        )
+        yield Notice("machine", f"{machine.id} cut off", text, lasts=SOON)
+
+
+def missed(known: Mapping[str, str], image: Image) -> dict[str, str]:
+    """Names and addresses of machines that are to be there, by id. One that an operator has drained is let go.
+
+    A machine that drains itself to reboot writes who did it, and is missed when it does not return.
+    """
+    gone = {key: place for key, place in known.items() if image.is_gone(key) and image.draining.get(key) != "{}"}
+    return gone | {machine.id: _place(machine) for machine in image.presence.values()}
+
+
+def of_machines(machines: Mapping[str, str], image: Image) -> Iterator[Notice]:
+    """Machines that are gone, and what those that are there, and members of etcd, say of themselves."""
+    for machine_id, place in machines.items():
+        if image.is_gone(machine_id):
+            text = (
+                f"machine {_legend(machine_id, place)} is gone: switch it on, or if it does not come back, run "
+                f"'fleetctl drain {machine_id}', and it is missed no more"
+            )
+            yield Notice("machine", f"{machine_id} gone", text, lasts=LATER)
+    for machine in (*image.presence.values(), *image.members.values()):
+        legend = _legend(machine.id, _place(machine))
+        if machine.trouble:
+            text = f"machine {legend} {machine.trouble}, and gets no new unit: reboot it"
+            yield Notice("machine", f"{machine.id} trouble", text, lasts=LATER)
+        for warning in machine.warnings:
+            yield _of_warning(machine.id, legend, warning)
+
+
+def _of_warning(machine_id: str, legend: str, warning: str) -> Notice:
+    """What follows the first number changes from hour to hour. Whoever leads speaks for etcd, not for its machine."""
+    subject = re.split(r"\s\d", warning)[0]
+    if subject.startswith("etcd"):
+        return Notice("etcd", subject, warning)
+    return Notice("machine", f"{machine_id} {subject}", f"machine {legend}: {warning}", machine_id)
+
+
+def of_units(image: Image) -> Iterator[Notice]:
+    """Units that nothing but a person brings up."""
+    for name, unit in image.units.items():
+        target = image.targets.get(name, Target())
+        has_no_place = Unit(name, (), unit.desired, "", target.machine, target.reason).has_no_place
+        if has_no_place and unit.desired != INACTIVE and KEPT not in target.reason:
+            text = f"unit {name} has no machine: {target.reason}; change its section [X-Fleet], or the machines"
+            yield Notice("unit", name, text, lasts=LATER)
+    for machine_id, name in dict.fromkeys([*image.states, *image.assigns]):
+        state, wanted = image.states.get((machine_id, name)), image.units.get(name)
+        legend = _legend(machine_id, _place(image.presence.get(machine_id, Machine(machine_id))))
+        problems: list[Notice] = []
+        is_wanted = wanted is not None and wanted.desired != INACTIVE
+        is_meant = wanted is not None and (wanted.is_global or image.targets.get(name, Target()).machine == machine_id)
+        if state and wanted and is_wanted and is_meant:
+            # A unit that fails on one machine after the other is one problem.
+            subject = f"{name} {machine_id}" if wanted.is_global else name
+            starts = state.active == "activating" and not runs_once(wanted.options)
+            problems += _of_state(state, starts, subject, legend)
+        if (
+            not problems
+            and machine_id in image.presence
+            and (step := _due(image.assigns.get((machine_id, name)), state))
+        ):
+            why = f" ({state.error})" if state and state.error else ""
+            text = (
+                f"machine {legend} does not finish {step} unit {name}{why}: 'systemctl list-jobs' and "
+                "'journalctl -u fleet' there tell what it waits for"
+            )
+            problems.append(Notice("unit", f"{name} {machine_id} stuck", text, lasts=LATER))
+        yield from problems
+
+
+def _due(assigned: Assignment | None, state: UnitState | None) -> str:
+    """What a machine still has to do to a unit, such as "stopping"; "" when the unit is as it was assigned.
+
+    It compares results only, so it finds an agent that waits whatever it waits for.
+    """
+    if assigned is None:
+        return "removing"
+    if state is None:
+        return "installing"
+    if state.active == "deactivating" or (state.job != assigned.desired and assigned.desired == LOADED):
+        return "stopping"
+    if state.active == "reloading" or state.hash != assigned.hash or state.digest not in ("", assigned.digest):
+        return "updating"
+    return "starting" if state.job != assigned.desired else ""
+
+
+def of_backups(image: Image) -> Iterator[Notice]:
+    """Replicas whose data are in no backup, also after they were destroyed, and what backups have warned of."""
+    for key, backup in image.backups.items():
+        name = key.partition("/")[0]
+        state, reason = image.states.get((backup.unsaved_on, name)), image.targets.get(name, Target()).reason
+        if reason.startswith(KEPT):
+            yield Notice("unit", f"{key} unsaved", f"unit {name} {reason}", lasts=SOON)
+        elif backup.error and not (state and state.active == "deactivating"):
+            machine = image.presence.get(backup.unsaved_on, Machine(backup.unsaved_on))
+            text = (
+                f"unit {name} has data on {_legend(machine.id, _place(machine))} that are in no backup, because "
+                f"{backup.failure}; repair the backup target and start the unit, or give up those data with "
+                f"'fleetctl volumes release {name}'"
+            )
+            yield Notice("unit", f"{key} unsaved", text, lasts=SOON)
+        if backup.warning and name in image.units:
+            yield Notice("unit", f"{key} backup", f"unit {name}: {backup.warning}")
+
+
+def _of_state(state: UnitState, starts: bool, subject: str, legend: str) -> Iterator[Notice]:
+    """:param starts: it is no job, and has yet to come up"""
+    name = state.name
+    cure = f"'fleetctl journal {name}' tells why, 'fleetctl restart {name}' tries again"
+    if state.error:
+        what = "runs, but" if state.active in ("active", "reloading") else f"cannot run on {legend}:"
+        yield Notice("unit", subject, f"unit {name} {what} {state.error}", lasts=SOON)
+    elif state.active == "failed":
+        yield Notice("unit", subject, f"unit {name} has failed on {legend}: {cure}", lasts=SOON)
+    elif starts or state.sub == "auto-restart":
+        yield Notice("unit", subject, f"unit {name} does not come up on {legend}: {cure}", lasts=LATER)
+
+
+def of_etcd(answering: Mapping[str, bool], broken: Iterable[str]) -> Iterator[Notice]:
+    """Members that do not answer, and records that cannot be read."""
+    silent = [member for member, answers in answering.items() if not answers]
+    spare = (len(answering) - 1) // 2 - len(silent)
+    may = f"{spare} more may fail" if spare > 0 else "no other one may fail"
+    for member in silent:
+        text = (
+            f"etcd {member} does not answer, and {may}: start it ('systemctl start etcd'), or replace it with "
+            "etcd_replace.yml"
+        )
+        yield Notice("etcd", f"{member} silent", text, lasts=LATER)
+    for key in broken:
+        text = f"the record {key} in etcd cannot be read: destroy its unit and submit it again, or remove the key"
+        yield Notice("etcd", key, text, lasts=LATER)
+
+
+def of_command(machine: Machine, failures: int) -> Iterator[Notice]:
+    """The command that shall tell of notices, after it has failed so often."""
+    if failures:
+        legend = _legend(machine.id, _place(machine))
+        text = (
+            f"fleet_notify_command has failed {failures} time{'s' * (failures > 1)} on {legend}, and is tried again: "
+            "'journalctl -u fleet-notify' there tells why"
+        )
+        yield Notice("command", "notify", text)
+
+
+# -- from problems to notices ---------------------------------------------------
+
+
+class Seen(NamedTuple):
+    """A problem with the moments (seconds of a clock that never jumps) at which it was seen first and last."""
+
+    notice: Notice
+    first: float
+    last: float
+
+
+def remembered(notices: Iterable[Notice], moment: float) -> dict[str, Seen]:
+    """What an engine begins with that did not see the problems of these notices itself."""
+    return {notice.key: Seen(notice, moment, moment) for notice in notices}
+
+
+def observe(
+    seen: Mapping[str, Seen], problems: Iterable[Notice], moment: float, time: float, away: Iterable[str] = ()
+) -> dict[str, Seen]:
+    """What is known of problems after another look.
+
+    ``time`` is that of the calendar. Of machines that are ``away`` nobody knows whether their problems are over.
+    """
+    silent = set(away)
+    after = {
+        key: one._replace(last=moment) if one.notice.machine in silent else one
+        for key, one in seen.items()
+        if moment - one.last < OVER or one.notice.machine in silent
+    }
+    for problem in problems:
+        known = after.get(problem.key)
+        first, since = (known.first, known.notice.since) if known else (moment, int(time))
+        # Of what was told already nobody waits for more: it has no time to last.
+        lasts = min(problem.lasts, known.notice.lasts) if known else problem.lasts
+        notice = replace(problem, text=_line(problem.text), since=since, lasts=lasts)
+        after[problem.key] = Seen(notice, first, moment)
+    return after
+
+
+def due(seen: Mapping[str, Seen], moment: float, present: Iterable[str] = ()) -> tuple[Notice, ...]:
+    """What is to be told, the oldest first. Nobody is asked to do something about machines that are ``present``."""
+    back = {f"machine {machine} gone" for machine in present}
+    lasting = [one.notice for key, one in seen.items() if moment - one.first >= one.notice.lasts and key not in back]
+    return tuple(sorted(lasting, key=lambda notice: (notice.since, notice.key))[:MOST])
+
+
+# -- how people are told --------------------------------------------------------
+
+
+def login_text(notices: Sequence[Notice]) -> str:
+    """What a machine shows at a login; "" when there is nothing to do."""
+    if not notices:
+        return ""
+    lines = ["This cluster needs attention (fleetctl notices):"]
+    lines += [f"* {notice.text}" for notice in notices[:MOST_SHOWN]]
+    if len(notices) > MOST_SHOWN:
+        lines.append(f"* and {len(notices) - MOST_SHOWN} more")
+    return "\n".join(lines) + "\n"
+
+
+def unsent(record: Record) -> tuple[str, dict[str, str]]:
+    """What the command has not been told yet, a line each, and what it was told of when it has run."""
+    # The command's own failures cannot be told by it.
+    now = {notice.key: notice.text for notice in record.notices if notice.kind != "command"}
+    lines = [f"new: {text}" for key, text in now.items() if key not in record.told]
+    lines += [f"over: {text}" for key, text in record.told.items() if key not in now]
+    return "\n".join(lines)[:MOST_TOLD], {key: record.told.get(key, text) for key, text in now.items()}
+
+
+def show(notice: Notice) -> dict[str, Any]:
+    """A notice as the API gives it."""
+    return {"kind": notice.kind, "since": notice.since, "text": notice.text}

@@ -1,0 +1,201 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Brings notices to people: at a login, in the API and the metrics of every machine, and by a command of theirs.
+
+The machine whose engine leads makes the list and writes it to the key ``notices``, which the others follow. It also
+runs the command, and notes there what it was told of, so that the next one does not tell it again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import logging
+import subprocess
+import time
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from ... import etcd as e
+from ...common.atomic_file import write_atomic
+from ..presence import Presence, now
+from . import notices as n
+from .engine import Engine
+
+log = logging.getLogger(__name__)
+
+LOOK_SECONDS = 10.0
+COMMAND_SECONDS = 60
+RETRY_FIRST, RETRY_MOST = 60.0, 3600.0  # seconds after which the command is tried again when it has failed
+
+
+def command_line(path: str, text: str) -> list[str]:
+    """The command in the file at ``path`` as a unit of its own, without any right, with the text as its input.
+
+    It may hold a password, so systemd hands the file over, and nobody sees its content in a list of processes.
+    """
+    return [
+        *("systemd-run", "--quiet", "--collect", "--wait", "--unit=fleet-notify"),
+        *("--property=DynamicUser=yes", f"--property=RuntimeMaxSec={COMMAND_SECONDS}"),
+        f"--property=LoadCredential=command:{path}",
+        f"--property=StandardInputData={base64.b64encode(text.encode()).decode()}",
+        f"--setenv=FLEET_NOTICES={json.dumps({'text': text})}",
+        *("/bin/sh", "-c", '. "$CREDENTIALS_DIRECTORY/command"'),
+    ]
+
+
+def run_command(path: str, text: str) -> bool:
+    """Whether the command took the text; blocks."""
+    try:
+        done = subprocess.run(
+            command_line(path, text),
+            capture_output=True,
+            timeout=COMMAND_SECONDS + 30,
+            check=False,  # the caller counts a failure, and tries again
+            text=True,
+        )
+    except (OSError, subprocess.TimeoutExpired) as exc:
+        log.warning("cannot run the command in %s: %s", path, exc)
+        return False
+    if done.returncode:
+        log.warning("the command in %s ended with %d: %s", path, done.returncode, done.stderr.strip())
+    return done.returncode == 0
+
+
+class Notifier:
+    """``look`` makes this machine's warnings anew, ``login`` is the file that a login shows, and ``command`` the file
+    with the command to run, "" for none."""
+
+    def __init__(
+        self, engine: Engine, presence: Presence, look: Callable[[], Awaitable[None]], login: Path, command: str = ""
+    ) -> None:
+        self.notices: tuple[n.Notice, ...] = ()
+        """Those of the whole cluster as far as this machine knows."""
+        self._engine = engine
+        self._presence = presence
+        self._look_at_machine = look
+        self._login = login
+        self._command = command
+        self._record: n.Record | None = None
+        """What etcd holds, None until it was read."""
+        self._revision = 0
+        self._of_machine: Mapping[str, n.Seen] = {}
+        self._of_cluster: Mapping[str, n.Seen] | None = None
+        """None while another machine leads."""
+        self._told: Mapping[str, str] | None = None
+        """What the command was told of, until etcd has it."""
+        self._failures = 0
+        self._retry_at = 0.0
+        self._shown: str | None = None
+
+    async def follow(self) -> None:
+        """Keep up with what the leader writes, for ever."""
+        client, key, delay = self._presence.etcd, self._presence.keys.notices, 0.2
+        while True:
+            try:
+                listing = await client.range(key)
+                self._revision = 0
+                self._enter(listing.kvs[0] if listing.kvs else None)
+                delay = 0.2
+                async for batch in e.follow(client, key, listing.revision + 1):
+                    for change in batch:
+                        if change.key == key:
+                            self._enter(change.kv)
+            except e.EtcdError as exc:
+                log.debug("cannot follow notices: %s", exc)
+                delay = await e.backoff(delay)
+
+    def _enter(self, kv: e.KV | None) -> None:
+        if kv is not None and kv.mod < self._revision:
+            return  # the watch brings what this engine has written since once more
+        self._record, self._revision = (n.decode(kv.value), kv.mod) if kv else (n.Record(), 0)
+        self._publish()
+
+    async def run(self) -> None:
+        """Look again and again, for ever."""
+        while True:
+            await asyncio.sleep(LOOK_SECONDS)
+            await self.look()
+
+    async def look(self) -> None:
+        """See what there is to tell of this machine, and of the cluster if this one leads."""
+        presence, moment = self._presence, now()
+        lost = presence.lease is None or presence.lease.left < 0
+        problem = (presence.problem or "etcd does not answer") if lost else ""
+        problems = [*n.of_this_machine(presence.machine, presence.etcd.cluster.refusal, problem)]
+        self._of_machine = n.observe(self._of_machine, problems, moment, time.time()) if problems else {}
+        self._publish()
+        if not self._engine.leading:
+            self._of_cluster = self._told = None
+        elif self._record is not None:
+            try:
+                await self._lead(self._record)
+            except e.EtcdError as exc:
+                log.debug("cannot write notices: %s", exc)
+
+    def _publish(self) -> None:
+        """Show what is known now, at logins too."""
+        here = n.due(self._of_machine, now())
+        if self._record is None and not here:
+            return  # what an earlier fleetd has written may still be true
+        self.notices = here + (self._record.notices if self._record else ())
+        text = n.login_text(self.notices)
+        if text == self._shown:
+            return
+        try:
+            if text:
+                write_atomic(self._login, text)
+            else:
+                self._login.unlink(missing_ok=True)
+            self._shown = text
+        except OSError as exc:
+            log.warning("cannot write the login notices: %s", exc)
+
+    async def _lead(self, record: n.Record) -> None:
+        if self._of_cluster is None:
+            # The leader before told of etcd; this machine's warnings are to say that, too, before his are forgotten.
+            await self._look_at_machine()
+            self._of_cluster = n.remembered(record.notices, now())
+        image = self._engine.image
+        machines = n.missed(record.machines, image)
+        answering = await self._engine.etcd.answering()
+        problems = [
+            *n.of_machines(machines, image),
+            *n.of_units(image),
+            *n.of_backups(image),
+            *n.of_etcd(answering, image.broken),
+            *n.of_command(self._presence.machine, self._failures),
+        ]
+        away = [machine for machine in machines if image.is_gone(machine)]
+        self._of_cluster = n.observe(self._of_cluster, problems, now(), time.time(), away)
+        told = record.told if self._told is None else self._told
+        record = n.Record(n.due(self._of_cluster, now(), image.presence), machines, told, answering)
+        if await self._write(record) and self._command and now() >= self._retry_at:
+            await self._tell(record)
+
+    async def _write(self, record: n.Record) -> bool:
+        """Whether etcd has the record; not when somebody else leads or has written meanwhile."""
+        if record == self._record:
+            return True
+        key, value = self._presence.keys.notices, n.encode(record)
+        conditions = [self._engine.guard, e.if_mod(key, self._revision)]
+        result = await self._engine.etcd.txn(conditions, [e.op_put(key, value)])
+        if result.succeeded:
+            self._told = None
+            self._enter(e.KV(key, value.encode(), 0, result.revision))
+        return result.succeeded
+
+    async def _tell(self, record: n.Record) -> None:
+        """Run the command if there is something new."""
+        text, told = n.unsent(record)
+        if not text:
+            return
+        if await asyncio.to_thread(run_command, self._command, text):
+            self._failures, self._told = 0, told
+            await self._write(replace(record, told=told))
+        else:
+            self._retry_at = now() + min(RETRY_FIRST * 2**self._failures, RETRY_MOST)
+            self._failures += 1

@@ -1,0 +1,292 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Running a few commands about units on another machine, by way of etcd: status, journal, restart, usage, volumes.
+
+Machines reach each other through etcd anyway, with mutual TLS and nothing more to open. The client writes
+``ask/<machine>/<id>`` under a short lease; the machine answers in ``answer/<machine>/<id>/<number>`` under the same
+lease. When the client goes away, the lease ends, and with it request, answer, and whatever was still running for it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import codecs
+import json
+import logging
+import math
+import secrets
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
+from contextlib import aclosing, suppress
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from .. import etcd as e
+from ..common.unit.name import UnitNameError, validate_unit_name
+from ..common.unit.quadlet import restart_command, service_of
+from . import usage
+from .keys import Keys
+from .presence import Lease
+from .rate_limit import RateLimit
+
+log = logging.getLogger(__name__)
+
+OUTPUTS = (
+    *("short", "short-iso", "short-precise", "short-monotonic", "short-unix"),
+    *("cat", "json", "verbose", "export", "with-unit"),
+)
+LEASE_SECONDS = 15
+CHUNK = 256 * 1024  # bytes of text in one answer; etcd takes requests of 1.5 MiB
+GATHER = 0.1
+FIRST_ANSWER_SECONDS = 10.0
+ANSWER_MOST = 4 * 2**20  # bytes of an answer after which it is cut; a followed journal has no end
+JOURNALS_BURST = 4 * ANSWER_MOST
+JOURNALS_RATE = 16 * 1024
+"""Bytes of journals that a machine puts into etcd at once, and then a second: so much for all who follow one, and again
+for all who ask for a part. They are deleted when they were read, but etcd keeps what was deleted for an hour, and when
+it is full nothing in the cluster can change any more."""
+
+
+@dataclass(frozen=True)
+class Request:
+    """``what`` is status, journal, restart, or usage or volumes, which are of all units and name none.
+
+    ``lines`` and ``output`` are journalctl's; ``follow`` never ends. ``since`` and ``until`` limit a journal,
+    in seconds since the epoch; 0: no limit.
+    """
+
+    what: str
+    unit: str
+    lines: int = 10
+    output: str = "short"
+    follow: bool = False
+    since: int = 0
+    until: int = 0
+
+
+@dataclass(frozen=True)
+class Answer:
+    """A piece of text; the last piece has the exit status of what was run."""
+
+    text: str
+    code: int | None = None
+
+
+class RequestError(ValueError):
+    """A request that no machine will take."""
+
+
+def command(request: Request, service: str = "") -> list[str]:
+    """The program to run; raises :class:`RequestError` for anything but the few allowed ones.
+
+    ``service`` is what systemd calls the unit, "": the same.
+    """
+    if request.what == "usage":
+        return ["systemctl", "show"]  # of what, the machine knows: see usage.py
+    if request.what == "volumes":
+        # podman does not work in fleetd's sandbox
+        outside = ["systemd-run", "--quiet", "--collect", "--pipe", "--property=RuntimeMaxSec=8"]
+        return [*outside, "fleetctl", "volumes", "unsaved"]
+    try:
+        validate_unit_name(request.unit)
+    except UnitNameError as exc:
+        raise RequestError(str(exc)) from None
+    if request.what == "status":
+        return ["systemctl", "status", "--full", "--no-pager", "--", service or request.unit]
+    if request.what == "restart":
+        return restart_command(request.unit, service or request.unit)
+    if request.what != "journal":
+        raise RequestError(f"a machine cannot be asked for {request.what!r}; allowed are status, journal and restart")
+    if request.output not in OUTPUTS:
+        raise RequestError(f"journal output {request.output!r} is unknown; allowed are {', '.join(OUTPUTS)}")
+    if not 0 <= request.lines <= 100_000:
+        raise RequestError(f"the number of journal lines is {request.lines}; allowed are 0 to 100000")
+    words = ["journalctl", "--no-pager", f"--output={request.output}", f"--lines={request.lines}"]
+    words += [f"--{flag}=@{at}" for flag, at in (("since", request.since), ("until", request.until)) if at]
+    # Without --merge it follows this boot alone, and fleetd's sandbox in a container sees the id of another one.
+    return [*words, *(["--follow", "--merge"] if request.follow else []), f"--unit={service or request.unit}"]
+
+
+def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:
+    """A request and its lease out of what etcd holds."""
+    try:
+        request = Request(
+            what=str(record["what"]),
+            unit=str(record["unit"]),
+            lines=int(record.get("lines", 10)),
+            output=str(record.get("output", "short")),
+            follow=record.get("follow") is True,
+            since=int(record.get("since", 0)),
+            until=int(record.get("until", 0)),
+        )
+        return request, int(record["lease"])
+    except (KeyError, TypeError, ValueError) as exc:
+        raise RequestError(f"not a request: {exc!r}") from None
+
+
+def cut(size: int, wait: float) -> str:
+    """Why an answer of ``size`` bytes so far ends here, if it does; ``wait``: until journals may be read again."""
+    if size >= ANSWER_MOST:
+        why = f"an answer has at most {ANSWER_MOST // 2**20} MiB: ask for fewer lines"
+    elif wait:
+        why = f"more of this machine's journals was read than etcd should carry: ask again in {math.ceil(wait)} s"
+    else:
+        return ""
+    return f"\n-- cut here, {why}, or go over ssh (fleetctl journal --ssh) --\n"
+
+
+class Executor:
+    """Runs what this machine is asked to."""
+
+    def __init__(
+        self, client: e.Etcd, keys: Keys, machine_id: str, services: Callable[[], Mapping[str, str]] = dict
+    ) -> None:
+        """``services`` gives what systemd calls the units that are here."""
+        self._services = services
+        self.etcd = client
+        self.keys = keys
+        self.machine_id = machine_id
+        self.prefix = keys.request(machine_id)
+        self._running: dict[str, asyncio.Task[None]] = {}
+        self._followed = RateLimit(JOURNALS_BURST, JOURNALS_RATE)
+        self._asked = RateLimit(JOURNALS_BURST, JOURNALS_RATE)
+
+    async def run(self) -> None:
+        """Serve for ever; a broken watch drops nothing but requests whose client will not wait any longer."""
+        delay = 0.2
+        while True:
+            try:
+                listing = await self.etcd.prefix(self.prefix)
+                for kv in listing.kvs:
+                    self._take(kv)
+                delay = 0.2
+                async for batch in self.etcd.watch(self.prefix, listing.revision + 1):
+                    for change in batch:
+                        if change.kv is not None:
+                            self._take(change.kv)
+                        elif task := self._running.get(change.key):
+                            task.cancel()
+            except e.EtcdError as exc:
+                log.debug("cannot watch for requests: %s", exc)
+                delay = await e.backoff(delay)
+
+    def _take(self, kv: e.KV) -> None:
+        if kv.key not in self._running:
+            task = self._running[kv.key] = asyncio.create_task(self._serve(kv))
+            task.add_done_callback(lambda _task: self._running.pop(kv.key, None))
+
+    async def _serve(self, kv: e.KV) -> None:
+        number = kv.key.removeprefix(self.prefix)
+        try:
+            request, lease = read_request(json.loads(kv.value))
+        except ValueError as exc:  # RequestError is one
+            log.warning("request %s: %s", number, exc)
+            return
+        is_long = request.what in ("journal", "usage")
+        waits = request.follow or request.what == "usage"
+        limit = self._followed if request.follow else self._asked
+        # the client that gets no last piece reports that
+        with suppress(e.EtcdError):
+            count = size = 0
+            if request.follow or request.what == "restart":
+                # May take long: an empty piece tells at once that the machine is there.
+                await self._put(number, count, Answer(""), lease)
+                count = 1
+            service = self._services().get(request.unit) or service_of(request.unit)  # parts are not among them
+            async with aclosing(self._usage() if request.what == "usage" else run(request, service)) as answers:
+                async for answer in answers:
+                    wait = limit.wait(time.monotonic()) if is_long else 0.0
+                    if waits:
+                        await asyncio.sleep(wait)
+                    elif answer.text and (text := cut(size, wait)):
+                        await self._put(number, count, Answer(text, 1), lease)
+                        break
+                    written = await self._put(number, count, answer, lease)
+                    if is_long:
+                        limit.take(written, time.monotonic())
+                    size += written
+                    count += 1
+
+    async def _usage(self) -> AsyncGenerator[Answer, None]:
+        try:
+            yield Answer(await usage.read({service: unit for unit, service in sorted(self._services().items())}), 0)
+        except OSError as exc:
+            yield Answer(f"{exc}\n", 2)
+
+    async def _put(self, number: str, count: int, answer: Answer, lease: int) -> int:
+        """Write a piece of an answer; its size."""
+        key, record = self.keys.answer(self.machine_id, number), json.dumps(asdict(answer), ensure_ascii=False)
+        await self.etcd.txn([], [e.op_put(f"{key}{count:08d}", record, lease)])
+        return len(record.encode())
+
+
+async def run(request: Request, service: str = "") -> AsyncGenerator[Answer, None]:
+    """Run the program on this machine and give its output in pieces."""
+    try:
+        words = command(request, service)
+        process = await asyncio.create_subprocess_exec(
+            *words, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, stdin=asyncio.subprocess.DEVNULL
+        )
+    except (RequestError, OSError) as exc:
+        yield Answer(f"{exc}\n", 2)
+        return
+    assert process.stdout is not None
+    decoder = codecs.getincrementaldecoder("utf-8")("replace")
+    try:
+        while data := await process.stdout.read(CHUNK):
+            if request.follow:
+                # A burst of lines becomes one write, not one for each.
+                await asyncio.sleep(GATHER)
+            yield Answer(decoder.decode(data))
+        yield Answer(decoder.decode(b"", final=True), await process.wait())
+    finally:
+        if process.returncode is None:
+            # it may have ended just now
+            with suppress(ProcessLookupError):
+                process.kill()
+            while await process.stdout.read(CHUNK):  # asyncio waits for ever for a process whose output nobody reads
+                pass
+            await process.wait()
+
+
+async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request) -> AsyncIterator[Answer]:
+    """Have a machine run it; the pieces of its answer, the last with an exit status.
+
+    Raises :class:`RequestError` for a request that makes no sense and :class:`~.etcd.EtcdError` when etcd or the
+    machine does not answer.
+    """
+    command(request)
+    number = secrets.token_hex(8)
+    lease = await Lease.grant(client, LEASE_SECONDS)
+    keeper = asyncio.create_task(lease.keep())
+    try:
+        record = json.dumps({**asdict(request), "lease": str(lease.id)}, sort_keys=True)
+        asked = await client.txn([], [e.op_put(keys.request(machine_id, number), record, lease.id)])
+        async for answer in _answers(client, keys.answer(machine_id, number), asked.revision, machine_id):
+            yield answer
+            if answer.code is not None:
+                break
+    finally:
+        keeper.cancel()
+        await asyncio.gather(keeper, return_exceptions=True)
+        # the lease expires by itself
+        with suppress(e.EtcdError):
+            await client.lease_revoke(lease.id)
+
+
+async def _answers(client: e.Etcd, prefix: str, revision: int, machine_id: str) -> AsyncIterator[Answer]:
+    batches = client.watch(prefix, revision)
+    first = True
+    while True:
+        try:
+            async with asyncio.timeout(FIRST_ANSWER_SECONDS if first else None):
+                batch = await anext(batches)
+        except TimeoutError:
+            raise e.Unreachable(f"machine {machine_id} did not answer in {FIRST_ANSWER_SECONDS:.0f} s") from None
+        for change in batch:
+            if change.kv is None:
+                continue
+            first = False
+            record = json.loads(change.kv.value)
+            yield Answer(str(record.get("text", "")), record.get("code"))

@@ -1,0 +1,231 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""acme: obtains certificates from an ACME authority for the hosts of a proxy, and renews them.
+
+One runs for all machines. The authority looks for an answer at each host, and all proxies pass that question on to
+where this is announced. Certificates go into the cluster as files, which outlive the machine that obtained them.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import os
+import re
+import secrets
+import shutil
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Iterator, Mapping
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+from ..client.errors import CtlError, UsageError
+from ..client.session import Session, tell
+from ..client.wire import Connection, WireError
+from ..common.certificate import read_certificate
+from ..common.limits import Certificate
+from ..common.sd_notify import notify
+
+CHALLENGES = ".well-known/acme-challenge"
+REACHED = 30.0  # seconds in which all proxies have heard where this answers
+LOOK = 3600.0  # seconds between two tries, and that are slept at most, as the clock may be set meanwhile
+COMMAND_TIMEOUT = 300.0
+LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
+FROM = "# from "  # begins the first line of a certificate's file, which readers of PEM pass over
+_STAMP = re.compile(r"^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d ", re.MULTILINE)
+_BEFORE = re.compile(r"^.*?urn:ietf:params:acme:error:")
+_CURES = {
+    "rateLimited": "wait as long as it says, and use its address for tests (directory_url) until all else works",
+    "rejectedIdentifier": "use another authority (directory_url), or a certificate of your own",
+    "externalAccountRequired": "use another authority (directory_url), or a certificate of your own",
+    "caa": "allow this authority in the CAA record of the host",
+    "connection": "open port 80 of all machines of the proxy to the internet",
+    "unauthorized": "point the host at the machines of the proxy and nowhere else",
+    "dns": "fix the host's DNS records",
+}
+
+
+def refusal(host: str, output: str) -> str:
+    """Why there is no certificate, by what lego has said last, with the cure. Long lines of a journal are shown cut."""
+    reason = _BEFORE.sub("", " ".join(_STAMP.split(output)[-1].split()), count=1)
+    cure = next((f": {cure}" for kind, cure in _CURES.items() if reason.startswith(kind)), "")
+    return f"no certificate for {host}: {reason[:300]}{cure}"
+
+
+def astray(host: str, answers: Mapping[str, str | None], wanted: str) -> str:
+    """Why the authority would not get its answer at a host, "" when it will.
+
+    ``answers`` has what each of its addresses says, None for nothing. One machine of several may be down.
+    """
+    cure = "point its DNS records at the machines of the proxy"
+    if not answers:
+        return f"{host} has no address in DNS: {cure}"
+    others = [address for address, answer in answers.items() if answer not in (None, wanted)]
+    if others:
+        return f"{host} leads to {', '.join(others)}, where something else answers on port 80: {cure}"
+    if wanted not in answers.values():
+        return f"{host} leads to {', '.join(answers)}, where nothing answers on port 80: {cure}, and open that port"
+    return ""
+
+
+def renewal(certificate: Certificate) -> float:
+    """When the last third of its life begins, in seconds since the epoch; 0 for one that is not there."""
+    if certificate.since is None or certificate.until is None:
+        return 0.0
+    return (certificate.until - (certificate.until - certificate.since) / 3).timestamp()
+
+
+def is_valid(certificate: Certificate) -> bool:
+    return certificate.until is not None and certificate.until.timestamp() > time.time()
+
+
+def is_from(directory: str, text: str) -> bool:
+    """Whether the authority of this directory has given the certificate with this text.
+
+    Earlier releases did not note it. Theirs are kept, but for those that Let's Encrypt gives for tests.
+    """
+    if text.startswith(FROM):
+        return text.startswith(f"{FROM}{directory}\n")
+    return "staging" in directory or b"(STAGING)" not in base64.b64decode(text.split("-----")[2])
+
+
+def _directory(session: Session) -> str:
+    return session.options.text("directory") or LETS_ENCRYPT
+
+
+def _held(path: Path, directory: str) -> Certificate:
+    """The certificate that is there; one from elsewhere counts as none, and is served until it is replaced."""
+    certificate = read_certificate(path)
+    if certificate.problem or is_from(directory, path.read_text("utf-8", "replace")):
+        return certificate
+    return Certificate(str(path))
+
+
+def _addresses(host: str) -> list[str]:
+    try:
+        return sorted({str(entry[4][0]) for entry in socket.getaddrinfo(host, 80, type=socket.SOCK_STREAM)})
+    except OSError:
+        return []
+
+
+def _answer(address: str, host: str, path: str) -> str | None:
+    connection = Connection(partial(socket.create_connection, (address, 80), 5), host)
+    try:
+        # whoever has that address may answer without end
+        return next(connection.request("GET", path, None, {}).pieces(), b"").decode("utf-8", "replace")
+    except (OSError, WireError):
+        return None
+    finally:
+        connection.close()
+
+
+class _Handler(SimpleHTTPRequestHandler):
+    def log_message(self, format: str, *args: object) -> None:
+        """The proxies look all the time whether this is up."""
+
+
+class _Server(ThreadingHTTPServer):
+    address_family = socket.AF_INET6 if socket.has_dualstack_ipv6() else socket.AF_INET
+
+
+class Issuer:
+    """Obtains certificates with lego, whose account and answers are in ``directory``."""
+
+    def __init__(self, session: Session, service: str, group: str, directory: Path) -> None:
+        self._session = session
+        self._service = service
+        self._group = group
+        self._directory = directory
+        self._answers = directory / "www" / CHALLENGES
+
+    @contextlib.contextmanager
+    def _announced(self) -> Iterator[None]:
+        """Answer the authority, and have the proxies know where."""
+        self._answers.mkdir(parents=True, exist_ok=True)
+        with _Server(("", 0), partial(_Handler, directory=str(self._directory / "www"))) as server:
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            stream = self._session.client.announce(
+                service=self._service, unit=f"{self._service}.service", port=str(server.server_port)
+            )
+            try:
+                yield
+            finally:
+                stream.close()
+                server.shutdown()
+
+    def _check(self, host: str) -> str:
+        """Why the authority would not find the answer, as it allows few failed tries."""
+        word = secrets.token_hex(16)
+        (self._answers / word).write_text(word)
+        end = time.monotonic() + REACHED
+        while True:
+            answers = {address: _answer(address, host, f"/{CHALLENGES}/{word}") for address in _addresses(host)}
+            problem = astray(host, answers, word)
+            if not problem or not answers or time.monotonic() > end:
+                (self._answers / word).unlink()
+                return problem
+            time.sleep(0.5)
+
+    def obtain(self, hosts: list[str]) -> dict[str, Certificate]:
+        """New certificates, which are in the cluster then, or each with the problem why there is none."""
+        if not hosts:
+            return {}
+        with self._announced():
+            problems = {host: self._check(host) for host in hosts}
+            return {
+                host: Certificate(host, problem=problem) if problem else self._obtain(host)
+                for host, problem in problems.items()
+            }
+
+    def _obtain(self, host: str) -> Certificate:
+        options = self._session.options
+        words = ["lego", "--accept-tos", f"--email={options.text('email')}", f"--path={self._directory}", "--pem"]
+        words += [f"--server={_directory(self._session)}"]
+        words += [f"--domains={host}", "--http", f"--http.webroot={self._directory / 'www'}", "run"]
+        authority = options.text("authority")
+        environment = {**os.environ, **({"LEGO_CA_CERTIFICATES": authority} if authority else {})}
+        try:
+            done = subprocess.run(
+                words, env=environment, capture_output=True, text=True, timeout=COMMAND_TIMEOUT, check=False
+            )
+        except (OSError, subprocess.TimeoutExpired) as exc:
+            return Certificate(host, problem=f"no certificate for {host}: {exc}")
+        if "acme:error:accountDoesNotExist" in done.stderr:  # the authority is a new one: so is the account then
+            shutil.rmtree(self._directory / "accounts")
+        if done.returncode != 0:
+            return Certificate(host, problem=refusal(host, done.stderr))
+        path = self._directory / "certificates" / f"{host}.pem"
+        content = base64.b64encode(f"{FROM}{_directory(self._session)}\n".encode() + path.read_bytes()).decode()
+        name = f"{self._group}/{host}.pem"
+        self._session.client.put_file({"name": name, "content": content, "mode": "0400", "versioned": False})
+        tell(f"{host} has a new certificate")
+        return read_certificate(path)
+
+
+def acme(session: Session, arguments: list[str]) -> int:
+    if len(arguments) < 3 or not session.options.text("email"):
+        raise UsageError("give --email, SERVICE, FOLDER and one HOST or more")
+    service, folder, hosts = arguments[0], Path(arguments[1]), arguments[2:]
+    while not folder.is_dir():  # it comes with the proxy of this machine
+        time.sleep(0.2)
+    certificates = {host: _held(folder / f"{host}.pem", _directory(session)) for host in hosts}
+    issuer = Issuer(session, service, folder.name, Path(os.environ.get("RUNTIME_DIRECTORY", ".")))
+    if missing := [host for host, certificate in certificates.items() if not is_valid(certificate)]:
+        # a host that gets none keeps no other from being renewed
+        certificates |= issuer.obtain([host for host, one in certificates.items() if renewal(one) <= time.time()])
+        if problems := [certificates[host].problem for host in missing if certificates[host].problem]:
+            raise CtlError("\n".join(problems))
+    notify("READY=1")
+    due = {host: renewal(certificate) for host, certificate in certificates.items()}
+    while True:
+        time.sleep(min(max(min(due.values()) - time.time(), 0), LOOK))
+        for host, certificate in issuer.obtain([host for host, at in due.items() if at <= time.time()]).items():
+            due[host] = renewal(certificate)
+            if certificate.problem:
+                due[host] = time.time() + LOOK
+                tell(f"{certificate.problem} (trying again in an hour)")

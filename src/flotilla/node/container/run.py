@@ -1,0 +1,596 @@
+"""Makes a container and follows it, for the program "container".
+
+There is one such process for each container, and most of the time that it takes to start one is the processor's. So it
+loads little, and asks docker by its socket: each "docker" command takes as long as three of these programs.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import select
+import sys
+import time
+
+# socket itself brings enum and selectors, which take longer to load than all else here
+from _socket import AF_INET, AF_UNIX, SOCK_DGRAM, SOCK_STREAM, socket
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+SOCKET = "/run/docker.sock"
+STATE = "/run/flotilla"
+# A file for each image that was pulled for a unit; docker-images removes them one day.
+IMAGES = "/var/lib/flotilla/images"
+# Seconds that docker may not answer, as while it restarts.
+PATIENCE = 300
+# Seconds for which making a container keeps others waiting; one that takes longer waits for its image.
+TURN = 3.0
+# Seconds between health checks until one has passed. A database that is being made answers for a moment before others
+# can use it: so the first check comes no sooner than with docker 25 and later, but for an update, which has its data.
+CHECKED = 5.0
+CHECKED_AT_UPDATE = 0.5
+# Seconds for which a new container may be unhealthy until whoever waits for its unit hears of it: some programs need
+# longer at their first start than their health check gives them.
+LATE = 60.0
+# What "docker stop" makes of programs is no failure.
+STOPPED = (0, 137, 143)
+# How a health check begins that is a list of words in JSON, which is run without a shell.
+WORDS = '--health-cmd=["'
+# An option of this program among those of "docker run": some arguments hold placeholders for secrets.
+SECRETS = "--secret-arguments"
+# Host ports at which other machines reach replicas. Role firewall closes them to everybody else.
+REPLICA_PORTS = range(62100, 63000)
+
+
+class Away(OSError):
+    """The engine does not answer."""
+
+
+class Docker:
+    """Asks dockerd by its socket."""
+
+    def inspect(self, name: str) -> bytes:
+        """What docker knows of a container, as JSON; b"" when there is none of that name."""
+        status, body, connection = self._ask("GET", f"{name}/json")
+        while part := connection.recv(65536):
+            body += part
+        if status == 404:
+            return b""
+        if status != 200 or not body.rstrip().endswith(b"}"):
+            raise Away(f"it answered {status} {body[:200].decode(errors='replace').strip()!r}")
+        return body
+
+    def follow(self, name: str, since: float, terminal: bool) -> None:
+        """Copies the container's output until it ends, or docker does."""
+        path = f"{name}/logs?follow=1&stdout=1&stderr=1&since={since:.9f}"
+        status, body, connection = self._ask("GET", path)
+        if status != 200:
+            # no log driver keeps it, so there is nothing to copy
+            _status, _body, connection = self._ask("POST", f"{name}/wait")
+            while connection.recv(65536):
+                pass
+            return
+        while True:
+            if terminal:
+                write(1, body)
+                body = b""
+            # each piece has a head: its stream, three zeros, its length
+            while len(body) >= 8 and len(body) >= (end := 8 + int.from_bytes(body[4:8], "big")):
+                write(2 if body[0] == 2 else 1, body[8:end])
+                body = body[end:]
+            part = connection.recv(65536)
+            if not part:
+                return
+            body += part
+
+    def drop_shell(self, name: str, arguments: list[str]) -> str:
+        """Makes a container anew with its check as words, which docker's command cannot; why that fails, or ""."""
+        import json
+
+        known = json.loads(self.inspect(name))
+        config, host = known["Config"], known["HostConfig"]
+        if not f"--health-cmd={config['Healthcheck']['Test'][-1]}".startswith(WORDS):
+            return ""  # a later option has replaced it
+        config["Healthcheck"]["Test"] = ["CMD", *json.loads(config["Healthcheck"]["Test"][-1])]
+        config["Entrypoint"] = config["Entrypoint"] or [""]  # else that of the image comes back
+        if config["Hostname"] == known["Id"][:12] or host["UTSMode"]:
+            config["Hostname"] = ""
+        config["StdinOnce"] = config["AttachStdin"] = False  # as with --detach
+        config.update(HostConfig=host, NetworkingConfig={"EndpointsConfig": known["NetworkSettings"]["Networks"]})
+        docker("rm", "--volumes", name)
+        platform = "".join(f"&{word[2:]}" for word in arguments if word.startswith("--platform="))
+        status, said, _connection = self._ask("POST", f"create?name={name}{platform}", json.dumps(config))
+        return "" if status == 201 else f"docker: it answered {status} {said.decode(errors='replace').strip()}\n"
+
+    @staticmethod
+    def _ask(method: str, path: str, text: str = "") -> tuple[int, bytes, socket]:
+        """Status, the beginning of the body, and the connection that has the rest."""
+        connection = socket(AF_UNIX, SOCK_STREAM)
+        connection.connect(SOCKET)
+        lines = f"Host: docker\r\nContent-Type: application/json\r\nContent-Length: {len(text)}"
+        connection.sendall(f"{method} /containers/{path} HTTP/1.0\r\n{lines}\r\n\r\n{text}".encode())
+        answer = b""
+        while b"\r\n\r\n" not in answer:
+            part = connection.recv(65536)
+            if not part:
+                raise Away("it hung up")
+            answer += part
+        head, _blank, body = answer.partition(b"\r\n\r\n")
+        return int(head.split(None, 2)[1]), body, connection
+
+
+class Podman:
+    """Asks podman, which has no daemon, by its command of docker's name."""
+
+    def inspect(self, name: str) -> bytes:
+        import subprocess
+
+        # the exit status is judged below
+        done = subprocess.run(["docker", "inspect", "--type=container", name], capture_output=True, check=False)
+        if done.returncode and b"no such" not in done.stderr.lower():
+            raise Away(done.stderr.decode(errors="replace").strip())
+        return b"" if done.returncode else done.stdout.strip()[1:-1]
+
+    def follow(self, name: str, since: float, terminal: bool) -> None:
+        import subprocess
+
+        command = ["docker", "logs", "--follow", f"--since={int(since)}", name]
+        # without its log, the container is only waited for; the caller inspects how it ended
+        if subprocess.run(command, check=False).returncode:
+            subprocess.run(["docker", "wait", name], stdout=subprocess.DEVNULL, check=False)
+
+
+def write(stream: int, data: bytes) -> None:
+    """Writes all of it; a container does not end because nobody reads what it says."""
+    try:
+        while data:
+            data = data[os.write(stream, data) :]
+    except OSError:  # only lines of the log are lost
+        pass
+
+
+def next_replica_port() -> int:
+    """A free port of REPLICA_PORTS; raises OSError if there is none.
+
+    They are handed out in turn, so that containers which start at the same time get different ones.
+    """
+    with open(f"{STATE}/last-port", "a+") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        file.seek(0)
+        last = int(file.read() or 0)
+        for port in sorted(REPLICA_PORTS, key=lambda one: one <= last):
+            probe = socket(AF_INET, SOCK_STREAM)
+            try:
+                probe.bind(("", port))
+            except OSError:
+                continue
+            finally:
+                probe.close()
+            file.truncate(0)
+            file.write(str(port))
+            return port
+    raise OSError(f"all ports from {REPLICA_PORTS[0]} to {REPLICA_PORTS[-1]} are taken: run fewer replicas here")
+
+
+def with_replica_ports(arguments: list[str]) -> list[str]:
+    """The arguments of a replica of role service, with a host port of REPLICA_PORTS in each "--publish=NUMBER".
+
+    The role writes that form for ports that only the cluster needs, ahead of its label. The engine would choose from
+    the kernel's range, which differs between hosts and also holds ports that users publish.
+    """
+    end = next((n for n, word in enumerate(arguments) if word.startswith("--label=flotilla.service=")), 0)
+    words = list(arguments)
+    for number, word in enumerate(arguments[:end]):
+        option, _equals, port = word.partition("=")
+        if option == "--publish" and port.isdigit():
+            words[number] = f"--publish={next_replica_port()}:{port}"
+    return words
+
+
+def with_secrets(arguments: list[str]) -> list[str]:
+    """The arguments with each @FLOTILLA_ARGUMENT_N@ replaced, if SECRETS is among them. Raises OSError.
+
+    The values are JSON strings in the variables of these names, in an --env-file before that option.
+    """
+    if SECRETS not in arguments:
+        return arguments
+    import json
+    import re
+
+    words = list(arguments)
+    del words[(position := words.index(SECRETS))]
+    values: dict[str, str] = {}
+    for word in words[:position]:
+        if word.startswith("--env-file="):
+            with open(word.partition("=")[2], encoding="utf-8", errors="surrogateescape") as file:
+                values.update(re.findall(r"^(FLOTILLA_ARGUMENT_\d+)=(.*)", file.read(), re.MULTILINE))
+
+    def filled(word: str) -> str:
+        def value(match: re.Match[str]) -> str:
+            if match[1] not in values:
+                raise OSError(f"no --env-file has the variable {match[1]}: deploy the service again")
+            # a health check of several words is JSON itself
+            return str(values[match[1]][1:-1] if word.startswith(WORDS) else json.loads(values[match[1]]))
+
+        return re.sub(r"@(FLOTILLA_ARGUMENT_\d+)@", value, word)
+
+    return [filled(word) for word in words]
+
+
+class Container:
+    """One container, by its name."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.status = ""
+        own = "DOCKER_HOST" not in os.environ and os.path.exists(SOCKET) and "podman" not in os.path.realpath(SOCKET)
+        self.engine: Docker | Podman = Docker() if own else Podman()
+
+    def say(self, text: str) -> None:
+        write(2, f"container {self.name}: {text}\n".encode(errors="replace"))
+
+    def run(self, arguments: list[str], how: tuple[str, ...] = ("run", "--detach")) -> str:
+        """Starts it, in place of one of its name that a crash has left; why it cannot, or "".
+
+        With "create" it gets its image and is not started.
+        """
+        problem = self._make(arguments, how)
+        # to look for it each time would cost more than this
+        if "Conflict" in problem and self.name in problem:
+            if self.remove():
+                problem = self._make(arguments, how)
+            else:
+                problem = f"docker: {self.name} is the name of a container that no unit has made: rename or remove it\n"
+        write(2, problem.encode(errors="replace"))
+        return problem
+
+    def remove(self) -> bool:
+        """Removes it with its data if a unit has made it, and says whether it did."""
+        import json
+
+        try:
+            known = self.engine.inspect(self.name)
+        except OSError:
+            return False
+        labels = json.loads(known)["Config"].get("Labels") if known else None
+        ours = any(label.startswith("flotilla") for label in labels or ())
+        if ours:
+            docker("rm", "--force", "--volumes", self.name)
+        return ours
+
+    def _make(self, arguments: list[str], how: tuple[str, ...]) -> str:
+        """Why there is no container, "" when it runs."""
+        try:
+            arguments = with_secrets(with_replica_ports(arguments))
+        except OSError as error:
+            return f"Error: {error}\n"
+        words = ["--name", self.name, "--label=flotilla", *arguments]
+        if isinstance(self.engine, Podman):
+            # it takes such a list itself, but one of a single word for a text
+            alone = [word for word in arguments if word.startswith(WORDS) and '", "' not in word]
+            return self._call(*how, *(f"--health-cmd=CMD {w[len(WORDS) : -2]}" if w in alone else w for w in words))
+        if not any(word.startswith(WORDS) for word in arguments):
+            return self._call(*how, *words)
+        problem = self._call("create", *words) or self.engine.drop_shell(self.name, arguments)
+        return problem if problem or "create" in how else self._call("start", self.name)
+
+    def _call(self, *words: str) -> str:
+        """Why a command that makes or starts it has failed, or "".
+
+        As many are made at one time as there are processors: each of them takes more time of these when there are more.
+        """
+        turn = os.open(f"{STATE}/turn-{os.getpid() % (os.cpu_count() or 1)}", os.O_CREAT | os.O_RDWR, 0o600)
+        fcntl.flock(turn, fcntl.LOCK_EX)
+        reader, writer = os.pipe()
+        child = spawn(["docker", *words], [(os.POSIX_SPAWN_DUP2, writer, 2)])
+        os.close(writer)
+        select.select([reader], [], [], TURN)
+        os.close(turn)
+        said = b""
+        while part := os.read(reader, 65536):
+            said += part
+        os.close(reader)
+        _child, status = os.waitpid(child, 0)
+        if b"Downloaded newer image" in said or b"Writing manifest to image destination" in said:  # docker, podman
+            self._note_image()
+        return (said.decode(errors="replace") or "docker run failed\n") if status else ""
+
+    def _note_image(self) -> None:
+        """What was there before somebody else has pulled or built, and nobody notes it."""
+        try:
+            known = self.engine.inspect(self.name)
+            # podman says it without the algorithm
+            _before, _field, rest = known.replace(b'": ', b'":').replace(b"sha256:", b"").partition(b'"Image":"')
+            if rest:
+                os.makedirs(IMAGES, exist_ok=True)
+                os.close(os.open(f"{IMAGES}/{rest[:64].decode()}", os.O_CREAT | os.O_TRUNC | os.O_WRONLY, 0o644))
+        except OSError:
+            return
+
+    def look(self) -> bytes:
+        """What the engine knows of it; waits while that does not answer."""
+        end = time.monotonic() + PATIENCE
+        while True:
+            try:
+                return self.engine.inspect(self.name)
+            except OSError as error:
+                if time.monotonic() > end:
+                    self.say(f"docker has not answered for {PATIENCE // 60} minutes: {error}")
+                    sys.exit(1)
+            time.sleep(1)
+
+    def missing_check(self, ready: str) -> str:
+        """Why it can never be as ready as its unit asks, or ""."""
+        known = self.look() if ready == "image-healthy" else b""
+        if not known or check_of(self.name, known):
+            return ""
+        problem = (
+            "its image has no health check to wait for: give the service one, or add HEALTHCHECK to the image (podman"
+            " ignores it in images of the OCI format)"
+        )
+        self.say(problem)
+        return problem
+
+    def await_health(self, patient: bool = True) -> bytes:
+        """What the engine knows of it once it is healthy or has no check, or has ended, or is unhealthy and nobody is
+        patient.
+
+        Some programs need long until they answer: systemd ends the wait (TimeoutStartSec).
+        """
+        again = 0.0
+        check = Check(self.name, CHECKED if patient else CHECKED_AT_UPDATE)
+        while True:
+            known = self.look()
+            state = state_of(known)
+            health = health_of(state)
+            if state["Status"] not in ("created", "running") or health not in ("starting", "unhealthy"):
+                break
+            if health == "unhealthy" and time.monotonic() > again:
+                last = (state["Health"].get("Log") or [{}])[-1]
+                words = f"is not healthy yet; its check exits with {last.get('ExitCode')}: {last.get('Output')}".strip()
+                if "/bin/sh" in words and ("exec failed" in words or "executable file" in words):  # docker, podman
+                    words = "has no /bin/sh for its health check: give its command as a list of words (CMD)"
+                self.say(words)
+                subject = "the container" if patient else "the new version"
+                self.status = f"{subject} {' '.join(words.split())}"
+                notify(f"ERRNO={5 if again else 0}\nSTATUS={self.status}")
+                if not patient:
+                    break
+                again = time.monotonic() + LATE
+            if health == "starting" and check.has_passed(known):
+                break
+            time.sleep(0.2)
+        check.end()
+        return known
+
+    def copy_output(self, since: float, known: bytes) -> None:
+        """Returns when it has ended, or docker has."""
+        try:
+            self.engine.follow(self.name, since, says(known, "Tty"))
+        except OSError:
+            return
+
+    def restored(self) -> str:
+        """What "fleetctl volumes" has told of its data, if it had to restore them."""
+        try:
+            with open(f"{STATE}/restored-{self.name}") as file:
+                return f"; {file.read()}"
+        except FileNotFoundError:
+            return ""
+
+    def updating(self) -> int:
+        """A lock that is held while another container takes the place of this one; to be closed."""
+        lock = os.open(f"{STATE}/update-{self.name}", os.O_CREAT | os.O_RDWR, 0o600)
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        return lock
+
+    def follow(self, known: bytes) -> int:
+        """Copies its output until it has ended, and none is in its place; returns its exit code."""
+        since = 0.0
+        while True:
+            self.copy_output(since, known)
+            since = time.time()
+            os.close(self.updating())
+            before, known = known, self.look()
+            if identity(before) != identity(known):
+                since = 0.0
+            state = state_of(known)
+            if state["Status"] not in ("running", "restarting", "paused"):
+                return int(state["ExitCode"])
+            time.sleep(0.2)
+
+
+class Check:
+    """Runs a container's health check until it has passed once.
+
+    docker runs the first one after a whole interval, mostly 30 seconds, in which nobody would reach what is up.
+    """
+
+    def __init__(self, name: str, rest: float) -> None:
+        self._name = name
+        self._rest = rest
+        self._next = time.monotonic() + rest
+        self._child = 0
+
+    def has_passed(self, known: bytes) -> bool:
+        """Whether it has. "fleetctl announce" is told, as docker goes on to say that the container starts."""
+        if not self._child:
+            if time.monotonic() >= self._next and (command := check_of(self._name, known)):
+                self._child = spawn(command, [(os.POSIX_SPAWN_DUP2, 1, 2)])
+            return False
+        child, status = os.waitpid(self._child, os.WNOHANG)
+        if not child:
+            return False
+        self._child = 0
+        self._rest = min(2 * self._rest, CHECKED)
+        self._next = time.monotonic() + self._rest
+        if status == 0:
+            import json
+
+            with open(f"{STATE}/healthy-{self._name.removesuffix('.new')}", "w") as file:
+                file.write(json.loads(known)["Id"])
+        return status == 0
+
+    def end(self) -> None:
+        """Ends what is under way."""
+        if self._child:
+            os.kill(self._child, 15)
+            os.waitpid(self._child, 0)
+
+
+def check_of(name: str, known: bytes) -> list[str]:
+    """What runs a container's health check for as long as the engine would, [] when it has none."""
+    import json
+
+    config = json.loads(known)["Config"]
+    check = config.get("Healthcheck") or {}
+    kind, *words = check.get("Test") or [""]
+    shell = config.get("Shell") or ["/bin/sh", "-c"] if kind == "CMD-SHELL" else []
+    limit = ["timeout", "--kill-after=1", str((check.get("Timeout") or 30e9) / 1e9)]
+    return [*limit, "docker", "exec", name, *shell, *words] if kind.startswith("CMD") else []
+
+
+def says(known: bytes, field: str) -> bool:
+    """Whether a field is true. In values quotes are escaped, so nothing else looks like it; json takes long to load."""
+    return f'"{field}":true'.encode() in known.replace(b'": ', b'":')
+
+
+def identity(known: bytes) -> bytes:
+    """The beginning of what the engine knows of a container, with its id."""
+    return known.replace(b" ", b"").replace(b"\n", b"")[:80]
+
+
+def remove_old_images() -> None:
+    """Has it done, once a day that a container starts, by a unit of its own, as this one may stop at any moment."""
+    path = f"{STATE}/images-looked-at"
+    try:
+        if time.time() - os.stat(path).st_mtime < 86400:
+            return
+    except FileNotFoundError:  # the first time since the machine booted
+        pass
+    os.close(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600))
+    os.utime(path)
+    os.waitpid(spawn(["systemd-run", "--quiet", "--collect", "--no-block", "/usr/lib/flotilla/docker-images"], []), 0)
+
+
+def state_of(known: bytes) -> dict[str, Any]:
+    """The state of a container; one that somebody has removed has failed."""
+    import json
+
+    state: dict[str, Any] = json.loads(known)["State"] if known else {"Status": "gone", "ExitCode": 1}
+    return state
+
+
+def health_of(state: dict[str, Any]) -> str:
+    """ "" without a health check, for which podman has an entry, too."""
+    status = str((state.get("Health") or {}).get("Status") or "")
+    return "" if status == "none" else status
+
+
+def sentence_of(problem: str) -> str:
+    """Of what the engine says when there is no container, the reason; before it, it tells how it pulls the image."""
+    lines = problem.strip().splitlines()
+    return next((line for line in lines if line.startswith(("docker: ", "Error"))), lines[-1])
+
+
+def spawn(command: list[str], actions: list[tuple[int, int, int]]) -> int:
+    """Starts a command without its standard output and without systemd's socket, to which podman would speak."""
+    environment = {name: value for name, value in os.environ.items() if name != "NOTIFY_SOCKET"}
+    silent = (os.POSIX_SPAWN_OPEN, 1, "/dev/null", os.O_WRONLY, 0)
+    return os.posix_spawnp(command[0], command, environment, file_actions=[silent, *actions])
+
+
+def docker(*words: str, to: int = 0) -> int:
+    """Has the engine do something; its exit status. What it says goes to this stream, if any."""
+    _child, status = os.waitpid(spawn(["docker", *words], [(os.POSIX_SPAWN_DUP2, to, 1)] if to else []), 0)
+    return status
+
+
+def notify(text: str) -> None:
+    """Tells systemd, if that wants to know."""
+    address = os.environ.get("NOTIFY_SOCKET", "")
+    if address:
+        socket(AF_UNIX, SOCK_DGRAM).sendto(
+            text.encode(), address.replace("@", "\0", 1) if address[0] == "@" else address
+        )
+
+
+class Failures:
+    """How often the same container has failed within ten seconds of its start.
+
+    While a database is away, starting all that cannot be without it would keep the machine busy: what fails again and
+    again rests longer each time. Who stops the unit ends the rest, and another version has none.
+    """
+
+    def __init__(self, name: str, arguments: list[str]) -> None:
+        self._path = f"{STATE}/failures-{name}"
+        self._text = "\0".join(arguments)
+        self._count = 0
+        self._begun = 0.0
+
+    def rest(self) -> None:
+        """Waits for as long as the last failures ask for; the ten seconds begin after that."""
+        try:
+            with open(self._path, errors="surrogateescape") as file:
+                count, _newline, text = file.read().partition("\n")
+            os.unlink(self._path)
+        except FileNotFoundError:  # it has not failed before
+            pass
+        else:
+            if text == self._text:
+                self._count = int(count)
+                time.sleep((1 << self._count) - 2 if self._count < 5 else 30)
+        self._begun = time.monotonic()
+
+    def note(self, code: int) -> None:
+        if code in STOPPED or time.monotonic() - self._begun > 10:
+            return
+        # its arguments may hold a secret
+        with open(
+            self._path, "w", errors="surrogateescape", opener=lambda path, flags: os.open(path, flags, 0o600)
+        ) as file:
+            file.write(f"{self._count + 1}\n{self._text}")
+
+
+def aside(work: Callable[[], object]) -> None:
+    """Has a process of its own do it, for which nobody waits."""
+    if child := os.fork():
+        os.waitpid(child, 0)
+        return
+    try:
+        if not os.fork():
+            os.environ.pop("NOTIFY_SOCKET", None)  # the unit is up, whatever comes of it
+            work()
+    finally:
+        os._exit(0)
+
+
+def main(name: str, ready: str, arguments: list[str]) -> int:
+    os.makedirs(STATE, mode=0o755, exist_ok=True)
+    failures = Failures(name, arguments)
+    failures.rest()
+    container = Container(name)
+    code = 1
+    if problem := container.run(arguments) or container.missing_check(ready):
+        # who waits for the unit hears of it at once, and need not see it fail again and again
+        notify(f"ERRNO=5\nSTATUS={sentence_of(problem)}")
+    else:
+        ready = ready.removeprefix("image-")
+        known = container.await_health() if ready == "healthy" else container.look()
+        runs = says(known, "Running")
+        if runs:
+            notify(f"READY=1\nERRNO=0\nSTATUS=container is {ready}{container.restored()}")
+            if ready != "healthy" and b'"Health":' in known:
+                # the image has a check, for which "fleetctl announce" waits
+                aside(container.await_health)
+            remove_old_images()
+        code = container.follow(known)
+        if code:
+            container.say(f"ended with {code}")
+        elif not runs:
+            notify("READY=1\nSTATUS=container has ended well")
+    failures.note(code)
+    return code

@@ -1,0 +1,135 @@
+"""Puts a new version in place of a container, for the program "container"."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+
+from .run import Container, docker, health_of, notify, remove_old_images, sentence_of, spawn, state_of
+
+# Seconds in which a new version without a health check has to run on to be up.
+SETTLE = 2.0
+# Seconds in which all proxies turn to the new address, also on a busy machine, before the old container stops.
+TOLD = 5
+# Seconds that a new version which listens at one port has for the others: it may have given them up.
+OTHER_PORTS = 10.0
+# Seconds before systemd would kill this program, in which it takes back a new version that does not listen.
+SPARE = 10.0
+# In the kernel's tables of sockets: the state of one that listens, and 127.0.0.1, ::1 and ::ffff:127.0.0.1.
+LISTEN = "0A"
+LOOPBACK = ("0100007F", "00000000000000000000000001000000", "0000000000000000FFFF00000100007F")
+
+
+def own_unit() -> tuple[list[str], float]:
+    """What the unit of this process starts from now on, as systemd has read it, and the seconds that it may take."""
+    unit = ["org.freedesktop.systemd1", "/org/freedesktop/systemd1/unit/self", "org.freedesktop.systemd1.Service"]
+    asked = ["busctl", "--json=short", "get-property", *unit, "ExecStart", "TimeoutStartUSec"]
+    start, limit = map(json.loads, subprocess.run(asked, stdout=subprocess.PIPE, check=True).stdout.splitlines())
+    return [word.replace("$$", "$") for word in start["data"][0][1]], limit["data"] / 1e6
+
+
+def listening(known: bytes) -> set[int]:
+    """The TCP ports of a container at which its programs take connections from outside."""
+    ports = set()
+    for table in ("tcp", "tcp6"):
+        try:
+            with open(f"/proc/{state_of(known).get('Pid', 0)}/net/{table}") as lines:
+                rows = [line.split() for line in lines]
+        except OSError:  # it has ended, or there is no IPv6
+            continue
+        places = [row[1].split(":") for row in rows if row[3] == LISTEN]
+        ports |= {int(port, 16) for address, port in places if address not in LOOPBACK}
+    return ports
+
+
+def published(known: bytes) -> set[int]:
+    """The TCP ports of a container to which its machine passes connections on."""
+    bindings = json.loads(known or "{}").get("HostConfig", {}).get("PortBindings") or {}
+    return {int(port.removesuffix("/tcp")) for port in bindings if port.endswith("/tcp")}
+
+
+def await_ports(container: Container, before: set[int], end: float) -> bool:
+    """Whether it listens at the published ports of the version before, or has ended, until the end (monotonic)."""
+    while state_of(known := container.look())["Status"] == "running":
+        now = listening(known) & published(known)
+        if not (missing := before & published(known) - now):
+            break
+        if now:
+            end = min(end, time.monotonic() + OTHER_PORTS)
+        if time.monotonic() > end:
+            if not now:
+                container.status = (
+                    f"the new version does not listen at 0.0.0.0:{min(missing)} as the old one did (if it needs longer,"
+                    " raise start_timeout; if it shall not, give it a health check)"
+                )
+                notify(f"STATUS={container.status}")
+            return bool(now)
+        time.sleep(0.2)
+    return True
+
+
+def is_up(container: Container, before: set[int], end: float) -> bool:
+    """Whether a new version has come up, as soon as that is known.
+
+    Without a health check that is when it listens where the one before did: many programs take long until then.
+    """
+    if not health_of(state_of(container.look())):
+        time.sleep(SETTLE)
+        if before and not await_ports(container, before, end):
+            return False
+    state = state_of(container.await_health(patient=False))
+    if state["Status"] != "running":
+        container.status = f"the new version ended with {state['ExitCode']}"
+        notify(f"STATUS={container.status}")
+    return bool(state["Status"] == "running" and health_of(state) != "unhealthy")
+
+
+def update(way: str, grace: str) -> int:
+    """Puts a container with the unit's new command in place of the one that runs; 0 when it has come up."""
+    signal.signal(signal.SIGTERM, lambda *_args: sys.exit(1))
+    (_program, name, ready, *arguments), limit = own_unit()
+    end = time.monotonic() + max(limit - SPARE, limit / 2)
+    # another update may come before this one's old container has gone
+    new, old = Container(f"{name}.new"), f"{name}.old-{os.getpid()}"
+    if problem := new.run(arguments, ("create",)):
+        notify(f"STATUS={sentence_of(problem)}")
+        return 1
+    if problem := new.missing_check(ready):
+        new.remove()
+        notify(f"STATUS={problem}")
+        return 1
+    replaced = False
+    # the unit's main process waits until it is decided which container is the unit's
+    lock = Container(name).updating()
+    try:
+        ports = listening(Container(name).look())
+        if way == "instead":
+            docker("stop", f"--time={grace}", name)
+        replaced = docker("start", new.name) == 0 and is_up(new, ports, end)
+        if replaced:
+            docker("rename", name, old)
+            docker("rename", new.name, name)
+    finally:
+        if not replaced:
+            docker("logs", "--tail=20", new.name, to=2)
+            docker("rm", "--force", "--volumes", new.name)
+            old_one = "the old one still runs"
+            again = "did not start again" if docker("start", name) else "was started again"
+            if way == "instead":
+                old_one = f"the old one was stopped for it, and {again}"
+                notify(f"STATUS={new.status[:300] or 'docker did not start the new version'}; {old_one}")
+            new.say(f"this version did not come up, and {old_one}")
+        os.close(lock)
+    if not replaced:
+        return os.EX_UNAVAILABLE if way == "instead" else 1  # fleet does not stop it for another try
+    notify("STATUS=container runs its new version")
+    # by a unit of its own, as nobody has to wait for that
+    remove = f"docker stop --time={grace} {old}; docker rm --force --volumes {old}"
+    later = [f"--on-active={TOLD if way == 'beside' else 0}", "sh", "-c", remove]
+    os.waitpid(spawn(["systemd-run", "--quiet", "--collect", *later], []), 0)
+    remove_old_images()
+    return 0

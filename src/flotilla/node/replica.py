@@ -1,0 +1,393 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The volumes of one replica on this machine, and pure decisions about its backups, for ``fleetctl volumes``."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import json
+import os
+import re
+import secrets
+import shutil
+import socket
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+from ..client.errors import CtlError
+from ..client.session import Session, local_machine_id, tell
+from ..common.atomic_file import write_atomic
+from ..common.backups import BackupState
+from ..common.sd_notify import notify
+from ..common.unit.records import FILES, SYSTEM_FOLDERS
+from . import restic
+from .restic import GOES_ON, OLD, REPLACED, Backup, Repository
+
+UNITS = Path("/run/fleet/units")
+RECORDS = Path("/var/lib/flotilla/volumes")
+STATE = Path("/run/flotilla")
+_SETTINGS = re.compile(rf"^Backup=({FILES}/\S+)$", re.MULTILINE)
+_ANONYMOUS = re.compile("[0-9a-f]{64} ?$")
+NEVER = datetime.fromtimestamp(0, UTC)
+MOUNTS = '{{or (index .Config.Labels "flotilla.unit") .Name}} {{json .Mounts}}'
+
+
+# -- decisions -----------------------------------------------------------------
+
+
+@dataclass(frozen=True)
+class Record:
+    """What a machine knows of a replica's volumes, across reboots."""
+
+    container: str = ""
+    folders: dict[str, str] = field(default_factory=dict)
+    """Those of the container in which it keeps data, with where they are on the machine."""
+    places: list[str] = field(default_factory=list)
+    """All volumes on the machine that it had when it was last saved or restored, also those for copies."""
+    lost: bool = False
+    """Whether one of the folders was removed, and is a new one."""
+    seen: str = ""
+    """Time of the newest backup when the data here became the replica's own."""
+    saved: str = ""
+    """When they were last saved."""
+    restore: str = ""
+    """The backup that has to be restored before the replica may start."""
+    removed: str = ""
+    """The backup for which the data here were saved and may be incomplete by now."""
+    restored: str = ""
+    """Time of the last one that was."""
+    lineage: str = ""
+    """That of the backups of the data here: see :class:`~.restic.Backup`."""
+    final_backup_due: bool = False
+    """Whether the replica was stopped here, and no backup has succeeded since."""
+
+
+def needed(backups: Sequence[Backup], record: Record, machine: str, empty: bool) -> Backup | None:
+    """The backup with which a replica has to start on this machine, None when it starts with what is there.
+
+    Data that are there are old when the replica has been saved on another machine since.
+    """
+    latest = next((backup for backup in reversed(backups) if not backup.replaced), None)
+    if latest is None or empty:
+        return latest
+    seen = datetime.fromisoformat(record.seen) if record.seen else NEVER
+    return latest if latest.machine != machine and latest.time > seen else None
+
+
+def remembered(state: BackupState) -> list[Backup]:
+    """The newest backup that the cluster knows of, which has no id; [] when there has never been one."""
+    return [Backup("", datetime.fromisoformat(state.time), state.saved_by)] if state.time else []
+
+
+def expired(backups: Sequence[Backup], lineage: str, keep: int) -> list[Backup]:
+    """The backups of one lineage but for the newest ``keep``; none when that is 0."""
+    return [backup for backup in backups if backup.lineage == lineage][:-keep]
+
+
+def other_data(unit: str, backups: Sequence[Backup], lineage: str) -> str:
+    """A warning about backups of another lineage, or "" when there are none."""
+    others = [backup for backup in backups if backup.lineage != lineage]
+    if not others:
+        return ""
+    return (
+        f"it does not have the data of {len(others)} of its backups, which are kept: restore the newest with "
+        f"volume_restore.yml and volume_time={(others[-1].time + timedelta(seconds=1)).isoformat(timespec='seconds')}, "
+        f"or remove them with 'fleetctl volumes prune {unit}' on its machine"
+    )
+
+
+def later_date(backups: Sequence[Backup], now: datetime) -> datetime | None:
+    """The date that a new backup needs to count as the newest, None when its own will do.
+
+    restic knows no order but that of dates. After a clock that was ahead it would keep old backups and forget new ones.
+    """
+    return backups[-1].time + timedelta(seconds=1) if backups and backups[-1].time >= now else None
+
+
+def chosen(backups: Iterable[Backup], moment: datetime) -> Backup | None:
+    """The newest backup that is not younger than a moment, of data that were the replica's when they were saved."""
+    until = (backup for backup in backups if backup.time <= moment and not backup.old)
+    return max(until, key=lambda backup: backup.time, default=None)
+
+
+def is_restored(record: Record, backup: Backup | None, moment: datetime) -> bool:
+    """Whether data are from the newest backup until a moment already, which may have been removed since."""
+    restored = datetime.fromisoformat(record.restored) if record.restored else NEVER
+    return (backup.time if backup else NEVER) <= restored <= moment and restored != NEVER
+
+
+def age(seconds: float) -> str:
+    """``34 min``: in the largest unit of which there are two or more."""
+    for length, unit in ((86400, "days"), (3600, "h"), (60, "min")):
+        if seconds >= 2 * length:
+            return f"{seconds / length:.0f} {unit}"
+    return f"{max(seconds, 0):.0f} s"
+
+
+def described(backup: Backup, now: datetime) -> str:
+    return f"the backup of {backup.time:%Y-%m-%d %H:%M:%S %Z}, {age((now - backup.time).total_seconds())} old"
+
+
+def with_copies(folders: Mapping[str, str], copies: Mapping[str, str]) -> tuple[dict[str, str], dict[str, str]]:
+    """Folders with data and where they are on the machine, and the same with copies in place of what was copied.
+
+    A volume for copies has no data of its own.
+    """
+    places = {}
+    for folder, copy in copies.items():
+        holder = next(one for one in sorted(folders, key=len, reverse=True) if f"{copy}/".startswith(f"{one}/"))
+        places[folder] = holder, folders[holder] + copy.rstrip("/")[len(holder) :]
+    holders = {holder for holder, _place in places.values()}
+    data = {folder: place for folder, place in folders.items() if folder not in holders}
+    return data, {**data, **{folder: place for folder, (_holder, place) in places.items()}}
+
+
+def unsaved(containers: Iterable[str], volumes: Iterable[str], saved: Collection[str]) -> list[str]:
+    """Data of a machine that are nowhere else, each with the unit that uses them.
+
+    :arg containers: of each its unit and its mounts as JSON, as docker says them
+    :arg volumes: name and folder of each
+    :arg saved: folders of which there is a backup
+    """
+    named = {place: name for name, place in (volume.split(" ", 1) for volume in volumes) if not _ANONYMOUS.match(name)}
+    users = dict[str, str]()
+    for text in containers:
+        unit, mounts = text.split(" ", 1)
+        for mount in json.loads(mounts):
+            place = mount["Source"]
+            if mount["RW"] and (
+                place in named or (mount["Type"] == "bind" and not re.fullmatch(SYSTEM_FOLDERS, place))
+            ):
+                users[place] = unit
+    return sorted(
+        f"{named.get(place, place)} ({users.get(place) or 'nothing uses it now'})"
+        for place in {*named, *users}.difference(saved)
+    )
+
+
+# -- one replica ---------------------------------------------------------------
+
+
+def children(place: str) -> list[Path]:
+    return [path for path in Path(place).iterdir() if path.name != "lost+found"] if os.path.isdir(place) else []
+
+
+def settings_of(unit: str) -> str:
+    """The file that tells of a unit's backup, "" when it has none or is not on this machine."""
+    path = UNITS / unit
+    named = _SETTINGS.search(path.read_text(errors="replace") if path.exists() else "")
+    return named[1] if named else ""
+
+
+def read_record(path: Path) -> Record:
+    try:
+        return Record(**json.loads(path.read_text())) if path.exists() else Record()
+    except (ValueError, TypeError) as exc:
+        raise CtlError(f"{path} is damaged ({exc}): remove it, and the volumes here count as old ones") from None
+
+
+def saved_places() -> set[str]:
+    """Folders of this machine of which there is a backup, and whose final backup has not failed."""
+    # a unit that has lost its backup has data since, one that has left has none
+    paths = [path for path in RECORDS.glob("*.json") if settings_of(path.stem) or not is_here(path.stem)]
+    records = [record for record in map(read_record, paths) if not record.final_backup_due]
+    return {place for record in records if record.saved or record.restored for place in record.places}
+
+
+def is_here(unit: str) -> bool:
+    """Whether fleet has put the unit on this machine."""
+    return (UNITS / unit).exists()
+
+
+class Replica:
+    """The volumes of a replica on this machine, its repository, and what the cluster remembers of it."""
+
+    def __init__(self, session: Session, unit: str, container: str = "", settings: Any = None) -> None:
+        """:arg settings: in place of those that the unit on this machine names"""
+        self.session, self.unit = session, unit
+        self._record = RECORDS / f"{unit}.json"
+        self.record = read_record(self._record)
+        if settings is None and not settings_of(unit):
+            raise CtlError(
+                f"{unit} is no service with a backup on this machine: see where it is with fleetctl status {unit}"
+            )
+        self.settings: dict[str, Any] = settings or json.loads(Path(settings_of(unit)).read_text())
+        self.container = container or self.record.container
+        self.repository = Repository.of(self.settings, self.container)
+        self.key = f"{unit}/{socket.gethostname()}" if self.settings["global"] else unit
+        """The name of its record in the cluster."""
+        self.moves: bool = self.settings["restore"] and not self.settings["global"]
+        """Whether another machine may start it from its backups."""
+        self.folders: dict[str, str] = {}
+        """What to save while the container is stopped, and to restore: as ``Record.folders``, with links resolved."""
+        self.copied: dict[str, str] = {}
+        """What to save while the container runs."""
+        self.places: list[str] = []
+
+    def find_volumes(self, volumes: Sequence[str]) -> None:
+        """:arg volumes: ``SOURCE:FOLDER`` of each; those that are missing are created"""
+        sources = {folder.rstrip("/"): source for source, _colon, folder in (text.partition(":") for text in volumes)}
+        _refuse_links([source for source in sources.values() if source.startswith("/")])
+        folders, lost = {}, False
+        for folder, source in sources.items():
+            folders[folder], is_new = _place(source)
+            # An empty folder may be meant, as that of a queue.
+            lost |= is_new and folders[folder] in self.record.folders.values()
+        resolved = {folder: os.path.realpath(place) for folder, place in folders.items()}
+        self.folders, self.copied = with_copies(resolved, self.settings["copies"])
+        self.places = list(folders.values())
+        data = {folder: folders[folder] for folder in self.folders}
+        self.keep(container=self.container, folders=data, **({"lost": True} if lost else {}))
+
+    def keep(self, **changes: Any) -> None:
+        """Change this machine's record."""
+        self.record = replace(read_record(self._record), **changes)
+        RECORDS.mkdir(mode=0o700, parents=True, exist_ok=True)
+        write_atomic(self._record, json.dumps(asdict(self.record)).encode(), 0o600)
+
+    def state(self, **changes: str) -> BackupState:
+        """The cluster's record, after these changes."""
+        return BackupState(**self.session.client.backup(self.key, **changes))
+
+    @contextlib.contextmanager
+    def alone(self) -> Iterator[None]:
+        """Nobody else saves or restores these volumes meanwhile."""
+        path = self._record.with_suffix(".lock")
+        with path.open("w") as lock:
+            restic.run(["flock", str(path), "true"])  # may take hours, of which systemd hears
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            self.record = read_record(self._record)
+            yield
+
+    def is_empty(self) -> bool:
+        return not any(children(place) for place in self.record.folders.values())
+
+    def lacks(self, backups: Sequence[Backup]) -> Backup | None:
+        """The newest of these backups if the volumes here are empty, incomplete or older; else None."""
+        return needed(backups, self.record, local_machine_id(), self.record.lost or self.is_empty())
+
+    def backups(self, state: BackupState) -> list[Backup]:
+        """Those in the repository, which is created unless the cluster remembers a backup there.
+
+        Raises :class:`CtlError` when it cannot be read, or has lost all of its backups.
+        """
+        if state.repository != self.repository.address:
+            return self.repository.backups(create=True)
+        try:
+            backups = self.repository.backups()
+        except CtlError as exc:
+            if restic.is_wrong_password(exc):
+                raise
+            raise self.missing(state, f"cannot be read ({exc})") from None
+        if not backups:
+            raise self.missing(state, "is empty")
+        return backups
+
+    def missing(self, state: BackupState, seen: str) -> CtlError:
+        """The error for a repository that does not show the backup which the cluster remembers."""
+        return CtlError(
+            f"{self.repository.address} {seen}, but the backup of {remembered(state)[0].time:%Y-%m-%d %H:%M:%S %Z} was "
+            f"saved to {'it' if state.repository == self.repository.address else state.repository}: bring that "
+            f"repository back, or if the backup is lost for good, run 'fleetctl volumes forget {self.key}'"
+        )
+
+    def begin_lineage(self) -> None:
+        self.keep(lineage=secrets.token_hex(8), lost=False)
+
+    def save(self, folders: Mapping[str, str], known: Sequence[Backup], *tags: str) -> list[Backup]:
+        """Make a backup that is newer than the ``known`` ones; returns all that the repository has then."""
+        if not (self.record.lineage or self.record.saved or self.record.restored):
+            self.keep(lineage=secrets.token_hex(8))
+        date = later_date(known, datetime.now(UTC))
+        if date:
+            tell(f"the last backup is from the future, so this one is dated {date:%Y-%m-%d %H:%M:%S %Z}: check clocks")
+        marks = [restic.MACHINE + local_machine_id(), restic.LINEAGE + self.record.lineage, *tags]
+        try:
+            self.repository.save(folders, marks, date)
+        except restic.IncompleteError as exc:
+            tell(f"removes the backup, which would be restored without some files: {exc}")
+            ids = {backup.id for backup in known}
+            self.repository.remove([backup for backup in self.repository.backups()[-1:] if backup.id not in ids])
+            raise
+        return self.repository.backups()
+
+    def restore(self, backup: Backup, known: Sequence[Backup], is_old: bool) -> None:
+        """Put a backup in place of what is there, which is saved first. What breaks off is done again.
+
+        :arg known: all backups, the oldest first
+        :arg is_old: whether what is there was the replica's some time ago only
+        """
+        said = described(backup, datetime.now(UTC))
+        tell(f"restores {said}")
+        notify(f"STATUS=restores {said}\n{GOES_ON}")
+        self.keep(restore=backup.id)
+        if self.record.removed != backup.id and not self.is_empty():
+            self.save(self.folders, known, REPLACED, *([OLD] if is_old else []))
+        self.keep(removed=backup.id)
+        for place in self.folders.values():
+            _empty(Path(place), {Path(other) for other in self.folders.values()})
+        self.repository.restore(backup, self.folders)
+        times = {"restored": backup.time.isoformat(), "seen": known[-1].time.isoformat()}
+        self.keep(restore="", removed="", lost=False, places=self.places, lineage=backup.lineage, **times)
+        tell(f"restored {said}")
+        (STATE / f"restored-{self.container}").write_text(f"volumes are from {said} when it started")
+
+
+def _empty(folder: Path, volumes: Collection[Path]) -> None:
+    """Remove what is in a folder, but for the folders of other volumes that lie inside it. No link is followed."""
+    for path in children(str(folder)):
+        if path.is_symlink() or not path.is_dir():
+            path.unlink()
+        elif any(volume.is_relative_to(path) for volume in volumes):
+            _empty(path, volumes)
+        else:
+            shutil.rmtree(path)
+
+
+def docker_each(listing: str, question: str) -> list[str]:
+    """What docker says of each that it lists and that is still there."""
+    names = restic.run(["docker", *listing.split()]).split()
+    verb, _space, form = question.partition(" --")
+    # one that has gone since it was listed is an error for docker, which describes the others all the same
+    inspect = ["sh", "-c", '"$@" || :', "sh", "docker", *verb.split(), f"--{form}", *names]
+    return restic.run(inspect).splitlines() if names else []
+
+
+def _refuse_links(sources: Sequence[str]) -> None:
+    """Raise :class:`CtlError` when a folder of the machine is reached through a link that a container may have made."""
+    links = [path for source in sources for path in (Path(source), *Path(source).parents) if path.is_symlink()]
+    if not links:
+        return
+    mounts = [
+        json.loads(text.split(" ", 1)[1]) for text in docker_each("ps --all --quiet", f"inspect --format={MOUNTS}")
+    ]
+    others = [mount["Source"] for one in mounts for mount in one if mount["RW"]]
+    for volume in (*sources, *(other for other in others if not re.fullmatch(SYSTEM_FOLDERS, other))):
+        for link in links:
+            if link.parent.resolve().is_relative_to(os.path.realpath(volume)):
+                raise CtlError(
+                    f"{link} is a symbolic link inside the volume {volume}, where a container may have put it, and "
+                    "backups do not follow it: replace it with a folder, or name its target in volumes"
+                )
+
+
+def _place(source: str) -> tuple[str, bool]:
+    """Where a volume or folder is on this machine, and whether it was missing: then it is made, as docker does."""
+    if source.startswith("/"):
+        if os.path.isdir(source):
+            return source, False
+        if os.path.exists(source):
+            raise CtlError(f"{source} is a file, and backups take folders: mount its folder, or add :ro")
+        os.makedirs(source, exist_ok=True)
+        return source, True
+    inspect = ["docker", "volume", "inspect", "--format={{.Mountpoint}}", source]
+    try:
+        return restic.run(inspect).strip(), False
+    except CtlError as exc:
+        restic.run(["docker", "volume", "create", source])
+        return restic.run(inspect).strip(), "no such volume" in str(exc).lower()
