@@ -265,7 +265,7 @@ docs: venv ## write what documentation takes from the sources: roles' variables,
 	@$(BIN)/python tools/write_docs.py
 
 recordings: venv ## rewrite tests/recordings: the units and files that examples and test applications give
-	@PYTHONPATH=.collections:tools:tests $(BIN)/python -m support.recordings
+	@PYTHONPATH=.collections:src:tools:tests $(BIN)/python -m support.recordings
 
 site: venv ## build the documentation site in _site; fails on a dead link or anchor
 	@$(BIN)/python tools/build_site.py

@@ -456,3 +456,19 @@ releases:
           name: secret
           namespace: null
     release_date: '2026-12-26'
+  2.1.0:
+    changes:
+      release_summary: The cluster knows applications and their releases, and the
+        command ``flotilla`` deploys and operates them with docker compose's verbs.
+        Run ``site.yml`` before the next deployment. It adopts running deployments
+        as release 1, and restarts no container.
+    fragments:
+      - releases.yml
+    modules:
+      - description: Deploy an application from compose files and service descriptions.
+        name: deploy
+        namespace: ''
+      - description: Send requests to fleet's HTTP API, for the module deploy.
+        name: fleet_request
+        namespace: ''
+    release_date: '2026-12-27'

@@ -1,4 +1,4 @@
 ---
 # The release from which "make test-upgrade" upgrades. "make release VERSION=..." writes this file.
-version: 1.0.0
-commit: "051072ef88a60f5a80bebfae6f8b132b000d1f43"
+version: 2.0.0
+commit: "4ae4a619f214659ef112e6f1fd28a27c9ad45192"

@@ -13,9 +13,11 @@ action_groups:
     - etcd_wait
     - fleet_etcd_users
   fleet:
+    - deploy
     - fleet_file
     - fleet_machine
     - fleet_machine_info
+    - fleet_request
     - fleet_unit
     - fleet_unit_info
 plugin_routing:

@@ -62,7 +62,6 @@
     - name: Enable deployment from git
       when: git_state == 'present'
       block:
-        # what a deployment needs on all machines comes now, as it reaches the others through fleet alone
         - name: Install packages
           ansible.builtin.include_role:
             name: flotilla.cluster.service
@@ -74,6 +73,7 @@
         - name: Copy this collection
           flotilla.cluster.host_service:
             services: ["{{ __git_plan.service }}"]
+          when: __git_plan.ansible != ''
 
         - name: Install Ansible
           ansible.builtin.pip:
@@ -83,6 +83,7 @@
             virtualenv_site_packages: true
             umask: "0022"
             extra_args: "--require-hashes --no-deps --only-binary :all:"
+          when: __git_plan.ansible != ''
 
         # a machine that comes later lacks all of this until the play runs again
         - name: Label the machine as able to deploy

@@ -26,7 +26,7 @@ from dependencies import Graph
 from run_ansible_test import ROOT, project_files
 
 #: The tests that need no hosts.
-FAST = ("tests/tools/", "tests/fleet/", "tests/unit/")
+FAST = ("tests/tools/", "tests/deploy/", "tests/fleet/", "tests/unit/")
 #: Changes that concern every test.
 SETTINGS = ("pyproject.toml", "requirements/dev.txt")
 #: Tests that read all files of a kind, by the patterns of those files.

@@ -37,6 +37,7 @@ _LOOK_TIMEOUT = 20.0
 
 HINTS = """\
 What to try next:
+  .venv/bin/flotilla up -f examples/hello/compose.yaml    deploy an application; then ps, logs, history, down
   make ssh HOST={host}                            a shell on a machine; CMD='fleetctl list-units' runs one command
   make ssh CMD='cat >hello.service && fleetctl start hello.service' <examples/units/hello.service
   .venv/bin/ansible-playbook playbooks/demo.yml    units from examples/ start, a machine dies, its unit moves

@@ -44,6 +44,17 @@ link_collection() {
     done
 }
 
+write_command() {
+    local text="#!$venv/bin/python
+import sys
+sys.path[0] = '$root/tools'
+from local_flotilla import main
+main()"
+    [[ $(cat "$venv/bin/flotilla" 2>/dev/null) == "$text" ]] && return
+    printf '%s\n' "$text" >"$venv/bin/flotilla"
+    chmod +x "$venv/bin/flotilla"
+}
+
 # Prints the real executable behind a command, if that runs and has the version asked for. A shim of a version manager
 # may be in PATH and yet not run, while the Python it stands for lies elsewhere: each candidate is started. The Python
 # of a virtual environment, this one perhaps, stands for the one it was made from.
@@ -108,7 +119,7 @@ install_lock() {
 }
 
 link_collection
-current && exit 0
+current && write_command && exit 0
 
 exec 9>"$root/.venv.lock"
 flock --nonblock 9 || {
@@ -126,6 +137,7 @@ else
 fi
 install_lock
 link_collection
+write_command
 printf '%s\n%s\n' "$venv" "$(lock_hash)" >"$stamp"
 version=$("$venv/bin/ansible" --version)
 say "ready in $((SECONDS - started)) s: ${version%%$'\n'*}"

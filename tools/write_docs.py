@@ -2,17 +2,20 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Writes what documentation takes from the sources, each between two markers of its page: variables of roles, commands
-of fleetctl, and what becomes of the keys of compose files. It also keeps the folder of certificates current."""
+of fleetctl, and what becomes of the keys of compose files. It also writes the keys of services into their role's
+specification, and keeps the folder of certificates current."""
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import re
 import runpy
 import sys
-from collections.abc import Iterator, Mapping
+import textwrap
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args, get_origin
 
 import yaml
 from antsibull_docs_parser import dom
@@ -24,7 +27,12 @@ sys.path.append(str(ROOT / "src"))
 from flotilla.cli.fleetctl.commands import COMMANDS, GLOBAL_FLAGS  # noqa: E402
 from flotilla.cli.fleetctl.help import usage, value_of  # noqa: E402
 from flotilla.client.flags import Flag  # noqa: E402
+from flotilla.deploy.compose.keys import KEYS  # noqa: E402
+from flotilla.deploy.spec.keys import keys_of  # noqa: E402
+from flotilla.deploy.spec.proxy import Proxy  # noqa: E402
+from flotilla.deploy.spec.service import Service  # noqa: E402
 
+SERVICE_SPECS = ROOT / "roles/service/meta/argument_specs.yml"
 Spec = Mapping[str, Any]
 
 
@@ -156,6 +164,53 @@ def insert(page: str, what: str, text: str) -> str:
     return written
 
 
+def options_of(kind: Any) -> dict[str, Any]:
+    """The keys of a dataclass of flotilla.deploy.spec as options of an argument specification."""
+    options = {}
+    for name, (_field, annotation, key) in keys_of(kind).items():
+        is_list = get_origin(annotation) is Sequence
+        inner = get_args(annotation)[0] if is_list else annotation
+        is_dict = dataclasses.is_dataclass(inner) or get_origin(inner) is Mapping
+        word = "dict" if is_dict else "raw" if inner is object else inner.__name__
+        options[name] = {
+            "description": key.description,
+            **({"type": "list", "elements": word} if is_list else {"type": word}),
+            **({"required": True} if key.required else {}),
+            **({"choices": list(key.choices)} if key.choices else {}),
+            **({} if key.default is None else {"default": key.default}),
+            **({"no_log": True} if key.secret and word == "str" else {}),
+            **({"options": options_of(inner)} if dataclasses.is_dataclass(inner) else {}),
+        }
+    return options
+
+
+def _yaml_lines(value: Spec, indent: str) -> Iterator[str]:
+    """A mapping as the project's yamllint wants it, which PyYAML's own styles are not."""
+    for name, inner in value.items():
+        if isinstance(inner, dict):
+            yield from (f"{indent}{name}:", *_yaml_lines(inner, f"{indent}  "))
+        elif name == "description":
+            lines = textwrap.wrap(inner, 118 - len(indent), break_on_hyphens=False)
+            yield from (f"{indent}{name}: >-", *(f"{indent}  {line}" for line in lines))
+        else:
+            yield f"{indent}{name}: {inner if name in ('type', 'elements', 'short_description') else json.dumps(inner)}"
+
+
+def with_service_keys(specs: str) -> str:
+    """The argument specification of role service, with the keys of services and proxies between its markers."""
+    entries = {
+        variable: {
+            "short_description": f"Keys of a {kind.__name__.lower()} in {variable}",
+            "description": f"What each dictionary in C({variable}) may have. Tasks cannot include this entry point.",
+            "options": options_of(kind),
+        }
+        for variable, kind in (("service_list", Service), ("service_proxies", Proxy))
+    }
+    text = "".join(f"{line}\n" for line in _yaml_lines(entries, "  "))
+    markers = r"(?s)(  # keys: written by `make docs`[^\n]*\n).*(  # end of keys)"
+    return re.sub(markers, lambda match: f"{match[1]}{text}{match[2]}", specs)
+
+
 def with_pki_directory() -> Iterator[tuple[Path, str]]:
     """Documentation that names a former folder of certificates, with the present one. Ansible wants it literal."""
     new = runpy.run_path(str(ROOT / "plugins/module_utils/_pki/directory.py"))["PKI_DIRECTORY"]
@@ -192,10 +247,11 @@ def pages() -> Iterator[tuple[Path, str]]:
     """All pages with what they should hold."""
     yield from with_pki_directory()
     parts = [(ROOT / "docs/fleetctl.md", "commands", reference())]
-    keys = runpy.run_path(str(ROOT / "plugins/plugin_utils/_compose/keys.py"))["KEYS"]
-    parts.append((ROOT / "docs/from-compose.md", "keys", keys_table(keys)))
+    parts.append((ROOT / "docs/from-compose.md", "keys", keys_table(KEYS)))
+    texts = {SERVICE_SPECS: with_service_keys(SERVICE_SPECS.read_text())}
+    yield from texts.items()
     for specs in sorted(ROOT.glob("roles/*/meta/argument_specs.yml")):
-        text = render(yaml.safe_load(specs.read_text())["argument_specs"])
+        text = render(yaml.safe_load(texts.get(specs) or specs.read_text())["argument_specs"])
         parts.append((specs.parents[1] / "README.md", "variables", text))
     for path, what, text in parts:
         try:

@@ -15,7 +15,10 @@ import typing as t
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
-from ..plugin_utils._compose.context import Context
+from ..plugin_utils import _package  # noqa: F401  # pylint: disable=unused-import
+
+# isort: split
+from ...src.flotilla.deploy.compose.context import Context
 
 ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "name": {"type": "str", "required": True},

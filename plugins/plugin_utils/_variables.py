@@ -6,12 +6,9 @@
 
 from __future__ import annotations
 
-import builtins
-import contextlib
 import difflib
 import functools
 import json
-import math
 import os
 import re
 import typing as t
@@ -26,7 +23,7 @@ from ..module_utils._pki.directory import PKI_DIRECTORY
 #: Roles that make a cluster.
 ROLES = ("bootstrap", "pki", "etcd", "docker", "fleet", "firewall")
 #: Roles beside it, whose variables are read only where they run.
-BESIDE = ("cloud_config", "discovery", "netboot", "service")
+BESIDE = ("cloud_config", "discovery", "netboot")
 #: Variables that belong to no role, or to none any more, with default and type.
 MORE = {
     "ansible_host": (None, "str"),
@@ -133,86 +130,6 @@ def validated(options: Values, values: Values) -> tuple[dict[str, t.Any], list[s
             # inner keys have defaults of their own, which the user of a value gives them
             good[name] = value if "options" in option else typed
     return good, wrong
-
-
-def fitted(options: Values, value: t.Any, wrong: list[str], path: str = "") -> dict[str, t.Any]:
-    """A dictionary with its values in the types of their options, and without those that are null or have none.
-
-    :arg wrong: gets a sentence for each key or value that does not fit
-    :arg path: of the dictionary, with a dot behind it
-    """
-    if not isinstance(value, dict):
-        # what stands there may be a password
-        wrong.append(f"{path.rstrip('.') or 'it'} is not a dictionary: give one with {', '.join(options)}")
-        return {}
-    for key in (key for key in value if key not in options):
-        near = difflib.get_close_matches(str(key), options, 1)
-        cure = f"did you mean {near[0]}?" if near else f"there are {', '.join(options)}"
-        wrong.append(f"{path}{key} is not known: {cure}")
-    typed: dict[str, t.Any] = {}
-    for key, option in options.items():
-        given, name = value.get(key), f"{path}{key}"
-        if given is None:
-            wrong += [f"{name} is missing"] if option.get("required") else []
-        elif "options" not in option:
-            try:
-                typed[key] = _typed(name, option, given)
-            except ValueError as error:
-                wrong.append(str(error))
-        elif option["type"] == "list":
-            listed = given if isinstance(given, list) else [given]
-            typed[key] = [fitted(option["options"], one, wrong, f"{name}.") for one in listed]
-        else:
-            typed[key] = fitted(option["options"], given, wrong, f"{name}.")
-    return typed
-
-
-def _typed(name: str, option: Values, given: t.Any) -> t.Any:
-    """A value in the type of its option. Raises ValueError with a sentence."""
-    kind = option["type"]
-    if kind == "list":
-        return _list(name, option["elements"], given)
-    if kind in ("int", "float"):
-        return _number(name, kind, given)
-    if kind == "dict" and not (isinstance(given, dict) and all(isinstance(key, str) for key in given)):
-        raise ValueError(f"{name} is not a dictionary with string keys: give one such as {{KEY: value}}")
-    if "choices" not in option and isinstance(given, getattr(builtins, kind, object)):
-        return given
-    good, problems = validated({name: option}, {name: given})
-    if problems:
-        raise ValueError(problems[0])
-    return good[name]
-
-
-def _number(name: str, kind: str, given: t.Any) -> float:
-    """In quotes, or from a template, a number is a text."""
-    # what is no number is refused below
-    with contextlib.suppress(TypeError, ValueError, OverflowError):
-        number = float(given)
-        if not isinstance(given, bool) and math.isfinite(number) and (kind == "float" or number.is_integer()):
-            return number if kind == "float" else int(number)
-    raise ValueError(f"{name} is {json.dumps(given, default=str)}: give {SCALARS[kind]}")
-
-
-def _list(name: str, kind: str, given: t.Any) -> list[t.Any]:
-    """Numbers, of which one may stand alone, or texts."""
-    if kind == "int":
-        return [_number(name, kind, one) for one in (given if isinstance(given, list) else [given])]
-    if isinstance(given, str):
-        raise ValueError(f'{name} is the string "{given}": give a list, such as {json.dumps(given.split())}')
-    if not isinstance(given, list):
-        raise ValueError(f"{name} is {json.dumps(given, default=str)}: give a list")
-    for one in given:
-        if isinstance(one, bool) or not isinstance(one, (str, int, float)):
-            raise ValueError(f"{name} holds {json.dumps(one, default=str)}, which is not a string: quote it")
-    return [str(one) for one in given]
-
-
-@functools.cache
-def keys_of(role: str, variable: str) -> dict[str, t.Any]:
-    """The options of the dictionaries in a list, where they have an entry of their own in the role's specification."""
-    options: dict[str, t.Any] = _read(role, "meta", "argument_specs.yml")["argument_specs"][variable]["options"]
-    return options
 
 
 def _strange_key(value: t.Any) -> t.Any:

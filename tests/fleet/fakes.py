@@ -48,6 +48,10 @@ class FakeSystemd:
         self.stops: list[str] = []
         self.let_stop = asyncio.Event()
         self.let_stop.set()
+        self.let_reload = asyncio.Event()
+        self.let_reload.set()
+        self.failing: set[str] = set()
+        """Texts, such as names of images, with which a unit fails at its start or reload."""
         self.slow: set[str] = set()
         self.broken: set[str] = set()
         """Names whose start is refused."""
@@ -62,6 +66,9 @@ class FakeSystemd:
         """``systemctl stop``: a job of somebody else, whose end systemd tells after the unit's new state."""
         await self.stop(name)
         self.on_job(name, Ended("done"))
+
+    def _fails(self, text: str) -> bool:
+        return any(word in text for word in self.failing)
 
     def _load(self, name: str) -> None:
         if name in self.in_memory:
@@ -87,14 +94,18 @@ class FakeSystemd:
                 future.set_result(self.ends[name])
             return future
         text = self.in_memory[name]
-        if any(o.name == "ExecStart" and o.value == "/bin/false" for o in parse_unit(text)):
+        if self._fails(text) or any(o.name == "ExecStart" and o.value == "/bin/false" for o in parse_unit(text)):
             self.failed.add(name)
             self.on_state(name, ActiveState("", "failed", "failed"))
             future.set_result(Ended("failed"))
             return future
         self.active[name] = text
         self.on_state(name, ActiveState("", "activating", "start"))
-        self.on_state(name, ActiveState("", "active", "running"))
+        if "\nType=oneshot\n" in text and "[X-Flotilla]" in text:  # a migration
+            del self.active[name]
+            self.on_state(name, ActiveState("", "inactive", "dead"))
+        else:
+            self.on_state(name, ActiveState("", "active", "running"))
         future.set_result(Ended("done"))
         return future
 
@@ -119,7 +130,8 @@ class FakeSystemd:
         """``ExecReload=/bin/false`` says no; anything else runs with the file of now."""
         self.calls["reload_unit"] += 1
         text = self.in_memory[name]
-        if any(option.name == "ExecReload" and option.value == "/bin/false" for option in parse_unit(text)):
+        await self.let_reload.wait()
+        if self._fails(text) or any(one.name == "ExecReload" and one.value == "/bin/false" for one in parse_unit(text)):
             self.statuses[name] = "/bin/false says no"
             return Ended("failed")
         self.active[name] = text

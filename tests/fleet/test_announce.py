@@ -452,7 +452,8 @@ def engine(tmp_path: Path) -> Iterator[FakeEngine]:
 def fleetctl(tmp_path: Path, *words: str) -> Iterator[subprocess.Popen[str]]:
     environment = {**os.environ, "PYTHONPATH": str(FLEET), "FLEETCTL_ENDPOINT": f"unix://{tmp_path}/fleet.sock"}
     log = (tmp_path / "log").open("w")
-    program = f"from flotilla.cli.fleetctl import main; from flotilla.node import announce; announce.HEALTHY = '{tmp_path}/healthy-'"
+    program = "from flotilla.cli.fleetctl import main; from flotilla.node import announce"
+    program += f"; announce.HEALTHY = '{tmp_path}/healthy-'"
     process = subprocess.Popen(
         [sys.executable, "-c", f"{program}; raise SystemExit(main.main())", *words],
         stdout=log,

@@ -5,15 +5,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import compose
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
+from flotilla.common.machine_requests import Image
+from flotilla.deploy.application import Sources
+from flotilla.deploy.compose.project import read_project
+from flotilla.deploy.spec.deployment import Build, read_descriptions
+from flotilla.deploy.spec.proxy import Proxy
+from support.planning import Planned, StillCluster, Unit, plan_sources
 
 Described = dict[str, dict[str, Any]]
+
+
+@dataclass
+class Plan:
+    """What a deployment of compose files has planned, and the descriptions that it has made of them."""
+
+    planned: Planned
+    name: str = ""
+    services: list[dict[str, Any]] = field(default_factory=list)
+    proxies: list[dict[str, Any]] = field(default_factory=list)
+    builds: list[Build] = field(default_factory=list)
+
+    @property
+    def problems(self) -> list[str]:
+        return self.planned.problems
+
+    @property
+    def warnings(self) -> list[str]:
+        return self.planned.warnings
 
 
 class Files:
@@ -23,23 +46,36 @@ class Files:
         self.folder = folder / "shop"
         self.folder.mkdir()
 
-    def read(self, *texts: str, firewall: bool = True, group: Sequence[str] = (), **more: Any) -> compose.Plan:
-        """The plan for files with these texts; ``group`` are the machines of the inventory."""
+    def read(self, *texts: str, **more: Any) -> Plan:
+        """The plan for files with these texts."""
         paths = []
         for number, text in enumerate(texts):
             paths.append(f"shop/{number}.yaml")
             (self.folder / f"{number}.yaml").write_text(text)
-        return self.plan(paths, firewall, group, **more)
+        return self.plan(paths, **more)
 
     def plan(
-        self, paths: list[str] | str, firewall: bool = True, group: Sequence[str] = (), **more: Any
-    ) -> compose.Plan:
-        """The plan for files that are there."""
-        parent, host = str(self.folder.parent), Host("c-01", {"firewall_enabled": firewall, "fleet_group": "machines"})
-        more["gathered"] = {
-            name: {"__service_machine": {"stdout_lines": lines}} for name, lines in more.pop("machines", {}).items()
-        }
-        return compose.plan(host, Cluster({}, {"machines": group}, []), Disk(parent, False), paths, parent, **more)
+        self,
+        paths: list[str] | str,
+        name: str = "",
+        variables: Mapping[str, str] | None = None,
+        proxies: Sequence[Any] = (),
+        stored: Sequence[Unit] = (),
+        images: Mapping[str, Image] | None = None,
+        firewall: bool = True,
+        **cluster: Any,
+    ) -> Plan:
+        """The plan for files that are there; ``cluster`` are further fields of the StillCluster."""
+        paths, parent = [paths] if isinstance(paths, str) else paths, str(self.folder.parent)
+        still = StillCluster(stored, images=images or {}, **cluster)
+        planned = plan_sources(Sources(name, paths, parent, variables or {}, proxies=proxies), still, firewall=firewall)
+        if planned.problems:
+            return Plan(planned)
+        project = read_project(paths, parent, name, variables or {})
+        imported = project.translate(
+            still.state(project.name), still.images, None, read_descriptions(Proxy, proxies, [])
+        )
+        return Plan(planned, project.name, imported.services, imported.proxies, imported.builds)
 
     def described(self, *texts: str, **more: Any) -> Described:
         """The services, by their names in the files."""

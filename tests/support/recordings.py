@@ -20,14 +20,14 @@ from typing import Any
 from unittest import mock
 
 from ansible.parsing.dataloader import DataLoader
-from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.records import FILES
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import compose, service
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
-from ansible_collections.flotilla.cluster.tests.unit.plugins import planned
+from ansible.template import Templar
 from compose.images import IMAGES
 
+from flotilla.common.machine_requests import Image
+from flotilla.deploy.application import Sources
 from support import docker_compose
 from support.commands import ROOT
+from support.planning import Planned, StillCluster, plan_sources
 
 FOLDER = ROOT / "tests/recordings"
 ROLE = "flotilla.cluster.service"
@@ -36,6 +36,7 @@ VARIABLES = {
     "domain": "shop.example",
     "service_compose_variables": {"COUNTER_PASSWORD": "example"},
     "shop_acme_url": "https://acme.example/directory",
+    "pki_host_directory": "/etc/flotilla/pki",
     "shop_password": "example",
     "shop_variables": {
         "VERSION": "1",
@@ -47,7 +48,11 @@ VARIABLES = {
     "hostvars": {"core-01": {"fleet_listen": "192.0.2.11:49153"}},
 }
 #: The ports and volumes of images, as ``docker image inspect`` gives them. Other images have none.
-INSPECTED = {name: {"ports": image.ports, "volumes": image.volumes} for image in IMAGES for name in image.names}
+INSPECTED = {
+    name: Image("", ports=tuple(image.ports or ()), volumes=tuple(image.volumes or ()))
+    for image in IMAGES
+    for name in image.names
+}
 
 
 def sources() -> dict[str, Path]:
@@ -70,37 +75,25 @@ def _variables(source: Path) -> dict[str, Any]:
     return {**play.get("vars", {}), **role["vars"]}
 
 
-def _plan(variables: Mapping[str, Any], folder: Path) -> service.Plan:
-    """Decide as roles/service/tasks does for a first deployment to a machine that has nothing."""
-    host = planned.host(beside="service", **variables, playbook_dir=str(folder), ansible_search_path=[str(folder)])
-    known = (host, planned.cluster(host), Disk(str(folder), keep=False))
-    values = host.values
-    assert not host.errors.get("service"), host.errors
-    gathered = {host.name: {"__service_machine": {"stdout_lines": [host.facts["machine_id"]]}}}
-    composed = {}
-    if values["service_compose"]:
-        given = (values["service_compose"], str(folder), values["service_group"], values["service_compose_variables"])
-        more = {"proxies": values["service_proxies"], "gathered": gathered}
-        unknown = compose.plan(*known, *given, **more).unknown
-        images = {name: INSPECTED.get(name, {"ports": None, "volumes": None}) for name in unknown}
-        read = compose.plan(*known, *given, images=images, **more)
-        assert not read.problems, read.problems
-        composed = vars(read)
-    first = service.plan(*known, [], composed, gathered=gathered, asked=True)
-    # a real version is a hash with the cluster's key
-    stored = [{"name": file["name"], "path": f"{FILES}/{file['name']}@{'0' * 16}"} for file in first.files]
-    plan = service.plan(*known, [], composed, files=stored, gathered=gathered, asked=True)
+def _plan(variables: Mapping[str, Any], folder: Path) -> Planned:
+    """Deploy as the role does, for the first time, to a machine that has nothing but the images."""
+    own = {**variables, "playbook_dir": str(folder), "ansible_search_path": [str(folder)]}
+    template = Templar(loader=DataLoader(), variables=own).template
+    names = ("service_group", "service_compose", "service_compose_variables", "service_list", "service_proxies")
+    name, compose, given, services, proxies = (template(variables.get(name, "")) for name in names)
+    sources = Sources(name, compose, str(folder), given or {}, services, proxies)
+    plan = plan_sources(sources, StillCluster(images=INSPECTED))
     assert not plan.problems, plan.problems
     return plan
 
 
-def _text(plan: service.Plan) -> str:
+def _text(plan: Planned) -> str:
     """Units in the order in which they are submitted, then files; a repeated unit text is named and not shown."""
     parts, first_with = [], {}
     for unit in plan.units:
         first = first_with.setdefault(unit["content"], unit["name"])
         parts.append(("unit", unit, unit["content"] if first == unit["name"] else f"(the same as {first})\n"))
-    parts += [("file", file, file["content"]) for file in [*plan.files, *plan.last_files]]
+    parts += [("file", file, file["content"]) for file in plan.files]
     lines = []
     for kind, entry, content in parts:
         others = {key: value for key, value in entry.items() if key not in ("name", "content")}

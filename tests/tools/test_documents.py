@@ -14,12 +14,12 @@ from typing import Any
 
 import pytest
 import yaml
-from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import file as _unit_file
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned_services import service_plan
 from run_ansible_test import is_ignored
 from support.markdown import dead_links, links
+from support.planning import service_plan
 
 from flotilla.cli.fleetctl.commands import COMMANDS
+from flotilla.common.unit import file as _unit_file
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = sorted(
@@ -162,7 +162,7 @@ def test_the_readmes_inventory_and_playbook_work(tmp_path: Path) -> None:
     node = groups["_meta"]["hostvars"]["node-3"]
     assert (node["ansible_host"], node["ansible_user"]) == ("192.0.2.13", "root")
     given = yaml.safe_load(playbook)[0]["roles"][0]["vars"]
-    assert service_plan(given["service_list"], [], given["service_group"], given["service_proxies"])["problems"] == []
+    assert service_plan(given["service_list"], [], given["service_group"], given["service_proxies"]).problems == []
 
 
 def test_every_role_has_a_playbook_that_can_be_read(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-#: First and last host port at which machines reach each other's replicas; node/container/run.py hands them
+#: First and last host port at which machines reach each other's replicas; node/container/arguments.py hands them
 #: out. They lie above the kernel's default range, from which the engine picks ports for anybody's containers.
 REPLICA_PORTS = (62100, 62999)
 #: Port of the proxy by which containers reach services by name.

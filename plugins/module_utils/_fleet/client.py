@@ -75,9 +75,21 @@ class FleetClient(FleetApi):
     def _error(self, text: str) -> ClusterError:
         return ClusterError(f"{self.endpoint}: {text}")
 
+    def exchange(self, method: str, path: str, body: object) -> tuple[int, dict[str, t.Any]]:
+        """Status and body of the answer to a request, also of one that fleet refuses."""
+        reply = self._reply(method, path, body)
+        return reply.status, _body(reply)
+
     def _request(
         self, method: str, path: str, body: object = None, missing: bool = False
     ) -> tuple[int, dict[str, t.Any]]:
+        reply = self._reply(method, path, body)
+        answer = _body(reply)
+        if reply.status < 300 or (missing and reply.status in NOT_THERE):
+            return reply.status, answer
+        raise _refusal(reply, error_message(answer))
+
+    def _reply(self, method: str, path: str, body: object) -> Reply:
         """Every request of the API can be sent twice with the same effect as once."""
         end = time.monotonic() + self._timeout
         again = True
@@ -89,15 +101,15 @@ class FleetClient(FleetApi):
                     raise
                 again = False
                 continue
-            if reply.status < 300:
-                return reply.status, {} if reply.status in (201, 204) else reply.json_object()
-            if reply.status == 503 and time.monotonic() < end:
-                time.sleep(_UNAVAILABLE_PAUSE)
-                continue
-            answer = _error_body(reply)
-            if missing and reply.status in NOT_THERE:
-                return reply.status, answer
-            raise _refusal(reply, error_message(answer))
+            if reply.status != 503 or time.monotonic() >= end:
+                return reply
+            time.sleep(_UNAVAILABLE_PAUSE)
+
+
+def _body(reply: Reply) -> dict[str, t.Any]:
+    if reply.status >= 300:
+        return _error_body(reply)
+    return {} if reply.status in (201, 204) else reply.json_object()
 
 
 def _error_body(reply: Reply) -> dict[str, t.Any]:

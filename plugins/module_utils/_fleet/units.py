@@ -4,8 +4,7 @@
 
 """Brings units of a fleet to what is wanted, and waits until they are there.
 
-What is asked (C(parse_units)), what to do (C(plan)) and how far a unit is (C(judge)) are pure functions;
-C(execute) and C(wait) do the requests.
+``_common/unit/actions.py`` decides; ``execute`` and ``wait`` make the requests.
 """
 
 from __future__ import annotations
@@ -14,38 +13,37 @@ import re
 import time
 import typing as t
 from contextlib import closing, suppress
-from dataclasses import dataclass
 
+from .._common.unit.actions import (
+    JOURNAL_LINES,
+    Action,
+    Failure,
+    Observation,
+    StepWait,
+    WantedUnit,
+    plan_actions,
+    program_lines,
+    steps,
+)
 from .._common.unit.events import Events
 from .._common.unit.file import (
-    Requirements,
     UnitFileError,
     check_options,
     check_requirements,
     parse_unit,
     requirements,
-    runs_once,
     serialize,
 )
 from .._common.unit.name import UnitNameError, append_suffix, is_part, is_template, template_of, validate_unit_name
 from .._common.unit.option import UnitOption
 from .._common.unit.progress import (
-    DONE,
-    ENDED,
-    IN_ORDER,
     REFUSED,
-    UNPLACED,
-    WAITING,
-    Goal,
-    Patience,
     Progress,
-    everywhere,
-    progress,
 )
 from .._common.unit.quadlet import quadlet_options
-from .._common.unit.records import NO_IMAGE, Machine, Unit, UnitState
+from .._common.unit.records import Unit, UnitState
 from .._common.unit.resources import quadlet_warnings
-from .._http import Deadline, check_seconds
+from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
 from .client import FleetClient, describe, fleet_client, with_names
 
@@ -56,46 +54,7 @@ STATES = ("inactive", "loaded", "launched", "absent")
 # what a unit has that is read, beside its name
 FIELDS = ("content", "current_state", "desired_state", "hash", "machine_id", "options", "reason", "states")
 
-# a machine that no unit could go to may only be late, as after a reboot
-_UNPLACED_SECONDS = 10.0
-_CURES = {
-    NO_IMAGE: "the play has to reach that machine.",
-    "is being drained": "undrain it.",
-    "sticks to": "switch it on, as it has the unit's data.",
-    "": "add a machine that fits, ask for fewer replicas, or change what the unit demands.",
-}
 _MOST_TOLD = 5
-# of its journal, when a unit does not come up: systemd's own words of some tries, and what the program said in them
-_JOURNAL_LINES = 20
-
-
-@dataclass(frozen=True)
-class WantedUnit:
-    """One unit asked for; C(options) None: its stored content, or its template's."""
-
-    name: str
-    state: str
-    options: tuple[UnitOption, ...] | None
-    after: frozenset[str] = frozenset()
-
-
-@dataclass(frozen=True)
-class Action:
-    """What is to be done for one unit, C(none) if nothing; C(options) are those it has afterwards.
-
-    C(after) are the units that have to be where they should be before that.
-    """
-
-    name: str
-    kind: str
-    state: str
-    options: tuple[UnitOption, ...]
-    before: Unit | None
-    after: frozenset[str] = frozenset()
-
-    @property
-    def sends_content(self) -> bool:
-        return self.kind in ("created", "replaced")
 
 
 def parse_units(params: t.Mapping[str, t.Any]) -> list[WantedUnit]:
@@ -175,72 +134,6 @@ def names_to_fetch(wanted: t.Sequence[WantedUnit]) -> list[str]:
     return names
 
 
-def plan(wanted: t.Sequence[WantedUnit], stored: t.Mapping[str, Unit]) -> list[Action]:
-    """What to do, in the order asked.
-
-    :param stored: the units of C(names_to_fetch) that exist
-    :raises OptionError: for a unit that has no content anywhere
-    """
-    contents = {unit.name: unit.options for unit in wanted if unit.options is not None}
-    return [_action(unit, stored, contents) for unit in wanted]
-
-
-def _action(
-    wanted: WantedUnit,
-    stored: t.Mapping[str, Unit],
-    contents: t.Mapping[str, tuple[UnitOption, ...]],
-) -> Action:
-    before = stored.get(wanted.name)
-    if wanted.state == "absent":
-        return Action(wanted.name, "none" if before is None else "deleted", "absent", (), before, wanted.after)
-    options = wanted.options
-    if options is None and before is not None:
-        options = before.options
-    if options is None:
-        options = _template_content(wanted.name, stored, contents)
-    if before is None:
-        kind = "created"
-    elif serialize(before.options) != serialize(options):
-        kind = "replaced"
-    else:
-        kind = "none" if before.desired_state == wanted.state else "state"
-    return Action(wanted.name, kind, wanted.state, options, before, wanted.after)
-
-
-def _template_content(
-    name: str, stored: t.Mapping[str, Unit], contents: t.Mapping[str, tuple[UnitOption, ...]]
-) -> tuple[UnitOption, ...]:
-    template = template_of(name)
-    if template in contents:
-        return contents[template]
-    if template in stored and template != name:
-        return stored[template].options
-    if template and template != name:
-        raise OptionError(
-            f"unit {name} does not exist, and neither does its template {template}; give content for one of them"
-        )
-    raise OptionError(f"unit {name} does not exist; give its content")
-
-
-def steps(actions: t.Iterable[Action]) -> list[list[Action]]:
-    """The actions in their order, parted where one has to wait: each step has to hold before the next begins.
-
-    Units that go and others wait for one another, so that what takes the place of a unit can be up before that goes, or
-    begin when it is gone. What is not there already parts nothing, and neither does a unit that stays as it is.
-    """
-    parts: list[list[Action]] = [[]]
-    goes: bool | None = None
-    for action in actions:
-        waits = action.kind != "none" and not action.after.isdisjoint(other.name for other in parts[-1])
-        if action.state != "absent" or action.kind == "deleted":
-            waits = waits or (goes is not None and goes != (action.state == "absent"))
-            goes = action.state == "absent"
-        if waits:
-            parts.append([])
-        parts[-1].append(action)
-    return parts
-
-
 def diff_of(actions: t.Iterable[Action]) -> list[dict[str, str]]:
     """The text of each unit that changes, with its desired state above it."""
     return [
@@ -259,48 +152,6 @@ def diff_of(actions: t.Iterable[Action]) -> list[dict[str, str]]:
 
 def _state_and_text(state: str, options: t.Sequence[UnitOption]) -> str:
     return f"# desired state: {state}\n{serialize(options)}"
-
-
-@dataclass(frozen=True)
-class Observation:
-    """What the cluster says of some units at one time."""
-
-    units: t.Mapping[str, Unit]
-    states: t.Sequence[UnitState]
-    machines: t.Sequence[Machine]
-
-
-def judge(action: Action, seen: Observation) -> Progress:
-    """How far a unit is from the state that the action asks for, systemd's part of it included."""
-    unit = seen.units.get(action.name)
-    states = [state for state in seen.states if state.name == action.name]
-    if action.state == "absent":
-        if unit is not None:
-            return Progress(WAITING, f"unit {action.name} is still stored")
-        return progress(Goal(action.name, "inactive"), None, states)
-    stops = action.before is not None and action.before.desired_state == "launched"
-    goal = Goal(action.name, action.state, "" if unit is None else unit.hash, stops)
-    if unit is None or not unit.needs.is_global:
-        step = progress(goal, unit, states)
-    else:
-        machines = _matching(unit.needs, seen.machines)
-        # To be up on all of no machines is not to be launched.
-        step = everywhere(goal, unit, states, None if machines == [] and action.state == "launched" else machines)
-    if step.kind == ENDED and unit is not None and unit.needs.rolling and not runs_once(unit.options):
-        # what is updated copy by copy has to be up, or the next one would go for nothing
-        return step._replace(kind=WAITING)
-    return step
-
-
-def _matching(needs: Requirements, machines: t.Sequence[Machine]) -> list[str] | None:
-    """Ids of the machines that a global unit runs on; None when conflicts make that the cluster's own decision."""
-    if needs.conflicts:
-        return None
-    return [
-        machine.id
-        for machine in machines
-        if not machine.draining and all(machine.metadata.get(key) in values for key, values in needs.metadata)
-    ]
 
 
 def observe(client: FleetClient, actions: t.Sequence[Action]) -> Observation:
@@ -327,35 +178,27 @@ def wait(client: FleetClient, actions: t.Sequence[Action], seconds: float) -> Ob
     :returns: what was seen of all of them, of each when it was there
     :raises ClusterError: when none gets there in time, or systemd has given up on one
     """
-    deadline = Deadline(seconds)
-    furthest: dict[str, int] = {}
-    pending = list(actions)
-    patience = Patience({UNPLACED: _UNPLACED_SECONDS})
+    unplaced = {action.name for action in actions if action.before is not None and action.before.has_no_place}
+    step = StepWait(actions, seconds, time.monotonic(), unplaced)
     events: Events | None = None
     units: dict[str, Unit] = {}
     states: dict[str, list[UnitState]] = {}
     while True:
-        seen = observe(client, pending)
+        seen = observe(client, step.pending)
         units.update(seen.units)
-        for action in pending:
+        for action in step.pending:
             states[action.name] = [state for state in seen.states if state.name == action.name]
-        steps = {action.name: judge(action, seen) for action in pending}
-        now = time.monotonic()
-        left = {name: patience.left(name, step, now) for name, step in steps.items()}
-        if _get_on(steps, furthest):
-            deadline = Deadline(seconds)
-        pending = [action for action in pending if not _is_over(client, action, steps[action.name], left[action.name])]
-        if not pending:
+        if failure := step.update(seen, time.monotonic()):
+            raise ClusterError(_failure_text(client, failure, seconds))
+        if not step.pending:
             return Observation(units, [state for own in states.values() for state in own], ())
-        if deadline.passed:
-            raise ClusterError(_too_late(client, {action.name: steps[action.name] for action in pending}, seconds))
         if events is None:
-            _try_again(client, pending, steps)
+            _try_again(client, step.pending, step.progress)
             # what changes between this look and the stream's beginning is seen by the next look, at once
             events = Events(client.events(), first_look=0)
             if events.open:
-                patience = Patience({UNPLACED: _UNPLACED_SECONDS, **IN_ORDER})
-        events.pause({*left, "machine"}, min([deadline.left(), *(end for end in left.values() if end)]))
+                step.trust_order()
+        events.pause({*(action.name for action in step.pending), "machine"}, max(step.wake_at - time.monotonic(), 0))
 
 
 def _try_again(client: FleetClient, actions: t.Iterable[Action], steps: t.Mapping[str, Progress]) -> None:
@@ -365,43 +208,24 @@ def _try_again(client: FleetClient, actions: t.Iterable[Action], steps: t.Mappin
             client.put_unit(action.name, action.state)
 
 
-def _get_on(steps: t.Mapping[str, Progress], furthest: dict[str, int]) -> bool:
-    """Whether a unit has come further than ever before; C(furthest) remembers how far each was."""
-    far = {name: step.there + (step.kind == DONE) for name, step in steps.items()}
-    further = {name: there for name, there in far.items() if there > furthest.get(name, 0)}
-    furthest.update(further)
-    return bool(further)
-
-
-def _is_over(client: FleetClient, action: Action, step: Progress, left: float | None) -> bool:
-    """Whether there is nothing more to wait for.
-
-    :param left: seconds until an end that the step tells of counts; None when it is none
-    :raises ClusterError: for an end that is not what was asked for
-    """
-    if step.kind == DONE or (step.kind == ENDED and action.kind == "none"):
-        return True
-    if left is None or left > 0:
-        return False
-    if step.kind == ENDED:
-        return True
-    if step.kind != UNPLACED:
-        raise ClusterError(
-            f"{_told(client, [step])} ({client.endpoint}){_last_words(client, action.name, step.machine)}"
+def _failure_text(client: FleetClient, failure: Failure, seconds: float) -> str:
+    """The module's message, with the unit's last lines: whoever reads it may have no unit any more to ask."""
+    text = _with_names(client, failure.text, 5000)
+    if failure.timed_out:
+        text = (
+            f"after {seconds:g} s without progress at {client.endpoint}: {text}; correct that, raise timeout, or set"
+            " wait=false"
         )
-    # While a machine is away, the others get their new version.
-    if action.before is not None and action.before.has_no_place:
-        return True
-    cure = next((cure for words, cure in _CURES.items() if words in step.text), _CURES[""])
-    raise ClusterError(f"{_told(client, [step])}; {cure}")
-
-
-def _told(client: FleetClient, steps: t.Collection[Progress]) -> str:
-    texts = []
-    for step in steps:
-        what, colon, why = step.text.rstrip(".").partition(": ")
-        texts.append(f"{what}{f' on machine {step.machine}' if step.machine else ''}{colon}{why}")
-    return _with_names(client, "; ".join(texts), 1000 * len(steps))
+    else:
+        text += f" ({client.endpoint})" if failure.unit else "."
+    if not failure.machine:
+        return text
+    lines = program_lines(failure.unit, client.journal(failure.unit, failure.machine, JOURNAL_LINES))
+    return (
+        "\n  ".join([f"{text}; its journal ends with:", *lines])
+        if lines
+        else f"{text}; see fleetctl journal {failure.unit}"
+    )
 
 
 def _with_names(client: FleetClient, text: str, most: int) -> str:
@@ -411,27 +235,15 @@ def _with_names(client: FleetClient, text: str, most: int) -> str:
     return printable(text, most)
 
 
-def _last_words(client: FleetClient, name: str, machine: str) -> str:
-    """What a unit has said last: whoever reads the error may have no unit any more that could be asked."""
-    if not machine:
-        return ""
-    lines = client.journal(name, machine, _JOURNAL_LINES)
-    # systemd names the unit in each of its lines, and they say nothing new
-    lines = [line for line in lines if name not in line] or lines
-    return "\n  ".join(["; its journal ends with:", *lines]) if lines else f"; see fleetctl journal {name}"
+def plan(wanted: t.Sequence[WantedUnit], stored: t.Mapping[str, Unit]) -> list[Action]:
+    """What to do, in the order asked.
 
-
-def _too_late(client: FleetClient, steps: t.Mapping[str, Progress], seconds: float) -> str:
-    told = _told(client, list(steps.values())[:_MOST_TOLD])
-    more = len(steps) - _MOST_TOLD
-    if more > 0:
-        told += f"; and {more} more"
-    late = next((name for name, step in steps.items() if step.reached), "")
-    words = _last_words(client, late, steps[late].machine) if late else ""
-    return (
-        f"after {seconds:g} s without progress at {client.endpoint}: {told}; correct that, raise timeout, or set"
-        f" wait=false{words}"
-    )
+    :raises OptionError: for a unit that has no content anywhere
+    """
+    try:
+        return plan_actions(wanted, stored)
+    except ValueError as error:
+        raise OptionError(str(error)) from None
 
 
 def results(actions: t.Sequence[Action], seen: Observation | None) -> list[dict[str, t.Any]]:

@@ -43,11 +43,14 @@ ROLES = (
     "etcd-server",
     "haproxy",
     "iptables",
+    "lego",
     "nftables",
     "python3-aiohttp",
     "python3-cryptography",
     "python3-dbus-fast",
     "python3-requests",
+    "python3-yaml",
+    "restic",
 )
 
 #: Services that those packages enable and that a role has to start itself.

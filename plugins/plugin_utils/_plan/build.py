@@ -17,12 +17,10 @@ class Plan:
     """Decisions about all machines.
 
     :ivar due: the builds whose image a host lacks, each with the C(host) that hands it out, or builds it first
-    :ivar metadata: of a machine that has all images
     """
 
     problems: list[str]
     due: list[Values]
-    metadata: dict[str, str]
 
 
 def plan(
@@ -31,7 +29,7 @@ def plan(
     """Decide for the hosts that have answered.
 
     :arg gathered: by host C(__service_has), whose lines are the images that it has
-    :arg builds: of the decision about compose files
+    :arg builds: as M(flotilla.cluster.deploy) has returned them
     """
     answers = {name: gathered[name].get("__service_has", {}) for name in cluster.playing}
     has = {name: answer["stdout_lines"] for name, answer in answers.items() if "stdout_lines" in answer}
@@ -40,4 +38,4 @@ def plan(
         having = [name for name, images in has.items() if build["name"] in images]
         if len(having) < len(has):
             due.append({**build, "host": next(iter(having or has))})
-    return Plan([], due, {build["key"]: "yes" for build in builds})
+    return Plan([], due)

@@ -264,6 +264,7 @@ def _host_plan(
         "download": parts.etcd and parts.etcd.release_due and fetches,
         "package_lists": missing and installation.by == "apt" and installation.update_lists,
         installation.by: missing,
+        "haproxy": parts.fleet and parts.fleet.installs_haproxy,
         "hostname": hostname,
         "service_packages": of_services,
         "sign": signs,

@@ -25,6 +25,7 @@ ROOT = "/usr/lib/flotilla/fleet"
 NOTIFY_COMMAND = "/etc/fleet/notify"
 LIBRARIES = ["python3-aiohttp", "python3-cryptography", "python3-dbus-fast"]
 
+COMMANDS = ("fleetctl", "flotilla")
 SHORTEST_TTL = 2.0
 # fleet.conf and the HTTP API separate with these.
 NO_WORD = re.compile(r"[,=\s]|^$")
@@ -95,7 +96,19 @@ def problems_of(
 
 # The keys are those of docs/fleet-contract.md. Kinds that end with a slash stand for all keys below them.
 ENGINE = ("leader", "notices", "target/", "assign/", "move/")
-API = ("unit/", "file/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "backup/")
+API = (
+    "unit/",
+    "file/",
+    "metadata/",
+    "drain/",
+    "move/",
+    "ask/",
+    "answer/",
+    "member/",
+    "backup/",
+    "application/",
+    "release/",
+)
 # with playbooks/reboot.yml: its lock, and which machines it has drained
 REBOOT = {"access": "readwrite", "key": "/flotilla/reboot/", "prefix": True}
 UNITS = {"access": "readwrite", "key": "/_coreos.com/keys/", "prefix": True}
@@ -237,6 +250,7 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
 class Plan:
     """Decisions about one machine.
 
+    :ivar installs_haproxy: whether that package is new, so that the service which it starts is nobody's
     :ivar venv: folder of the virtual environment that fleetd runs in, "" with the distribution's libraries
     :ivar coreos: what old units expect of CoreOS, as M(flotilla.cluster.host_service) takes it
     :ivar coreos_removed: the same as it is taken away
@@ -246,6 +260,7 @@ class Plan:
 
     problems: list[str]
     packages: list[str]
+    installs_haproxy: bool
     public_ip: str
     venv: str
     service: dict[str, t.Any]
@@ -309,13 +324,19 @@ def _files(
         {"path": f"{system}/fleet.service", "content": render("fleet.service.j2")},
         *({"path": path, "content": render(template), "restart": False} for path, template in beside.items()),
         {"path": "/usr/local/bin/fleetd", "content": render("fleetd.j2"), "mode": "0755"},
-        {"path": "/usr/local/bin/fleetctl", "content": render("fleetctl.j2"), "mode": "0755", "restart": False},
-        # bash reads it at the first Tab after "fleetctl"
-        {
-            "path": "/usr/share/bash-completion/completions/fleetctl",
-            "content": "source <(fleetctl completion bash)\n",
-            "restart": False,
-        },
+        *(
+            {"path": f"/usr/local/bin/{name}", "content": render(f"{name}.j2"), "mode": "0755", "restart": False}
+            for name in COMMANDS
+        ),
+        # bash reads them at the first Tab after the command
+        *(
+            {
+                "path": f"/usr/share/bash-completion/completions/{name}",
+                "content": f"source <({name} completion bash)\n",
+                "restart": False,
+            }
+            for name in COMMANDS
+        ),
     ]
     if with_users:
         credentials = {
@@ -389,8 +410,10 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
     coreos, other_keys = _coreos(render), secrets.stored(host, controller, FILES).others
     libraries = [
         "python3-requests",
+        "python3-yaml",
         *(["python3-venv"] if venv else LIBRARIES),
     ]
+    of_services = settings.service_packages if host.has_apt else []
     of_coreos = ["curl", "net-tools", "wget"] if settings.coreos_compat else []
     service = {
         "name": "fleet.service",
@@ -416,7 +439,8 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
     }
     return Plan(
         problems=problems_of(settings, servers, configuration, host, public_ip),
-        packages=[*libraries, *of_coreos] if settings.packages is None else settings.packages,
+        packages=[*([*libraries, *of_coreos] if settings.packages is None else settings.packages), *of_services],
+        installs_haproxy=bool(host.missing({"haproxy"}.intersection(of_services))),
         public_ip=public_ip,
         venv=venv,
         service=service,

@@ -12,9 +12,12 @@ import re
 import typing as t
 
 from ...module_utils._common.unit.records import FILES
-from .._compose.program import is_current
-from .._service import command_line as _command_line
-from .._service import proxy as _proxy
+from .. import _package  # noqa: F401  # pylint: disable=unused-import
+
+# isort: split
+from ....src.flotilla.deploy.compose.install import is_current
+from ....src.flotilla.deploy.render import command_line as _command_line
+from ....src.flotilla.deploy.render.unit_file import FLEETCTL
 from .hosts import Cluster, Controller, Host
 
 ROOT = "/usr/lib/flotilla"
@@ -22,11 +25,10 @@ COLLECTIONS = f"{ROOT}/collections"
 #: The newest for Python 3.11, which Debian 12 has. What it needs comes from Debian.
 ANSIBLE = "2.19.14"
 _SHA256 = "d518d0e96fa75bedfe9b0a96d5b158aa712d092961824c115140c8677b88ff06"
-PACKAGES = (
-    *("git", "openssh-client", "python3-venv", "python3-jinja2", "python3-packaging", "python3-resolvelib"),
-    *("python3-yaml", "python3-cryptography", "python3-requests"),
-    # what services may need on each machine, where no play gets later
-    *("haproxy", "iproute2", "lego", "nftables", "restic"),
+PACKAGES = ("git", "openssh-client")
+ANSIBLE_PACKAGES = (
+    *("python3-venv", "python3-jinja2", "python3-packaging", "python3-resolvelib", "python3-yaml"),
+    *("python3-cryptography", "python3-requests"),
 )
 #: What can be deployed: the playbook for each, "" for one of the repository.
 PLAYBOOKS = {"compose": "flotilla.cluster.compose", "quadlets": "flotilla.cluster.quadlets", "playbook": ""}
@@ -72,7 +74,7 @@ class Plan:
     :ivar job: name of the unit without its type, and of the group of its files
     :ivar packages: those that a machine needs
     :ivar service: files of a machine, as M(flotilla.cluster.host_service) takes them
-    :ivar ansible: folder of the virtual environment with Ansible
+    :ivar ansible: folder of the virtual environment with Ansible; "" if the job needs neither that nor C(service)
     :ivar settings: the file of the job, as M(flotilla.cluster.fleet_file) takes it
     :ivar unit: the unit's text, with the word C(SETTINGS) for the path of that file
     """
@@ -81,7 +83,7 @@ class Plan:
     job: str = ""
     packages: list[str] = dataclasses.field(default_factory=list)
     service: dict[str, t.Any] = dataclasses.field(default_factory=dict)
-    ansible: str = f"{ROOT}/ansible/{ANSIBLE}"
+    ansible: str = ""
     settings: dict[str, t.Any] = dataclasses.field(default_factory=dict)
     unit: str = ""
     warnings: list[str] = dataclasses.field(default_factory=list)
@@ -145,18 +147,11 @@ def _transport_warnings(repository: str, secrets: t.Mapping[str, str]) -> t.Iter
         yield f"repository uses {plain[0]}, so anybody on the network path can read git_token; use https://"
 
 
-def _compose_package(host: Host, version: str) -> tuple[list[str], str]:
-    """The package with docker compose that a machine lacks, or why there is none."""
+def _compose_package(host: Host, version: str) -> list[str]:
+    """Return the package with docker compose that a machine lacks. Where there is none, the job downloads it."""
     if is_current(version):
-        return [], ""
-    if "docker-ce" in host.packages:
-        return ["docker-compose-plugin"], ""
-    if package := host.called("docker-compose-v2"):
-        return package, ""
-    return [], (
-        f"{host.name} has no docker compose 2 or later, and its distribution has none: put the program there as"
-        " /usr/local/bin/docker-compose, or have docker from docker's own packages"
-    )
+        return []
+    return ["docker-compose-plugin"] if "docker-ce" in host.packages else host.called("docker-compose-v2")
 
 
 def plan(
@@ -193,8 +188,7 @@ def plan(
     host_keys = controller.host_keys(ssh, known_hosts) if ssh else ""
     problems = list(_problems(repository, name, wanted, secrets, host_keys))
     problems += _commit_problems(branch, signed, secrets["signers"], rollback)
-    package, problem = _compose_package(host, docker_compose) if wanted == ["compose"] else ([], "")
-    problems += [problem] if problem else []
+    package = _compose_package(host, docker_compose) if wanted == ["compose"] else []
     if state not in ("present", "absent"):
         problems.append(f"git_state is '{state}': give present or absent")
     if problems:
@@ -212,13 +206,15 @@ def plan(
         "variables": {"service_builds": False, "service_allow_downtime": True, **own, **variables},
         **({"rollback": rollback} if rollback else {}),
     }
-    words = [_proxy.FLEETCTL, "from-git", f"--branch={branch}", f"--interval={interval:g}", repository, playbook]
+    words = [FLEETCTL, "from-git", f"--branch={branch}", f"--interval={interval:g}", repository, playbook]
     command = _command_line.command([word.replace("%", "%%") for word in words])
-    ansible = Plan.ansible
+    # only Ansible reads what Ansible Vault has encrypted
+    with_ansible = kind == "playbook" or (kind == "quadlets" and bool(secrets["vault"]))
+    ansible = f"{ROOT}/ansible/{ANSIBLE}"
     return Plan(
         [],
         job,
-        [*PACKAGES, *package],
+        [*PACKAGES, *package, *(ANSIBLE_PACKAGES if with_ansible else ())],
         {
             # it brings files of a service; this one is run by fleet, under its own name
             "name": "flotilla-deploy.service",
@@ -233,7 +229,7 @@ def plan(
                 }
             ],
         },
-        ansible,
+        ansible if with_ansible else "",
         {"name": f"{job}/settings", "content": json.dumps(settings, sort_keys=True), "mode": "0400"},
         UNIT.format(
             branch=branch.replace("%", "%%"),

@@ -17,12 +17,10 @@ class Plan:
     """Decisions about one host.
 
     :ivar listed: the new text of the file from which C(site.yml) learns the packages, "" when it stays
-    :ivar stop_haproxy: whether the HAProxy of the package has to leave the ports to that of fleet
     """
 
     problems: list[str]
     listed: str
-    stop_haproxy: bool
 
 
 def plan(host: Host, _cluster: Cluster, _controller: Controller, packages: t.Sequence[str]) -> Plan:
@@ -30,7 +28,5 @@ def plan(host: Host, _cluster: Cluster, _controller: Controller, packages: t.Seq
     known = set(host.path("service_packages")["text"].split())
     # one that joins has no fleet yet, and gets the list from a deployment
     stays = known.issuperset(packages) or host.path("fleet_role")["kind"] == "absent"
-    # one that an administrator uses listens already, and stays
-    in_use = any(one["unit"] == "haproxy.service" for one in host.facts["listening"])
     listed = "" if stays else " ".join(sorted(known.union(packages))) + "\n"
-    return Plan([], listed, "haproxy" in packages and "haproxy" in host.packages and not in_use)
+    return Plan([], listed)

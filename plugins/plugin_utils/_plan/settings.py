@@ -160,6 +160,7 @@ class Fleet(Settings):
     coreos_compat: bool
     python: str
     packages: list[str] | None
+    service_packages: list[str]
     ready_timeout: int
 
 

@@ -37,6 +37,7 @@ SETUP = (
     Step("apt", "Install packages", "bootstrap", "install_apt"),
     Step("package", "Install packages", "bootstrap", "install_package"),
     Step("simulated", "Install packages", "bootstrap", "install_simulated"),
+    Step("haproxy", "Leave starting HAProxy to fleet", "fleet", "haproxy"),
     Step("hostname", "Set the host name", "bootstrap", "hostname"),
     # Replicas may be placed on a machine as soon as it has joined.
     Step("service_packages", "Install the packages that services need", "service", "packages"),

@@ -16,8 +16,9 @@ if [ $# -gt 0 ]; then
     exec systemd-run --quiet --collect --no-block "$0"
 fi
 
-# Prints each text that units of the cluster have.
+# Prints the images of the releases that the cluster keeps, and each text that its units have.
 units() {
+    fleetctl kept-images || return
     listed=$(fleetctl list-unit-files --no-legend --full --fields=hash,unit) || return
     for unit in $(echo "$listed" | awk '!seen[$1]++ { print $2 }'); do
         fleetctl cat "$unit" || return
@@ -27,14 +28,16 @@ units() {
 cd "$notes" 2>/dev/null || exit 0
 for note in *; do
     [ -e "$note" ] || continue
-    image=sha256:$note named=
-    case $note in *:*)
-        # Nobody can pull it, and its unit may move here. While fleet does not answer, nobody knows.
-        image=$(echo "$note" | tr + /)
+    case $note in
+    *:*) image=$(echo "$note" | tr + /) ;;
+    *) image=sha256:$note ;;
+    esac
+    # A rollback may need it, or its unit may move here. While fleet does not answer, nobody knows.
+    named=
+    if command -v fleetctl >/dev/null; then
         texts=${texts-$(units)} || { unset texts; continue; }
         case $texts in *"$image"*) named=yes ;; esac
-        ;;
-    esac
+    fi
     if [ -n "$named$(docker ps --all --quiet --filter "ancestor=${image#sha256:}")" ]; then
         : >"$note"
     elif [ ! -s "$note" ]; then

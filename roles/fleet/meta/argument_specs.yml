@@ -108,6 +108,14 @@ argument_specs:
         description: Packages of the distribution. They are installed when missing.
         type: list
         elements: str
+      fleet_service_packages:
+        description: >-
+          Packages with the programs that applications need: for proxies, names, certificates and backups. They are installed
+          on hosts with apt, so that a deployment needs no package manager. A deployment that needs a missing one is refused.
+        type: list
+        elements: str
+        default: [haproxy, iproute2, lego, nftables, restic]
+        version_added: 2.1.0
       fleet_ready_timeout:
         description: Seconds that fleet may take to start and to show this machine.
         type: int

@@ -14,6 +14,10 @@
     rolespec_validate: false
   when: __flotilla_plan.hosts[inventory_hostname].packages | length > 0
 
+- name: Leave starting HAProxy to fleet
+  ansible.builtin.include_tasks: haproxy.yml
+  when: __fleet_plan.installs_haproxy
+
 - name: Create a virtual environment
   ansible.builtin.include_tasks: venv.yml
   when: __fleet_plan.venv != ''

@@ -18,7 +18,7 @@ service_new_volumes: false
 # Name of the deployment; with service_compose the default is the name that docker compose gives to it.
 service_group: ""
 
-# "absent" removes the whole deployment except its volumes.
+# "absent" removes the whole deployment and its history, but not its volumes.
 service_state: present
 
 # The proxies in front of them, each a dictionary.
@@ -26,6 +26,15 @@ service_proxies: []
 
 # Timeout per replica, in seconds. Restarts whenever another replica becomes ready.
 service_timeout: 300
+
+# When tags are looked up in their registries, for all services: missing, always or never. By default each service says so.
+service_pull: ""
+
+# Seconds for which the cluster watches new replicas, for services that do not say so themselves.
+service_monitor: 30
+
+# Whether the play waits for the end of that watch.
+service_wait: true
 
 # Whether to roll back when a service does not come up.
 service_rollback: true

@@ -16,7 +16,7 @@ argument_specs:
         default: []
       service_compose:
         description: Compose files on the controller, or folders with C(compose.yaml), whose services belong to the
-          deployment as well. Several are merged. Paths are relative to the playbook. The controller needs docker compose 2.
+          deployment as well. Several are merged. Paths are relative to the playbook.
         type: list
         elements: str
         default: []
@@ -29,7 +29,7 @@ argument_specs:
       service_proxies:
         description:
           - Proxies, each an HAProxy that runs on all machines that match and balances requests across the replicas of announced
-            services. HAProxy is installed on the hosts of the play, and the service that comes with it is stopped and disabled.
+            services.
         type: list
         elements: dict
         default: []
@@ -50,7 +50,7 @@ argument_specs:
         type: str
         default: ""
       service_state:
-        description: V(absent) removes the whole deployment except its volumes.
+        description: V(absent) removes the whole deployment and its history, but not its volumes.
         type: str
         choices: [present, absent]
         default: present
@@ -59,6 +59,25 @@ argument_specs:
           whenever another replica becomes ready.
         type: int
         default: 300
+      service_pull:
+        description: >-
+          When tags are looked up in their registries, for all services: V(missing), V(always) or V(never). By default each
+          service says so.
+        type: str
+        choices: ["", missing, always, never]
+        default: ""
+        version_added: 2.1.0
+      service_monitor:
+        description: Seconds for which the cluster watches new replicas, for services that do not say so themselves. If one
+          fails, the release is rolled back.
+        type: int
+        default: 30
+        version_added: 2.1.0
+      service_wait:
+        description: Whether the play waits for the end of that watch. It always waits until all replicas are up.
+        type: bool
+        default: true
+        version_added: 2.1.0
       service_rollback:
         description: Whether to roll back when a service does not come up.
         type: bool
@@ -67,323 +86,394 @@ argument_specs:
         description: Whether the play succeeds although a replica that was waiting for its machine before still does.
         type: bool
         default: false
+  # keys: written by `make docs` from src/flotilla/deploy/spec
   service_list:
     short_description: Keys of a service in service_list
-    description: What each dictionary in C(service_list) may have. Tasks cannot include this entry point.
+    description: >-
+      What each dictionary in C(service_list) may have. Tasks cannot include this entry point.
     options:
       name:
-        description: Name of the service. Its units are called C(NAME@1.service) and so on, or C(NAME.service) when it
-          is global.
+        description: >-
+          Name of the service. Its units are called C(NAME@1.service) and so on, or C(NAME.service) when it is global.
         type: str
         required: true
       image:
-        description: The image, with its tag or digest.
+        description: >-
+          The image, with its tag or digest. A release runs the digest that the tag stands for when it is made.
         type: str
         required: true
       command:
-        description: Command in the container, as a list of arguments. The default is the image's own.
+        description: >-
+          Command in the container, as a list of arguments. The default is the image's own.
         type: list
         elements: str
       replicas:
-        description: Number of replicas. The default is 1. They are spread over the machines.
+        description: >-
+          Number of replicas. The default is 1. They are spread over the machines.
         type: int
       global:
-        description: Whether one replica runs on each machine that matches, including machines that join later.
+        description: >-
+          Whether one replica runs on each machine that matches, including machines that join later.
         type: bool
         default: false
       ports:
         description: >-
-          Ports to publish, as V(CONTAINER), V(HOST:CONTAINER) or V(ADDRESS:HOST:CONTAINER), optionally followed by V(/udp).
-          Containers that use the same host port never share a machine. A bare number that is also in C(announce) is open only to the
-          cluster; V(80/tcp) is open to everybody, at a port that the engine chooses.
+          Ports to publish, as V(CONTAINER), V(HOST:CONTAINER) or V(ADDRESS:HOST:CONTAINER), optionally followed by
+          V(/udp). Containers that use the same host port never share a machine. A bare number that is also in
+          C(announce) is open only to the cluster; V(80/tcp) is open to everybody, at a port that the engine chooses.
         type: list
         elements: str
       announce:
         description: >-
-          Container ports to register for service discovery while a replica is up, for other services (C(uses)) and proxies
-          (C(service_proxies)). A single port can be a plain number.
+          Container ports to register for service discovery while a replica is up, for other services (C(uses)) and
+          proxies (C(service_proxies)). A single port can be a plain number.
         type: list
         elements: int
       uses:
-        description:
-          - Services that the containers of this one reach by name from any machine, each as V(SERVICE), such as
-            V(db) for C(db:5432), which has C(announce). V(database=db) gives it another name, and V(db:5432) is for one of
-            another deployment.
+        description: >-
+          Services that the containers of this one reach by name from any machine, each as V(SERVICE), such as V(db) for
+          C(db:5432), which has C(announce). V(database=db) gives it another name, and V(db:5432) is for one of another
+          deployment.
         type: list
         elements: str
       files:
-        description:
-          - Passwords and other files in the containers. They are encrypted in the cluster, and in memory on the machine that
-            runs a replica. Changed content makes a new version, which is rolled out and rolled back like an image.
+        description: >-
+          Passwords and other files in the containers. They are encrypted in the cluster, and in memory on the machine
+          that runs a replica. Changed content makes a new version, which is rolled out and rolled back like an image.
         type: list
         elements: dict
         options:
           path:
-            description: Where containers see it, such as V(/run/secrets/db).
+            description: >-
+              Where containers see it, such as V(/run/secrets/db).
             type: str
             required: true
           content:
-            description: Its content, at most 500,000 bytes.
+            description: >-
+              Its content, at most 500,000 bytes.
             type: str
             required: true
             no_log: true
           mode:
-            description: Its mode. It belongs to root.
+            description: >-
+              Its mode. It belongs to root.
             type: str
             default: "0444"
       schedule:
         description: >-
-          A systemd calendar event, such as V(daily) or V(*-*-* 03:30:00), at which the container runs to completion, on one
-          machine or on each (C(global)). Its unit is called C(NAME.service), its timer C(NAME.timer).
+          A systemd calendar event, such as V(daily) or V(*-*-* 03:30:00), at which the container runs to completion, on
+          one machine or on each (C(global)). Its unit is called C(NAME.service), its timer C(NAME.timer).
         type: str
       environment:
-        description:
-          - Environment variables. Read access to units shows them; passwords belong in C(secret_environment). Write
-            V("true") and V("") in quotes, or YAML does not read them as strings.
+        description: >-
+          Environment variables. Read access to units shows them; passwords belong in C(secret_environment). Write
+          V("true") and V("") in quotes, or YAML does not read them as strings.
         type: dict
       secret_environment:
-        description:
-          - Environment variables with passwords, for images that cannot read them from a file. They are stored and rolled out
-            like C(files), and C(docker inspect) shows them. Each value is a single line, and C(%) is literal.
+        description: >-
+          Environment variables with passwords, for images that cannot read them from a file. They are stored and rolled
+          out like C(files), and C(docker inspect) shows them. Each value is a single line, and C(%) is literal.
         type: dict
       environment_files:
-        description:
-          - Environment files on the machines, with one C(KEY=VALUE) per line. Replicas that were started before
-            one of their files changed are restarted, one after the other.
+        description: >-
+          Environment files on the machines, with one C(KEY=VALUE) per line. Replicas that were started before one of
+          their files changed are restarted, one after the other.
         type: list
         elements: str
       volumes:
-        description: Volumes, as V(NAME:/PATH) or V(/HOST/PATH:/PATH:ro).
+        description: >-
+          Volumes, as V(NAME:/PATH) or V(/HOST/PATH:/PATH:ro).
         type: list
         elements: str
       backup:
-        description: Where, when and how its volumes are backed up with restic. Each replica has a repository of its own below
+        description: >-
+          Where, when and how its volumes are backed up with restic. Each replica has a repository of its own below
           C(target), which is created if missing.
         type: dict
         options:
           target:
-            description: Folder for repositories, in any form that restic supports, such as V(s3:https://HOST/BUCKET/shop),
-              V(sftp:USER@HOST:/srv/backups) or V(rest:https://HOST/shop). A path has to be the same storage on all machines.
+            description: >-
+              Folder for repositories, in any form that restic supports, such as V(s3:https://HOST/BUCKET/shop),
+              V(sftp:USER@HOST:/srv/backups) or V(rest:https://HOST/shop). A path has to be the same storage on all
+              machines.
             type: str
             required: true
           password:
-            description: Password of the repositories. Keep it elsewhere, too; without it nobody can read them.
+            description: >-
+              Password of the repositories. Keep it elsewhere, too; without it nobody can read them.
             type: str
             required: true
             no_log: true
           environment:
-            description: What restic needs to reach them, such as C(AWS_ACCESS_KEY_ID). It is kept like C(files).
+            description: >-
+              What restic needs to reach them, such as C(AWS_ACCESS_KEY_ID). It is kept like C(files).
             type: dict
           times:
-            description: A systemd calendar event, such as V(hourly) or V(*-*-* 03:30:00). Another backup is made a minute
-              after a replica arrives on a machine.
+            description: >-
+              A systemd calendar event, such as V(hourly) or V(*-*-* 03:30:00). Another backup is made a minute after a
+              replica arrives on a machine.
             type: str
-            default: daily
+            default: "daily"
           before:
-            description: Shell command to run in the container before each backup, such as a database dump.
+            description: >-
+              Shell command to run in the container before each backup, such as a database dump.
             type: str
           copies:
             description: >-
-              Maps volume folders to the folders, in another volume, to which C(before) copies them. The copy is backed up
-              instead of the folder. Databases need this, because their files change during a backup.
+              Maps volume folders to the folders, in another volume, to which C(before) copies them. The copy is backed
+              up instead of the folder. Databases need this, because their files change during a backup.
             type: dict
           keep:
-            description: How many backups to keep. V(0) removes none, as an append-only target requires.
+            description: >-
+              How many backups to keep. V(0) removes none, as an append-only target requires.
             type: int
             default: 7
           restore:
-            description: Whether a replica that starts without its data, or with older data, restores the newest backup first.
-              It then moves to another machine when its own dies, and loses what was written since that backup.
+            description: >-
+              Whether a replica that starts without its data, or with older data, restores the newest backup first. It
+              then moves to another machine when its own dies, and loses what was written since that backup.
             type: bool
             default: false
       health:
         description: >-
-          Health check. Without one, a replica is up once its container has started or, in an update, once it listens on the
-          previous version's published ports. An unhealthy new version is abandoned, and the previous one keeps running.
+          Health check. Without one, that of the image counts, or else C(wait_for_ports). An unhealthy new version is
+          abandoned, and the previous one keeps running.
         type: dict
         options:
           command:
             description: >-
-              Command in the container, which exits with 0 when healthy. A string runs in the container's shell; a list needs no
-              shell.
+              Command in the container, which exits with 0 when healthy. A string runs in the container's shell; a list
+              needs no shell.
             type: raw
           from_image:
             description: >-
-              In place of C(command), whether to wait for the image's own health check, with its own timing. An image without one fails.
+              In place of C(command), whether to wait for the image's own health check, with its own timing. An image
+              without one fails.
             type: bool
             default: false
           interval:
-            description: Seconds between two checks.
+            description: >-
+              Seconds between two checks.
             type: int
             default: 5
           timeout:
-            description: Seconds that a check may take.
+            description: >-
+              Seconds that a check may take.
             type: int
             default: 5
           retries:
-            description: How many checks in a row have to fail before a replica counts as unhealthy.
+            description: >-
+              How many checks in a row have to fail before a replica counts as unhealthy.
             type: int
             default: 3
           start_period:
-            description: Seconds in which failed checks of a new version do not count.
+            description: >-
+              Seconds in which failed checks of a new version do not count.
             type: int
-            default: 0
       constraints:
-        description: Where replicas may run. For a global service only C(metadata) and C(conflicts) apply.
+        description: >-
+          Where replicas may run. For a global service only C(metadata) and C(conflicts) apply.
         type: dict
         options:
           metadata:
-            description: C(KEY=VALUE) of a machine's metadata. With several values for a key, any one of them matches.
+            description: >-
+              C(KEY=VALUE) of a machine's metadata. With several values for a key, any one of them matches.
             type: list
             elements: str
           machine_id:
-            description: Id of the machine, or a prefix of it.
+            description: >-
+              Id of the machine, or a prefix of it.
             type: str
           machine_of:
-            description: Unit on whose machine it runs.
+            description: >-
+              Unit on whose machine it runs.
             type: str
           conflicts:
-            description: Units, as patterns, with which it shares no machine.
+            description: >-
+              Units, as patterns, with which it shares no machine.
             type: list
             elements: str
           spread_by:
-            description: Key of the machines' metadata over whose values replicas are spread.
+            description: >-
+              Key of the machines' metadata over whose values replicas are spread.
             type: str
           max_per_machine:
-            description: Maximum number of replicas per machine.
+            description: >-
+              Maximum number of replicas per machine.
             type: int
           sticky:
-            description: Whether a replica waits for its machine instead of moving, because its data is there. That is the
-              default with C(backup), unless it has C(restore).
+            description: >-
+              Whether a replica waits for its machine instead of moving, because its data is there. That is the default
+              with C(backup), unless it has C(restore).
             type: bool
           single:
             description: >-
-              Whether to guarantee that no second replica runs while the first is partitioned, at the cost of a slower failover.
+              Whether to guarantee that no second replica runs while the first is partitioned, at the cost of a slower
+              failover.
             type: bool
             default: false
       resources:
-        description: Resource limits of a replica, which fleet also reserves for it.
+        description: >-
+          Resource limits of a replica, which fleet also reserves for it.
         type: dict
         options:
           memory:
-            description: Memory, such as V(256m).
+            description: >-
+              Memory, such as V(256m).
             type: str
           cpus:
-            description: CPUs, such as V(0.5).
+            description: >-
+              CPUs, such as V(0.5).
             type: float
       after:
-        description: Services of the same deployment that have to be up before this one is deployed, or have run when
-          they are C(once). It applies during a deployment, not when machines boot.
+        description: >-
+          Services of the same deployment that have to be up before this one is deployed, or have run when they are
+          C(once). It applies during a deployment, not when machines boot.
         type: list
         elements: str
       once:
-        description: Whether the container runs to completion, once per version, such as a migration. Its unit is called
+        description: >-
+          Whether the container runs to completion, once per version, such as a migration. Its unit is called
           C(NAME.service).
         type: bool
         default: false
       parallel:
-        description: How many replicas are updated at a time.
+        description: >-
+          How many replicas are updated at a time.
         type: int
         default: 1
       pull:
-        description: When the image is pulled.
+        description: >-
+          When the tag is looked up in its registry: V(missing) only while no machine has the image, V(always) at each
+          deployment.
         type: str
-        choices: [missing, always, never]
-        default: missing
+        choices: ["missing", "always", "never"]
+        default: "missing"
       restart:
         description: >-
-          When systemd restarts the container. It never gives up; a crash loop backs off to half a minute between restarts. A
-          container that exits with 0 and is not restarted counts as up.
+          When systemd restarts the container. It never gives up; a crash loop backs off to half a minute between
+          restarts. A container that exits with 0 and is not restarted counts as up.
         type: str
-        choices: [always, on-failure, "no"]
-        default: always
+        choices: ["always", "on-failure", "no"]
+        default: "always"
       start_timeout:
-        description: Seconds that a replica may take until it is up, pulling its image included.
+        description: >-
+          Seconds that a replica may take until it is up, pulling its image included. The C(start_period) of its health
+          check is added.
         type: int
         default: 300
       stop_timeout:
-        description: Seconds that the container has to exit before it is killed.
+        description: >-
+          Seconds that the container has to exit before it is killed.
         type: int
         default: 10
       arguments:
-        description: Further options of C(docker run).
+        description: >-
+          Further options of C(docker run).
         type: list
         elements: str
+      wait_for_ports:
+        description: >-
+          Container ports of which one must accept connections before a replica without a health check is up. The
+          default is the TCP ports of C(ports) and C(announce). With an empty list it only has to run for a second.
+        type: list
+        elements: int
+      monitor:
+        description: >-
+          Seconds for which the cluster watches new replicas once all are up; if one fails, the release is rolled back.
+          The default is C(service_monitor).
+        type: int
   service_proxies:
     short_description: Keys of a proxy in service_proxies
-    description: What each dictionary in C(service_proxies) may have. Tasks cannot include this entry point.
+    description: >-
+      What each dictionary in C(service_proxies) may have. Tasks cannot include this entry point.
     options:
       name:
-        description: Name of the proxy. Its units are called C(NAME.service) and C(NAME-follow.service).
+        description: >-
+          Name of the proxy. Its units are called C(NAME.service) and C(NAME-follow.service).
         type: str
         required: true
       program:
-        description: V(haproxy), which is the only program that is supported.
+        description: >-
+          V(haproxy), which is the only program that is supported.
         type: str
-        default: haproxy
+        default: "haproxy"
       listen:
-        description: Where it listens, and for which service.
+        description: >-
+          Where it listens, and for which service.
         type: list
         elements: dict
         options:
           service:
-            description: Name of the service, which has C(announce).
+            description: >-
+              Name of the service, which has C(announce).
             type: str
             required: true
           host:
-            description: Host name whose requests go to the service, such as V(shop.example). Several hosts share a port. A
-              service without one gets all other requests of the port.
+            description: >-
+              Host name whose requests go to the service, such as V(shop.example). Several hosts share a port. A service
+              without one gets all other requests of the port.
             type: str
           tls:
-            description:
-              - Serves the host with HTTPS, and redirects its requests on port 80. V(true) obtains and renews the certificate
-                (C(acme)); C({certificate, key}) is one of your own, as PEM strings, chain included.
+            description: >-
+              Serves the host with HTTPS, and redirects its requests on port 80. V(true) obtains and renews the
+              certificate (C(acme)); C({certificate, key}) is one of your own, as PEM strings, chain included.
             type: raw
           port:
-            description: Port to listen on. The default is 443 with C(tls), and 80 without.
+            description: >-
+              Port to listen on. The default is 443 with C(tls), and 80 without.
             type: int
           address:
-            description: Address to listen on. The default is all addresses.
+            description: >-
+              Address to listen on. The default is all addresses.
             type: str
           mode:
-            description: Whether to balance and retry individual requests, or only connections.
+            description: >-
+              Whether to balance and retry individual requests, or only connections.
             type: str
-            choices: [http, tcp]
-            default: http
+            choices: ["http", "tcp"]
+            default: "http"
       acme:
         description: >-
-          The ACME certificate authority (CA) that issues certificates for hosts with C(tls=true). By using it you agree to its
-          terms.
+          The ACME certificate authority (CA) that issues certificates for hosts with C(tls=true). By using it you agree
+          to its terms.
         type: dict
         options:
           email:
-            description: Contact address for the CA.
+            description: >-
+              Contact address for the CA.
             type: str
             required: true
           directory_url:
-            description: URL of its ACME directory. The default is that of Let's Encrypt.
+            description: >-
+              URL of its ACME directory. The default is that of Let's Encrypt.
             type: str
           ca_file:
-            description: File on the machines with the CA certificate of the ACME server, if the system does not trust it.
+            description: >-
+              File on the machines with the CA certificate of the ACME server, if the system does not trust it.
             type: str
       template:
-        description: HAProxy configuration that replaces the one generated from C(listen). In it a line C(@each SERVICE TEXT)
-          becomes C(TEXT) for each replica, with its C($name) and C($endpoint), and C(@none SERVICE TEXT) when there is none.
-          C(@ipv6 TEXT) is for machines with IPv6.
+        description: >-
+          HAProxy configuration that replaces the one generated from C(listen). In it a line C(@each SERVICE TEXT)
+          becomes C(TEXT) for each replica, with its C($name) and C($endpoint), and C(@none SERVICE TEXT) when there is
+          none. C(@ipv6 TEXT) is for machines with IPv6.
         type: str
       metadata:
-        description: C(KEY=VALUE) of the metadata of machines that run the proxy. The default is all machines.
+        description: >-
+          C(KEY=VALUE) of the metadata of machines that run the proxy. The default is all machines.
         type: list
         elements: str
       trusted_proxies:
-        description: Addresses and networks of a load balancer or CDN in front. Only their C(X-Forwarded-For) and similar
-          headers reach services.
+        description: >-
+          Addresses and networks of a load balancer or CDN in front. Only their C(X-Forwarded-For) and similar headers
+          reach services.
         type: list
         elements: str
+  # end of keys
   packages:
     short_description: Install the packages that services need
     description:
-      - Fails if a host cannot install them. HAProxy does not start with the host, unless it ran before.
+      - Fails if a host cannot install them. Machines that join later get them from C(site.yml).
     options:
       service_packages:
         description: Names of packages.

@@ -2,7 +2,7 @@
 # First, so that none is removed as unused between the look for it and its unit.
 - name: build | Mark built images for removal once no unit needs them
   ansible.builtin.command:
-    argv: "{{ ['/usr/lib/flotilla/docker-images'] + __service_compose.builds | map(attribute='name') }}"
+    argv: "{{ ['/usr/lib/flotilla/docker-images'] + __service_result.builds | map(attribute='name') }}"
   changed_when: false
   # an image without the mark only takes disk space
   failed_when: false
@@ -10,7 +10,7 @@
 
 - name: build | Check which machines have the images
   ansible.builtin.command:
-    argv: "{{ ['sh', '-c', __service_script, 'sh'] + __service_compose.builds | map(attribute='name') }}"
+    argv: "{{ ['sh', '-c', __service_script, 'sh'] + __service_result.builds | map(attribute='name') }}"
   register: __service_has
   changed_when: false
   failed_when: false
@@ -23,23 +23,20 @@
   flotilla.cluster.decision:
     about: build
     given:
-      builds: "{{ __service_compose.builds }}"
+      builds: "{{ __service_result.builds }}"
     gather: [__service_has]
-  register: __service_builds
+  register: __service_build_plan
   run_once: true
 
 - name: build | Build and distribute missing images
   ansible.builtin.include_tasks: image.yml
-  loop: "{{ __service_builds.due }}"
+  loop: "{{ __service_build_plan.due }}"
   loop_control:
     loop_var: __service_build
     label: "{{ __service_build.name }}"
 
-# Replicas go nowhere else. A host that could not load an image has left the play.
-- name: build | Record in fleet which machines have the images
-  flotilla.cluster.fleet_machine:
-    metadata: "{{ __service_builds.metadata }}"
-    wait: false
-  ignore_unreachable: true
-  ignore_errors: true # noqa: ignore-errors one whose fleetd is down holds up no deployment
-  when: __service_has.rc is defined
+# Replicas go only to machines that have the images. A host that could not load one has left the play.
+- name: build | Deploy with the images
+  ansible.builtin.import_tasks: deploy.yml
+  vars:
+    __service_builds: done

@@ -15,7 +15,6 @@
     - name: image | Copy the image to machines that lack it
       flotilla.cluster.image_load:
         src: "{{ __service_built.archive }}"
-      when: not ansible_check_mode
   always:
     - name: image | Remove the archive
       ansible.builtin.file:

@@ -45,10 +45,3 @@
     dest: /etc/fleet/service.packages
     mode: "0644"
   when: __service_installed.listed != ''
-
-- name: packages | Leave starting HAProxy to fleet
-  ansible.builtin.systemd_service:
-    name: haproxy.service
-    state: stopped
-    enabled: false
-  when: __service_installed.stop_haproxy

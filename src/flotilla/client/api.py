@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
 from ..common.unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
-from .errors import CtlError
+from .errors import CtlError, UnreachableError
 from .wire import Connection, Response, WireError
 
 Json = dict[str, Any]
@@ -138,7 +138,7 @@ class Endpoint:
                 text += " (it may want a certificate: --cert-file and --key-file)"
             elif self.via:
                 text += " (over ssh you have to be root there, or in the group fleet: usermod -aG fleet USER)"
-        return CtlError(text)
+        return UnreachableError(text)
 
 
 class Stream:
@@ -203,7 +203,7 @@ class Client(FleetApi):
         """The journal of a unit as it grows, until the server ends it; None when the server cannot ask."""
         connection, response = self._ask("journal", unit, machine, self.timeout, {**query, "follow": "1"})
         if response.status == 200:
-            connection.wait_for_ever()
+            connection.set_timeout(None)
             return Stream(connection, response)
         text = self._whole(connection, response, self.timeout)
         if not self._cannot_ask(response.status, text):
@@ -281,6 +281,10 @@ class Client(FleetApi):
         """What needs attention in the cluster, as ``kind``, ``since`` (seconds since the epoch) and ``text``."""
         return list(self._only_ours("GET", "/notices", "tell what needs attention").get("notices", ()))
 
+    def kept_images(self) -> list[str]:
+        """Names and ids of the images that stored releases need."""
+        return list(self._only_ours("GET", "/images", "tell which images releases need").get("images", ()))
+
     # announcements
 
     def announcements(self) -> list[Json]:
@@ -303,6 +307,20 @@ class Client(FleetApi):
         raise self._lacks("tell where services are", body)
 
     # transport
+
+    def exchange(self, method: str, path: str, body: object, seconds: float) -> tuple[int, Json]:
+        """Return status and body of the answer to one request, also of an error; ``seconds`` is its timeout."""
+        raw = None if body is None else json.dumps(body).encode()
+        self._debug_line(f"{method} {self.endpoint.url} {PREFIX}{path}")
+        self._connection.set_timeout(seconds)
+        try:
+            status, text = self._send(method, path, raw)
+        except (OSError, WireError) as exc:
+            self.close()
+            raise self.endpoint.explain(exc, seconds) from None
+        finally:
+            self._connection.set_timeout(self.timeout or None)
+        return status, self._answer(200, text, missing=False)[1]
 
     def _error(self, text: str) -> CtlError:
         return CtlError(text)

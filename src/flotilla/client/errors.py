@@ -10,5 +10,9 @@ class CtlError(Exception):
     """The command failed; exit status 1."""
 
 
+class UnreachableError(CtlError):
+    """fleetd does not answer, or cannot reach etcd; it may again in a moment."""
+
+
 class UsageError(Exception):
     """The command line makes no sense; exit status 2."""

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Any
 
 from ..common.unit.name import append_suffix
 from ..common.unit.records import Machine
@@ -17,6 +17,7 @@ from .errors import CtlError
 from .flags import Options
 
 if TYPE_CHECKING:
+    from .applications import Request
     from .ssh import Tunnel
 
 MACHINE_ID_FILE = "/etc/machine-id"
@@ -66,6 +67,10 @@ class Session:
 
     @property
     def client(self) -> Client:
+        return self.connect()
+
+    def connect(self) -> Client:
+        """Return the client, for which the tunnel is opened now if there is one."""
         if self._client is None:
             self._client = self._open()
         return self._client
@@ -81,6 +86,16 @@ class Session:
             self.options.put("tunnel", self._tunnel.host)  # by which other machines are reached, too
             endpoint = Endpoint(text("endpoint"), *files, self._tunnel.path)
         return Client(endpoint, self.options.seconds("request-timeout"), self.options.on("debug"))
+
+    def send(self, requests: Sequence[Request]) -> list[tuple[int, dict[str, Any]]]:
+        """Be the transport of :class:`~.applications.Cluster`. A tunnel that has ended is opened anew."""
+        self.mend()
+        answers = []
+        for request in requests:
+            answers.append(self.client.exchange(*request))
+            if answers[-1][0] >= 300:
+                break
+        return answers
 
     def mend(self) -> None:
         """For what goes on for long: when the tunnel has ended, the next request opens another one."""

@@ -16,9 +16,11 @@ import time
 from typing import NamedTuple
 
 from .api import Endpoint, unix_socket
-from .errors import CtlError
+from .errors import CtlError, UnreachableError
 from .flags import Options
 
+#: Runs its arguments as root: the files of units are root's alone, and so may be the engine's socket.
+AS_ROOT = ("sh", "-c", '[ "$(id -u)" = 0 ] || set -- sudo "$@"; exec "$@"', "sh")
 ALIVE = 4  # seconds between signs of life of a tunnel's host; it is gone after three that do not come
 
 
@@ -121,8 +123,8 @@ class Tunnel:
             if status is not None or time.monotonic() > end:
                 self.close()
                 how = "took too long" if status is None else f"ended with status {status}"
-                raise CtlError(f"cannot open a tunnel to {host}: ssh {how}")
-            time.sleep(0.02)
+                raise UnreachableError(f"cannot open a tunnel to {host}: ssh {how}")
+            time.sleep(0.005)
 
     def _listens(self) -> bool:
         """The file is there a moment earlier."""

@@ -124,6 +124,8 @@ class Connection:
         self._host = host
         self._socket: socket.socket | None = None
         self._file: BinaryIO | None = None
+        self._timeout: float | None = 0
+        """0 while it is the one that the socket was opened with."""
 
     @property
     def is_open(self) -> bool:
@@ -133,6 +135,8 @@ class Connection:
         """Send a request; the answer's body must be read before the next one."""
         if self._socket is None:
             self._socket = self._connect()
+            if self._timeout != 0:
+                self._socket.settimeout(self._timeout)
             self._file = self._socket.makefile("rb")
         assert self._file is not None
         words = {"Host": self._host, **headers}
@@ -142,10 +146,11 @@ class Connection:
         self._socket.sendall(head.encode("latin-1") + b"\r\n" + (body or b""))
         return Response(self._file, head=method == "HEAD")
 
-    def wait_for_ever(self) -> None:
-        """Silence is no error any more."""
+    def set_timeout(self, seconds: float | None) -> None:
+        """Wait so long for each answer from now on, also on a socket that is opened later; None: for ever."""
+        self._timeout = seconds
         if self._socket is not None:
-            self._socket.settimeout(None)
+            self._socket.settimeout(seconds)
 
     def interrupt(self) -> None:
         """Wake a thread that reads from this connection: it finds that the answer broke off."""

@@ -1,10 +1,10 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""from-git: runs a playbook for each new commit of a branch, and the last good one again when that fails.
+"""``fleetctl from-git``: deploys each new commit of a branch, and the last good one again when that fails.
 
 One runs for all machines. What it has deployed is written in the cluster, so that another machine goes on where this
-one was lost. The playbook reaches this machine alone, and through its fleetd the whole cluster.
+one was lost. A playbook reaches this machine alone, and through its fleetd the whole cluster.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import json
 import os
 import re
 import shutil
+import site
 import socket
 import subprocess
 import time
@@ -23,10 +24,14 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
 
+from ..client.applications import Cluster
 from ..client.errors import CtlError, UsageError
 from ..client.session import Session, tell
 from ..common.sd_notify import notify
+from .errors import ReleaseFailedError
 
+#: In place of a playbook: the job deploys compose files or a folder of Quadlets itself.
+COMPOSE, QUADLETS = "flotilla.cluster.compose", "flotilla.cluster.quadlets"
 RECORD = "record"
 GIT_SECONDS = 600.0
 OWN_FLEETD = " (unix:///run/fleet.sock)"  # whom a module has asked, which is no news
@@ -36,7 +41,7 @@ TASK_SECONDS = 3600  # a task that hangs must not keep the next commit waiting f
 _FAILED = re.compile(r"fatal: \[[^\]]*\](?: -> [^:]*)?: (?:FAILED|UNREACHABLE)! => (\{.*\})$")
 _ORIGIN = re.compile(r"Origin: (?:/var/tmp/[^/]+/)?(\S+)")
 _ERROR = re.compile(r"(?:ERROR! |\[ERROR\]: )(.+)")
-_CURES = {
+_HINTS = {
     "certificate": "give the server's own authority in git_ca",
     "could not read Username": "give git_token",
     "Authentication failed": "give another git_token",
@@ -163,10 +168,10 @@ class Repository:
             raise CtlError(f"cannot read {self.url}: {exc}") from None
         if done.returncode:
             said = sentence(done.stderr or done.stdout) or f"git {words[0]} ended with {done.returncode}"
-            cure = next(
-                (f"; {cure}, and run from_git.yml again" for words, cure in _CURES.items() if words in said), ""
+            hint = next(
+                (f"; {hint}, and run from_git.yml again" for words, hint in _HINTS.items() if words in said), ""
             )
-            raise CtlError(f"cannot read {self.url}: {said}{cure}")
+            raise CtlError(f"cannot read {self.url}: {said}{hint}")
         return done.stdout
 
     def head(self) -> str:
@@ -235,7 +240,8 @@ class Deployer:
 
     def look(self) -> None:
         """Deploy what is due. Raises CtlError when the repository or the cluster cannot be asked."""
-        if missing := [name for name in ("git", "ansible-playbook") if not shutil.which(name)]:
+        programs = ["git", *(["ansible-playbook"] if self._needs_ansible else [])]
+        if missing := [name for name in programs if not shutil.which(name)]:
             raise CtlError(f"this machine lacks {' and '.join(missing)}: run from_git.yml again")
         head = f"{self._repository.head()}@{self._settings}"
         while version := due(self.record, head):
@@ -253,7 +259,7 @@ class Deployer:
             again = f"{self.record.reason}; deploys {short(commit)} again" if version != head else ""
             status = again or f"deploys commit {short(commit)}"
             notify(f"RELOADING=1\nERRNO={int(bool(again))}\nSTATUS={sentence(status, MOST_TOLD)}")
-            problem = refusal or self._deploy()
+            problem = refusal or self._deploy(commit)
             tell(f"{commit} {f'failed: {problem}' if problem else 'came up'}")
             if problem and version == head:
                 problem = f"commit {short(commit)} ({title[:60]}) failed: {problem}"
@@ -279,8 +285,41 @@ class Deployer:
             f" -e git_rollback={short(running)}..{short(commit)}"
         )
 
-    def _deploy(self) -> str:
-        """Run the playbook with the files that are checked out; why it failed, "" when it did not."""
+    def _deploy(self, commit: str) -> str:
+        """Deploy the files that are checked out; returns why that failed, or ""."""
+        if self._needs_ansible:
+            return self._run_playbook()
+        variables = json.loads((Path(os.environ["RUNTIME_DIRECTORY"]) / "variables.json").read_text())
+        if self._playbook == QUADLETS:
+            return self._start_quadlets(variables)
+        site.main()  # fleetctl starts without the distribution's libraries, and compose files need PyYAML
+        from .git_compose import deploy_compose
+
+        try:
+            deploy_compose(Cluster(self._session), variables, self._repository.folder, commit)
+        except CtlError as error:
+            tell(str(error))
+            return sentence(error.summary if isinstance(error, ReleaseFailedError) else str(error))
+        return ""
+
+    @property
+    def _needs_ansible(self) -> bool:
+        """Whether there is a playbook to run, or a folder of Quadlets with files that Ansible Vault has encrypted."""
+        has_vault = "ANSIBLE_VAULT_PASSWORD_FILE" in os.environ
+        return self._playbook != COMPOSE and (self._playbook != QUADLETS or has_vault)
+
+    def _start_quadlets(self, variables: Mapping[str, Any]) -> str:
+        folder = self._repository.folder / variables["quadlets"]
+        if not folder.is_dir():
+            return f"quadlets is '{variables['quadlets']}', which is no folder in the repository"
+        words = ["fleetctl", "start", "--replace", f"--prune={variables['service_group']}", f"{folder}/"]
+        # the exit status is judged below
+        done = subprocess.run(words, capture_output=True, text=True, errors="replace", check=False)
+        tell((done.stdout + done.stderr).rstrip())
+        return (sentence(done.stderr) or f"fleetctl ended with {done.returncode}") if done.returncode else ""
+
+    def _run_playbook(self) -> str:
+        """Run the playbook with the files that are checked out; returns why it failed, or ""."""
         runtime = Path(os.environ["RUNTIME_DIRECTORY"])
         words = ["ansible-playbook", f"--inventory={runtime / 'inventory.json'}", self._playbook]
         words += [f"--extra-vars=@{runtime / 'variables.json'}"]

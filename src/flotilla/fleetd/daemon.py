@@ -38,15 +38,16 @@ from .api.connections import TlsSite
 from .api.registry import Registry
 from .cluster_guard import ClusterGuard, accept
 from .engine.engine import Engine
-from .engine.notices import KINDS
 from .engine.notifier import Notifier
+from .exported_metrics import metrics_of
 from .files import Cipher, FileStore
 from .health import HealthCheck, watch_replicas
 from .keys import Keys
-from .metrics import Metrics
 from .model import Machine
 from .presence import LeaseLost, Presence, booted, now, trusted_until
 from .reboot import Members, Rebooter
+from .releases.rollout import Rollouts
+from .releases.store import ReleaseStore
 from .remote_exec import Executor
 from .services import LEASE_SECONDS, ServiceRegistry
 from .state_files import StateFiles
@@ -183,50 +184,6 @@ def own_unit(cgroup: str) -> str:
     return services[-1] if services else ""
 
 
-def metrics_of(engine: Engine, agent: Agent, presence: Presence, client: e.Etcd, notifier: Notifier) -> Metrics:
-    """What the parts of a fleetd tell; those of upstream's that mean something here have its names."""
-    metrics = Metrics()
-    metrics.gauge(
-        "fleet_engine_leader_start_time",
-        "When this machine became leader, in seconds since the epoch; 0: it does not.",
-        lambda: engine.led_since,
-    )
-    metrics.counted("fleet_engine_reconcile_count_total", "Plans made while leading.", lambda: engine.plans)
-    metrics.counted("fleet_engine_writes_total", "Transactions with changes of a plan.", lambda: engine.writes)
-    metrics.counted("fleet_etcd_requests_total", "Requests sent to etcd.", lambda: client.cluster.requests)
-    metrics.gauge("fleet_machine_present", "1 while this machine is known in etcd.", lambda: bool(presence.lease))
-    metrics.gauge(
-        "fleet_machine_frozen", "1 while this machine refuses what etcd says.", lambda: bool(client.cluster.refusal)
-    )
-    metrics.gauge("fleet_units", "Units on this machine.", lambda: len(agent.local))
-    metrics.gauge("fleet_units_in_trouble", "Units that cannot be made as wanted.", lambda: len(agent.errors))
-    metrics.labelled(
-        "fleet_warning",
-        "What will fail on this machine before long, with the command that fixes it.",
-        lambda: [({"text": text}, 1) for text in presence.machine.warnings],
-    )
-    metrics.labelled(
-        "fleet_notices",
-        "What needs an operator's attention in the whole cluster, by kind; fleetctl notices lists it.",
-        lambda: [({"kind": kind}, sum(one.kind == kind for one in notifier.notices)) for kind in KINDS],
-    )
-    metrics.labelled(
-        "fleet_notice",
-        "When each notice first appeared, in seconds since the epoch; figures in the text change, the subject stays.",
-        lambda: [({"kind": one.kind, "subject": one.subject, "text": one.text}, one.since) for one in notifier.notices],
-    )
-    metrics.labelled(
-        "fleet_unit_state",
-        "1 for the state that systemd reports for each unit on this machine.",
-        lambda: [
-            ({"unit": name, "state": state.active}, 1)
-            for name in sorted(agent.local)
-            if (state := agent.state_of(name)) is not None
-        ],
-    )
-    return metrics
-
-
 class Daemon:
     """One fleetd. ``path`` is where its configuration was read."""
 
@@ -271,6 +228,8 @@ class Daemon:
             self.etcd, keys, self.machine, config.machine_ttl, state_files, self.agent.on_lease, self.agent.mend
         )
         self.engine.presence = self.presence
+        self.files = FileStore(self.registry.etcd, keys, Cipher())
+        self.engine.leader_jobs.append(Rollouts(self.engine, ReleaseStore(self.files)).run)
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
         self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
         login = Path(config.state_directory).parent / "motd"
@@ -420,7 +379,7 @@ class Daemon:
             metrics=metrics_of(self.engine, self.agent, self.presence, self.etcd, self.notifier),
             services=self.services,
             notices=lambda: self.notifier.notices,
-            files=FileStore(self.registry.etcd, self.keys, Cipher()),
+            files=self.files,
         )
         runner = make_runner(app)
         await runner.setup()

@@ -138,10 +138,12 @@ class FileStore:
     async def names(self) -> list[str]:
         return [self._name(kv) for kv in (await self.etcd.prefix(self.keys.file(), keys_only=True)).kvs]
 
-    async def put(self, file: File, versioned: bool = True, dry_run: bool = False) -> tuple[str, bool]:
+    async def put(
+        self, file: File, versioned: bool = True, dry_run: bool = False, prune: bool = True
+    ) -> tuple[str, bool]:
         """Store a file; its whole name, and whether it was not there like this before.
 
-        Other versions of it go, but for those that a unit names.
+        With ``prune`` its other versions go, but for those that a unit or a release names.
         """
         check(file.name, file.mode, len(file.content))
         key = self.keys.file(file.name)
@@ -153,6 +155,7 @@ class FileStore:
         file = self.cipher.versioned(file) if versioned else file
         if not dry_run:
             await self.etcd.txn([], [e.op_put(self.keys.file(file.name), self.cipher.seal(file))])
+        if prune and not dry_run:
             await self.remove_unused(file.name.partition("@")[0] + "@", keep=file.name)
         return file.name, True
 
@@ -184,7 +187,9 @@ class FileStore:
     async def remove_unused(
         self, beginning: str, keep: str = "", dry_run: bool = False, alone: bool = False
     ) -> list[str]:
-        """Remove the files whose names begin so, but for those that a unit names, now or on a machine that is late.
+        """Remove the files whose names begin so, but for those that a unit or a stored release names.
+
+        A unit counts also as a machine that is late has it.
 
         ``alone``: the one of just this name, also when a unit names its group.
         """
@@ -193,7 +198,7 @@ class FileStore:
         if not names:
             return []
         used: set[str] = set()
-        for kind in ("unit", "assign"):
+        for kind in ("unit", "assign", "release"):
             for kv in (await self.etcd.prefix(self.keys.all(kind))).kvs:
                 used |= references(kv.value.decode("utf-8", "replace"))
         gone = [name for name in names if name not in used and (alone or f"{name.partition('/')[0]}/" not in used)]

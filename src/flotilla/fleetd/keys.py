@@ -65,6 +65,13 @@ class Keys:
     def file(self, name: str = "") -> str:
         return f"{self.prefix}file/{name}"
 
+    def application(self, name: str) -> str:
+        return f"{self.prefix}application/{name}"
+
+    def release(self, application: str, number: int = 0) -> str:
+        """The key of one release; without a number, the prefix of all releases of the application."""
+        return f"{self.prefix}release/{application}/{number or ''}"
+
     def metadata(self, machine: str, key: str = "") -> str:
         return f"{self.prefix}metadata/{machine}/{key}"
 

@@ -14,13 +14,16 @@ import hashlib
 import json
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
-from typing import Any, Literal
+from typing import Any, Literal, TypeVar
 
+from ..common import codec
 from ..common.backups import BACKUP_FIELDS, BackupState
 from ..common.unit.file import Requirements, requirements, serialize, unit_hash
 from ..common.unit.name import is_part, is_quadlet
 from ..common.unit.option import UnitOption
 from ..common.unit.quadlet import dependencies, implied_by, own_options, references
+
+T = TypeVar("T")
 
 JobState = Literal["inactive", "loaded", "launched"]
 
@@ -232,6 +235,20 @@ def _options(key: str, record: dict[str, Any]) -> tuple[UnitOption, ...]:
             raise RecordError(f"an option of etcd key {key} is {item!r}, not [section, name, value]")
         options.append(UnitOption(*item))
     return _shared(tuple(options))
+
+
+def encode_record(record: object) -> str:
+    """Return the JSON text of a dataclass, by :mod:`..common.codec`."""
+    return _dump(codec.encode(record))
+
+
+def decode_record(kind: type[T], key: str, text: bytes | str) -> T:
+    """Return the dataclass that :func:`encode_record` wrote to this key."""
+    record = _load(key, text)
+    try:
+        return codec.decode(kind, record)
+    except ValueError as exc:
+        raise RecordError(f"the value of etcd key {key} is damaged: {exc}") from None
 
 
 def encode_unit(unit: Unit) -> str:

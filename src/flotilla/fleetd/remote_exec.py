@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Running a few commands about units on another machine, by way of etcd: status, journal, restart, usage, volumes.
+"""Running a few commands on another machine, by way of etcd: status, journal, restart, usage, volumes, machine.
 
 Machines reach each other through etcd anyway, with mutual TLS and nothing more to open. The client writes
 ``ask/<machine>/<id>`` under a short lease; the machine answers in ``answer/<machine>/<id>/<number>`` under the same
@@ -23,9 +23,12 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from .. import etcd as e
+from ..common import codec
+from ..common.machine_requests import MachineRequest
 from ..common.unit.name import UnitNameError, validate_unit_name
 from ..common.unit.quadlet import restart_command, service_of
 from . import usage
+from .files import Cipher, FileError, FileStore
 from .keys import Keys
 from .presence import Lease
 from .rate_limit import RateLimit
@@ -50,7 +53,9 @@ it is full nothing in the cluster can change any more."""
 
 @dataclass(frozen=True)
 class Request:
-    """``what`` is status, journal, restart, or usage or volumes, which are of all units and name none.
+    """``what`` is status, journal, restart, or usage, volumes or machine, which name no unit.
+
+    For machine, ``body`` is a :class:`~..common.machine_requests.MachineRequest` in JSON.
 
     ``lines`` and ``output`` are journalctl's; ``follow`` never ends. ``since`` and ``until`` limit a journal,
     in seconds since the epoch; 0: no limit.
@@ -63,6 +68,7 @@ class Request:
     follow: bool = False
     since: int = 0
     until: int = 0
+    body: str = ""
 
 
 @dataclass(frozen=True)
@@ -77,6 +83,19 @@ class RequestError(ValueError):
     """A request that no machine will take."""
 
 
+def _outside_sandbox(seconds: int, *words: str) -> list[str]:
+    """Return the call that runs fleetctl as a unit of its own, as podman does not work in fleetd's sandbox."""
+    return ["systemd-run", "--quiet", "--collect", "--pipe", f"--property=RuntimeMaxSec={seconds}", "fleetctl", *words]
+
+
+def machine_request(request: Request) -> MachineRequest:
+    """Return the body of a request for ``machine``. Raises :class:`RequestError`."""
+    try:
+        return codec.decode(MachineRequest, json.loads(request.body))
+    except ValueError as exc:
+        raise RequestError(f"not a request for a machine: {exc}") from None
+
+
 def command(request: Request, service: str = "") -> list[str]:
     """The program to run; raises :class:`RequestError` for anything but the few allowed ones.
 
@@ -85,9 +104,9 @@ def command(request: Request, service: str = "") -> list[str]:
     if request.what == "usage":
         return ["systemctl", "show"]  # of what, the machine knows: see usage.py
     if request.what == "volumes":
-        # podman does not work in fleetd's sandbox
-        outside = ["systemd-run", "--quiet", "--collect", "--pipe", "--property=RuntimeMaxSec=8"]
-        return [*outside, "fleetctl", "volumes", "unsaved"]
+        return _outside_sandbox(8, "volumes", "unsaved")
+    if request.what == "machine":
+        return _outside_sandbox(machine_request(request).seconds, "machine-request")
     try:
         validate_unit_name(request.unit)
     except UnitNameError as exc:
@@ -119,6 +138,7 @@ def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:
             follow=record.get("follow") is True,
             since=int(record.get("since", 0)),
             until=int(record.get("until", 0)),
+            body=str(record.get("body", "")),
         )
         return request, int(record["lease"])
     except (KeyError, TypeError, ValueError) as exc:
@@ -189,12 +209,11 @@ class Executor:
         # the client that gets no last piece reports that
         with suppress(e.EtcdError):
             count = size = 0
-            if request.follow or request.what == "restart":
+            if request.follow or request.what in ("restart", "machine"):
                 # May take long: an empty piece tells at once that the machine is there.
                 await self._put(number, count, Answer(""), lease)
                 count = 1
-            service = self._services().get(request.unit) or service_of(request.unit)  # parts are not among them
-            async with aclosing(self._usage() if request.what == "usage" else run(request, service)) as answers:
+            async with aclosing(self._answers(request)) as answers:
                 async for answer in answers:
                     wait = limit.wait(time.monotonic()) if is_long else 0.0
                     if waits:
@@ -207,6 +226,27 @@ class Executor:
                         limit.take(written, time.monotonic())
                     size += written
                     count += 1
+
+    def _answers(self, request: Request) -> AsyncGenerator[Answer, None]:
+        if request.what == "usage":
+            return self._usage()
+        if request.what == "machine":
+            return self._machine(request)
+        return run(request, self._services().get(request.unit) or service_of(request.unit))  # parts are not among them
+
+    async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
+        """Run ``fleetctl machine-request``. Its input is the request, and the decrypted files that it names."""
+        try:
+            names = {check.file for check in machine_request(request).backups}
+            files = await FileStore(self.etcd, self.keys, Cipher()).read(names)
+        except (RequestError, FileError) as exc:
+            yield Answer(f"{exc}\n", 2)
+            return
+        texts = {file.name: file.content.decode("utf-8", "replace") for file in files}
+        data = json.dumps({"request": json.loads(request.body), "files": texts}).encode()
+        async with aclosing(run(request, data=data)) as answers:
+            async for answer in answers:
+                yield answer
 
     async def _usage(self) -> AsyncGenerator[Answer, None]:
         try:
@@ -221,17 +261,21 @@ class Executor:
         return len(record.encode())
 
 
-async def run(request: Request, service: str = "") -> AsyncGenerator[Answer, None]:
-    """Run the program on this machine and give its output in pieces."""
+async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGenerator[Answer, None]:
+    """Run the program on this machine with ``data`` as its input, and give its output in pieces."""
+    stdin = asyncio.subprocess.PIPE if data else asyncio.subprocess.DEVNULL
     try:
         words = command(request, service)
         process = await asyncio.create_subprocess_exec(
-            *words, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, stdin=asyncio.subprocess.DEVNULL
+            *words, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, stdin=stdin
         )
     except (RequestError, OSError) as exc:
         yield Answer(f"{exc}\n", 2)
         return
     assert process.stdout is not None
+    if process.stdin is not None:
+        process.stdin.write(data)
+        process.stdin.close()
     decoder = codecs.getincrementaldecoder("utf-8")("replace")
     try:
         while data := await process.stdout.read(CHUNK):

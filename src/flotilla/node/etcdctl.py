@@ -200,7 +200,7 @@ class Keys:
         request = {"key": _b64(name), **end, "start_revision": str(revision)}
         response = self._post("watch", {"create_request": request})
         assert self._connection is not None
-        self._connection.wait_for_ever()
+        self._connection.set_timeout(None)
         for line in response.lines():
             for event in json.loads(line).get("result", {}).get("events", ()):
                 kv = event["kv"]

@@ -16,7 +16,6 @@ import contextlib
 import json
 import os
 import signal
-import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from errno import EIO
@@ -278,8 +277,8 @@ def _leave(replica: Replica, volumes: Sequence[str]) -> None:
     replica.state(unsaved_on="", error="")
 
 
-def _check(session: Session, replicas: Iterable[Mapping[str, Any]], elsewhere: bool) -> None:
-    """Refuse settings with which backups would fail, before role service deploys them.
+def check_settings(session: Session, replicas: Iterable[Mapping[str, Any]], elsewhere: bool) -> None:
+    """Refuse settings with which backups would fail, before they are deployed. Raises CtlError.
 
     :arg replicas: of each its ``unit``, ``container`` and ``settings``, and whether it may run ``anywhere``
     :arg elsewhere: whether to check replicas that are not on this machine, too
@@ -381,8 +380,6 @@ def _act(session: Session, arguments: list[str]) -> None:
     match arguments:
         case ["unsaved"]:
             _unsaved()
-        case ["check", "here" | "all" as which]:
-            _check(session, json.load(sys.stdin), elsewhere=which == "all")
         case ["list" | "prune" as action, unit]:
             (_list if action == "list" else _prune_others)(Replica(session, unit))
         case ["release", unit]:

@@ -77,10 +77,12 @@ class Command(NamedTuple):
     interspersed: bool = True
     example: str = ""
     completes: str = ""
+    for_units: bool = False
+    """Whether units run it and people do not, so that only ``fleetctl help COMMAND`` tells of it."""
 
     @property
     def hidden(self) -> bool:
-        return not self.text
+        return not self.text or self.for_units
 
     def run(self, options: Options, arguments: list[str]) -> int:
         from contextlib import closing
@@ -111,6 +113,7 @@ COMMANDS = {
             Flag("authority", "", "CA certificate of the ACME server (default: the system's)", completes="file"),
         ),
         example="fleetctl acme --email=ops@shop.example front-acme /run/fleet/files/shop-tls shop.example",
+        for_units=True,
     ),
     "announce": Command(
         "...node.announce:announce",
@@ -123,6 +126,7 @@ COMMANDS = {
             Flag("docker", "/var/run/docker.sock", "socket of the container engine", completes="file"),
         ),
         example="fleetctl announce --container=web-1 --port=80 web web@1.service",
+        for_units=True,
     ),
     "cat": Command(
         ".show:cat", "print the content of a unit", "UNIT", example="fleetctl cat web@.service", completes="unit"
@@ -208,17 +212,18 @@ COMMANDS = {
             Flag("once", False, "write it once; without etcd what is there stays, or nothing is announced"),
         ),
         example="fleetctl follow --reload=/usr/local/sbin/reload-proxy web.template web.cfg",
-        completes="file",
+        for_units=True,
     ),
     "from-git": Command(
         "...deploy.git:from_git",
-        "run a playbook for each new commit of a branch, and the last good one again if it fails; runs on one machine",
+        "deploy each new commit of a branch, and the last good one again if it fails; runs on one machine",
         "REPOSITORY PLAYBOOK SETTINGS STATE",
         (
             Flag("branch", "main", "the branch"),
             Flag("interval", 60.0, "seconds between two polls of the repository"),
         ),
         example="fleetctl from-git https://git.example/shop.git site.yml SETTINGS STATE",
+        for_units=True,
     ),
     "help": Command(
         "",
@@ -245,6 +250,7 @@ COMMANDS = {
         example="fleetctl journal -f web",
         completes="placed",
     ),
+    "kept-images": Command("...node.machine_request:kept_images", ""),
     "list-announced": Command(
         ".show:list_announced",
         "list where services answer",
@@ -288,6 +294,7 @@ COMMANDS = {
         example="fleetctl load web@1.service",
         completes="file unit",
     ),
+    "machine-request": Command("...node.machine_request:machine_request", ""),
     "metadata": Command(
         ".machines:metadata",
         "show or change metadata of a machine; an empty value removes a key",

@@ -15,7 +15,7 @@ import re
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from datetime import datetime
 from typing import NamedTuple, TypeVar
 
@@ -64,12 +64,16 @@ class Choice(NamedTuple):
 
     name: str
     machine: str = ""
+    group: frozenset[str] = frozenset()
+    """Several units and templates, in place of ``name``."""
 
     @property
     def replicas(self) -> bool:
-        return is_template(self.name)
+        return bool(self.group) or is_template(self.name)
 
     def has(self, unit: str) -> bool:
+        if self.group:
+            return (template_of(unit) if is_instance(unit) else unit) in self.group and not is_template(unit)
         return is_instance(unit) and template_of(unit) == self.name if self.replicas else unit == self.name
 
 
@@ -164,6 +168,13 @@ def journal(session: Session, arguments: list[str]) -> int:
     if follow:
         only_one(session, placed, "follow")
     return each_machine(session, placed, _command(session, placed.unit))
+
+
+def journals(session: Session, units: Collection[str]) -> int:
+    """Print the journals of several units, and of all instances of the templates among them, in order of time."""
+    _complete_options(session.options)
+    choice = Choice("", group=frozenset(units))
+    return _Follower(session, choice).run() if session.options.on("follow") else _all_at_once(session, choice)
 
 
 def _complete_options(options: Options) -> None:
@@ -286,7 +297,7 @@ class _Follower:
             except queue.Empty:
                 event = None
             if event is not None and event.kind == "unable":
-                name, machine = self._choice
+                name, machine, _group = self._choice
                 placed = machines_of(self._session, f"{name}@{machine}" if machine else name)
                 only_one(self._session, placed, "follow")
                 return run_on(self._session, placed.machines[0], _command(self._session, placed.unit).words)

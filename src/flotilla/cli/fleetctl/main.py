@@ -13,7 +13,7 @@ import gc
 import io
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from ... import __version__
 from ...client.errors import CtlError, UsageError
@@ -99,21 +99,26 @@ def _give_up_output() -> None:
     os.close(null)
 
 
-def main(argv: list[str] | None = None) -> int:
-    """Run fleetctl with these arguments and return its exit status."""
+def guarded(program: str, run: Callable[[], int]) -> int:
+    """Return the exit status of a command, also if its output is closed, the system refuses, or it gets Ctrl-C."""
     _prepare_output()
     try:
-        return _told(sys.argv[1:] if argv is None else argv)
+        return run()
     except BrokenPipeError:  # who read our output had enough
         _give_up_output()
         return 1
     except OSError as exc:
         _give_up_output()
         about = f": {exc.filename}; run it as root" if isinstance(exc, PermissionError) and exc.filename else ""
-        sys.stderr.write(f"fleetctl cannot go on: {exc.strerror or exc}{about}\n")
+        sys.stderr.write(f"{program} cannot go on: {exc.strerror or exc}{about}\n")
         return 1
     except KeyboardInterrupt:
         return 130
+
+
+def main(argv: list[str] | None = None) -> int:
+    """Run fleetctl with these arguments and return its exit status."""
+    return guarded("fleetctl", lambda: _told(sys.argv[1:] if argv is None else argv))
 
 
 def entry() -> None:

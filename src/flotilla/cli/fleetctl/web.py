@@ -169,7 +169,7 @@ class Handler(BaseHTTPRequestHandler):
             told = {name: response.headers.get(name.lower(), "") for name in ("Content-Type", "X-Exit-Status")}
             self._head(response.status, told)
             if "follow" in query:
-                connection.wait_for_ever()
+                connection.set_timeout(None)
             self.connection.settimeout(None)
             threading.Thread(target=self._watch_browser, args=(connection,), daemon=True).start()
             for piece in response.pieces():

@@ -7,7 +7,7 @@ Where it differs from upstream on purpose is listed in ``tests/fleet/test_contra
 ``Unit.reason`` (why a wanted unit is not placed), ``namePrefix`` and ``withReason`` of ``/units``,
 ``GET /fleet/v1/events``, what a machine says of a unit (``/units/NAME/status``, ``journal``, ``restart``),
 ``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
-``/backups``, and roles over TCP.
+``/backups``, ``/applications``, ``/images``, ``/machine-requests``, and roles over TCP.
 ``GET /records`` is for the page of ``fleetctl web``.
 """
 
@@ -33,6 +33,7 @@ from ..model import RecordError
 from ..services import ServiceRegistry
 from .access import NO_TLS, ORGANIZATION, needed
 from .answers import ApiError, json_answer
+from .applications import Applications
 from .connections import CONNECTION, Connections, Listener
 from .files import Files
 from .handlers import BODY_MAX, Handlers
@@ -107,7 +108,7 @@ async def _on_prepare(_request: web.Request, response: web.StreamResponse) -> No
         del response.headers[hdrs.CONTENT_TYPE]  # aiohttp's default for an answer without a body
 
 
-def _routes(units: Handlers, streams: Streams, files: Files) -> dict[str, Handler]:
+def _routes(units: Handlers, streams: Streams, files: Files, apps: Applications) -> dict[str, Handler]:
     return {
         "": _nothing,
         "/units": _resource("units", GET=units.list_units),
@@ -122,6 +123,13 @@ def _routes(units: Handlers, streams: Streams, files: Files) -> dict[str, Handle
         "/machines/{machine}/usage": _resource("usage", GET=units.get_usage),
         "/machines/{machine}/volumes": _resource("volumes", GET=units.get_volumes),
         "/files": _resource("files", GET=files.list, PUT=files.put, POST=files.reencrypt, DELETE=files.delete),
+        "/applications": _resource("applications", GET=apps.list),
+        "/applications/{name}": _resource("application", GET=apps.get_state),
+        "/applications/{name}/files": _resource("files", PUT=apps.put_files),
+        "/applications/{name}/releases": _resource("releases", GET=apps.get_history, POST=apps.post_release),
+        "/applications/{name}/releases/{number}": _resource("release", GET=apps.get_release, PATCH=apps.patch_release),
+        "/images": _resource("images", GET=apps.list_images),
+        "/machine-requests": _resource("machine-requests", POST=apps.post_machine_request),
         "/backups": _resource("backups", GET=units.get_backup, PATCH=units.patch_backup),
         "/notices": _resource("notices", GET=units.list_notices),
         "/rebalance": _resource("rebalance", GET=units.rebalance, POST=units.rebalance),
@@ -180,7 +188,7 @@ def make_app(
     streams = Streams(registry, services)
     app.on_response_prepare.append(_on_prepare)
     app.on_shutdown.append(streams.close)
-    routes = _routes(Handlers(registry, token_limit, notices), streams, Files(files))
+    routes = _routes(Handlers(registry, token_limit, notices), streams, Files(files), Applications(registry, files))
     for prefix in PREFIXES:
         for path, handler in routes.items():
             app.router.add_route("*", prefix + path, handler)

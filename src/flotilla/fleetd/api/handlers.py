@@ -221,6 +221,8 @@ class Handlers:
         async for answer in self.registry.execute(machine, wanted):
             text += answer.text
             code = answer.code or 0
+        if request.query.get("format") == "json":
+            return json_answer({"code": code, "text": text})
         return web.Response(text=text, headers={"X-Exit-Status": str(code), "X-Machine-ID": machine})
 
     async def set_drain(self, request: web.Request) -> web.Response:

@@ -16,9 +16,10 @@ import logging
 import math
 import secrets
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 
 from ... import etcd as e
 from ...common.unit.file import requirements
@@ -130,6 +131,16 @@ class Engine:
         self._held_until = 0.0
         self.presence: Presence | None = None
         """That of the engine's own machine."""
+        self.leader_jobs: list[Callable[[], Coroutine[Any, Any, None]]] = []
+        """Started whenever this engine begins to lead, and cancelled when it stops."""
+        self.revision = 0
+        """The revision of etcd up to which the image has all changes."""
+        self._watched = asyncio.Event()
+
+    async def changed_since(self, revision: int) -> None:
+        """Wait until the image has a change that is newer than a revision."""
+        while self.revision <= revision:
+            await self._watched.wait()
 
     def hold(self) -> None:
         """Lead nobody for a moment: another registry was accepted, in which machines that are there are not yet.
@@ -217,7 +228,7 @@ class Engine:
     async def _begin(self) -> int:
         """Read everything; returns the revision at which it was read."""
         listing = await self.etcd.prefix(self.keys.prefix)
-        self.image = Image(self.keys, listing.kvs)
+        self.image, self.revision = Image(self.keys, listing.kvs), listing.revision
         self.leading = True
         # Whoever led before may have seen a machine go; this engine counts from now on, which is never too short.
         self._lost.clear()
@@ -231,7 +242,7 @@ class Engine:
             return
         revision = await self._begin()
         try:
-            await self._lease.hold(self._follow(revision + 1), self._decide())
+            await self._lease.hold(self._follow(revision + 1), self._decide(), *(job() for job in self.leader_jobs))
         except LeaseLost:
             self._lease = None
             raise
@@ -243,6 +254,9 @@ class Engine:
         async for batch in e.follow(self.etcd, self.keys.prefix, revision):
             for change in batch:
                 self._enter(change)
+                self.revision = max(self.revision, change.revision)
+            watched, self._watched = self._watched, asyncio.Event()
+            watched.set()
 
     def _enter(self, change: e.WatchEvent) -> None:
         if change.key == self.keys.leader:
@@ -258,7 +272,7 @@ class Engine:
         """Whether a change can change the plan. Most are units that come up as planned, and planning looks at all."""
         kind, machine, name = self.keys.split(change.key)
         if kind != "state":
-            return kind not in ("announce", "ask", "answer", "notices")
+            return kind not in ("announce", "ask", "answer", "notices", "application", "release")
         if change.kv is None:
             # Others may have waited for a unit that left.
             return (machine, name) not in self.image.assigns

@@ -12,6 +12,7 @@ from typing import Any
 
 from ... import etcd as e
 from ...common.backups import BackupState
+from ...common.releases import Application
 from ..keys import OF_MACHINES, Keys
 from ..model import (
     Assignment,
@@ -24,6 +25,7 @@ from ..model import (
     decode_backup,
     decode_machine,
     decode_places,
+    decode_record,
     decode_state,
     decode_target,
     decode_unit,
@@ -54,6 +56,7 @@ class Image:
         self.draining: dict[str, str] = {}
         self.moves: dict[str, str] = {}
         self.backups: dict[str, BackupState] = {}
+        self.applications: dict[str, Application] = {}
         self.places: dict[str, dict[str, str]] = {}
         """Below "" what machines are called that are missed when they are gone."""
         self.mods: dict[str, int] = {}
@@ -70,6 +73,7 @@ class Image:
             "drain": self.draining,
             "move": self.moves,
             "backup": self.backups,
+            "application": self.applications,
             "notices": self.places,
         }
         for kv in kvs:
@@ -168,6 +172,8 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
         return decode_machine(kv.key, machine, kv.value)
     if kind == "backup":
         return decode_backup(kv.key, kv.value, kv.mod)
+    if kind == "application":
+        return replace(decode_record(Application, kv.key, kv.value), revision=kv.mod)
     if kind == "notices":
         return decode_places(kv.key, kv.value)
     return kv.value.decode("utf-8", "replace")

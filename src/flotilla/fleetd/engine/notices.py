@@ -15,12 +15,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NamedTuple
 
+from ...common.releases import ROLLED_BACK
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
 from ..model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .image import Image
 
-KINDS = ("command", "etcd", "machine", "unit")
+KINDS = ("command", "etcd", "machine", "release", "unit")
 
 SOON = 60.0
 LATER = 600.0
@@ -221,6 +222,18 @@ def _due(assigned: Assignment | None, state: UnitState | None) -> str:
     if state.active == "reloading" or state.hash != assigned.hash or state.digest not in ("", assigned.digest):
         return "updating"
     return "starting" if state.job != assigned.desired else ""
+
+
+def of_releases(image: Image) -> Iterator[Notice]:
+    """Releases that have failed while nobody waited for them."""
+    for name, application in image.applications.items():
+        if (latest := application.latest) and latest.has_failed and not latest.seen:
+            what = "was rolled back" if latest.state == ROLLED_BACK else "failed"
+            text = (
+                f"release {latest.number} of {name} {what}: {latest.message}{latest.migrations_note}; see 'flotilla -p"
+                f" {name} history', and deploy again"
+            )
+            yield Notice("release", f"{name} {latest.number}", text)
 
 
 def of_backups(image: Image) -> Iterator[Notice]:

@@ -1,7 +1,7 @@
 """Makes a container and follows it, for the program "container".
 
 There is one such process for each container, and most of the time that it takes to start one is the processor's. So it
-loads little, and asks docker by its socket: each "docker" command takes as long as three of these programs.
+loads little.
 """
 
 from __future__ import annotations
@@ -12,16 +12,16 @@ import select
 import sys
 import time
 
-# socket itself brings enum and selectors, which take longer to load than all else here
-from _socket import AF_INET, AF_UNIX, SOCK_DGRAM, SOCK_STREAM, socket
+from .arguments import WORDS, with_replica_ports, with_secrets
+from .engines import SOCKET, Docker, Podman
+from .system import STATE, docker, notify, spawn, write
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from threading import Thread
     from typing import Any
 
-SOCKET = "/run/docker.sock"
-STATE = "/run/flotilla"
 # A file for each image that was pulled for a unit; docker-images removes them one day.
 IMAGES = "/var/lib/flotilla/images"
 # Seconds that docker may not answer, as while it restarts.
@@ -37,187 +37,11 @@ CHECKED_AT_UPDATE = 0.5
 LATE = 60.0
 # What "docker stop" makes of programs is no failure.
 STOPPED = (0, 137, 143)
-# How a health check begins that is a list of words in JSON, which is run without a shell.
-WORDS = '--health-cmd=["'
-# An option of this program among those of "docker run": some arguments hold placeholders for secrets.
-SECRETS = "--secret-arguments"
-# Host ports at which other machines reach replicas. Role firewall closes them to everybody else.
-REPLICA_PORTS = range(62100, 63000)
-
-
-class Away(OSError):
-    """The engine does not answer."""
-
-
-class Docker:
-    """Asks dockerd by its socket."""
-
-    def inspect(self, name: str) -> bytes:
-        """What docker knows of a container, as JSON; b"" when there is none of that name."""
-        status, body, connection = self._ask("GET", f"{name}/json")
-        while part := connection.recv(65536):
-            body += part
-        if status == 404:
-            return b""
-        if status != 200 or not body.rstrip().endswith(b"}"):
-            raise Away(f"it answered {status} {body[:200].decode(errors='replace').strip()!r}")
-        return body
-
-    def follow(self, name: str, since: float, terminal: bool) -> None:
-        """Copies the container's output until it ends, or docker does."""
-        path = f"{name}/logs?follow=1&stdout=1&stderr=1&since={since:.9f}"
-        status, body, connection = self._ask("GET", path)
-        if status != 200:
-            # no log driver keeps it, so there is nothing to copy
-            _status, _body, connection = self._ask("POST", f"{name}/wait")
-            while connection.recv(65536):
-                pass
-            return
-        while True:
-            if terminal:
-                write(1, body)
-                body = b""
-            # each piece has a head: its stream, three zeros, its length
-            while len(body) >= 8 and len(body) >= (end := 8 + int.from_bytes(body[4:8], "big")):
-                write(2 if body[0] == 2 else 1, body[8:end])
-                body = body[end:]
-            part = connection.recv(65536)
-            if not part:
-                return
-            body += part
-
-    def drop_shell(self, name: str, arguments: list[str]) -> str:
-        """Makes a container anew with its check as words, which docker's command cannot; why that fails, or ""."""
-        import json
-
-        known = json.loads(self.inspect(name))
-        config, host = known["Config"], known["HostConfig"]
-        if not f"--health-cmd={config['Healthcheck']['Test'][-1]}".startswith(WORDS):
-            return ""  # a later option has replaced it
-        config["Healthcheck"]["Test"] = ["CMD", *json.loads(config["Healthcheck"]["Test"][-1])]
-        config["Entrypoint"] = config["Entrypoint"] or [""]  # else that of the image comes back
-        if config["Hostname"] == known["Id"][:12] or host["UTSMode"]:
-            config["Hostname"] = ""
-        config["StdinOnce"] = config["AttachStdin"] = False  # as with --detach
-        config.update(HostConfig=host, NetworkingConfig={"EndpointsConfig": known["NetworkSettings"]["Networks"]})
-        docker("rm", "--volumes", name)
-        platform = "".join(f"&{word[2:]}" for word in arguments if word.startswith("--platform="))
-        status, said, _connection = self._ask("POST", f"create?name={name}{platform}", json.dumps(config))
-        return "" if status == 201 else f"docker: it answered {status} {said.decode(errors='replace').strip()}\n"
-
-    @staticmethod
-    def _ask(method: str, path: str, text: str = "") -> tuple[int, bytes, socket]:
-        """Status, the beginning of the body, and the connection that has the rest."""
-        connection = socket(AF_UNIX, SOCK_STREAM)
-        connection.connect(SOCKET)
-        lines = f"Host: docker\r\nContent-Type: application/json\r\nContent-Length: {len(text)}"
-        connection.sendall(f"{method} /containers/{path} HTTP/1.0\r\n{lines}\r\n\r\n{text}".encode())
-        answer = b""
-        while b"\r\n\r\n" not in answer:
-            part = connection.recv(65536)
-            if not part:
-                raise Away("it hung up")
-            answer += part
-        head, _blank, body = answer.partition(b"\r\n\r\n")
-        return int(head.split(None, 2)[1]), body, connection
-
-
-class Podman:
-    """Asks podman, which has no daemon, by its command of docker's name."""
-
-    def inspect(self, name: str) -> bytes:
-        import subprocess
-
-        # the exit status is judged below
-        done = subprocess.run(["docker", "inspect", "--type=container", name], capture_output=True, check=False)
-        if done.returncode and b"no such" not in done.stderr.lower():
-            raise Away(done.stderr.decode(errors="replace").strip())
-        return b"" if done.returncode else done.stdout.strip()[1:-1]
-
-    def follow(self, name: str, since: float, terminal: bool) -> None:
-        import subprocess
-
-        command = ["docker", "logs", "--follow", f"--since={int(since)}", name]
-        # without its log, the container is only waited for; the caller inspects how it ended
-        if subprocess.run(command, check=False).returncode:
-            subprocess.run(["docker", "wait", name], stdout=subprocess.DEVNULL, check=False)
-
-
-def write(stream: int, data: bytes) -> None:
-    """Writes all of it; a container does not end because nobody reads what it says."""
-    try:
-        while data:
-            data = data[os.write(stream, data) :]
-    except OSError:  # only lines of the log are lost
-        pass
-
-
-def next_replica_port() -> int:
-    """A free port of REPLICA_PORTS; raises OSError if there is none.
-
-    They are handed out in turn, so that containers which start at the same time get different ones.
-    """
-    with open(f"{STATE}/last-port", "a+") as file:
-        fcntl.flock(file, fcntl.LOCK_EX)
-        file.seek(0)
-        last = int(file.read() or 0)
-        for port in sorted(REPLICA_PORTS, key=lambda one: one <= last):
-            probe = socket(AF_INET, SOCK_STREAM)
-            try:
-                probe.bind(("", port))
-            except OSError:
-                continue
-            finally:
-                probe.close()
-            file.truncate(0)
-            file.write(str(port))
-            return port
-    raise OSError(f"all ports from {REPLICA_PORTS[0]} to {REPLICA_PORTS[-1]} are taken: run fewer replicas here")
-
-
-def with_replica_ports(arguments: list[str]) -> list[str]:
-    """The arguments of a replica of role service, with a host port of REPLICA_PORTS in each "--publish=NUMBER".
-
-    The role writes that form for ports that only the cluster needs, ahead of its label. The engine would choose from
-    the kernel's range, which differs between hosts and also holds ports that users publish.
-    """
-    end = next((n for n, word in enumerate(arguments) if word.startswith("--label=flotilla.service=")), 0)
-    words = list(arguments)
-    for number, word in enumerate(arguments[:end]):
-        option, _equals, port = word.partition("=")
-        if option == "--publish" and port.isdigit():
-            words[number] = f"--publish={next_replica_port()}:{port}"
-    return words
-
-
-def with_secrets(arguments: list[str]) -> list[str]:
-    """The arguments with each @FLOTILLA_ARGUMENT_N@ replaced, if SECRETS is among them. Raises OSError.
-
-    The values are JSON strings in the variables of these names, in an --env-file before that option.
-    """
-    if SECRETS not in arguments:
-        return arguments
-    import json
-    import re
-
-    words = list(arguments)
-    del words[(position := words.index(SECRETS))]
-    values: dict[str, str] = {}
-    for word in words[:position]:
-        if word.startswith("--env-file="):
-            with open(word.partition("=")[2], encoding="utf-8", errors="surrogateescape") as file:
-                values.update(re.findall(r"^(FLOTILLA_ARGUMENT_\d+)=(.*)", file.read(), re.MULTILINE))
-
-    def filled(word: str) -> str:
-        def value(match: re.Match[str]) -> str:
-            if match[1] not in values:
-                raise OSError(f"no --env-file has the variable {match[1]}: deploy the service again")
-            # a health check of several words is JSON itself
-            return str(values[match[1]][1:-1] if word.startswith(WORDS) else json.loads(values[match[1]]))
-
-        return re.sub(r"@(FLOTILLA_ARGUMENT_\d+)@", value, word)
-
-    return [filled(word) for word in words]
+# In the kernel's tables of sockets: the state of one that listens, and 127.0.0.1, ::1 and ::ffff:127.0.0.1.
+LISTEN = "0A"
+LOOPBACK = ("0100007F", "00000000000000000000000001000000", "0000000000000000FFFF00000100007F")
+# Seconds for which a container without a health check and without ports has to run to be up.
+SETTLE = 1.0
 
 
 class Container:
@@ -334,7 +158,7 @@ class Container:
         self.say(problem)
         return problem
 
-    def await_health(self, patient: bool = True) -> bytes:
+    def await_health(self, patient: bool = True, known: bytes = b"") -> bytes:
         """What the engine knows of it once it is healthy or has no check, or has ended, or is unhealthy and nobody is
         patient.
 
@@ -343,7 +167,7 @@ class Container:
         again = 0.0
         check = Check(self.name, CHECKED if patient else CHECKED_AT_UPDATE)
         while True:
-            known = self.look()
+            known = known or self.look()
             state = state_of(known)
             health = health_of(state)
             if state["Status"] not in ("created", "running") or health not in ("starting", "unhealthy"):
@@ -363,7 +187,28 @@ class Container:
             if health == "starting" and check.has_passed(known):
                 break
             time.sleep(0.2)
+            known = b""
         check.end()
+        return known
+
+    def await_up(self, known: bytes, ports: set[int], end: float = float("inf")) -> bytes:
+        """What the engine knows of it once it listens at one of the ports, or has ended, or the end has come.
+
+        Without ports it has to run for a moment, which a wrong command or a missing variable does not survive.
+        """
+        begun, pause = time.monotonic(), 0.02
+        if not ports:
+            time.sleep(SETTLE)
+            return self.look()
+        while says(known, "Running") and not ports & listening(known) and time.monotonic() < end:
+            if not self.status and time.monotonic() > begun + 5:
+                self.status = f"does not listen at 0.0.0.0:{min(ports)} yet"
+                self.say(self.status)
+                notify(f"STATUS=the container {self.status}")
+            time.sleep(pause := min(pause * 1.3, 0.5))
+            # asking the engine costs a hundred times as much as reading the kernel's tables
+            if pause > 0.2 or not os.path.exists(f"/proc/{state_of(known).get('Pid', 0)}"):
+                known = self.look()
         return known
 
     def copy_output(self, since: float, known: bytes) -> None:
@@ -372,6 +217,14 @@ class Container:
             self.engine.follow(self.name, since, says(known, "Tty"))
         except OSError:
             return
+
+    def copy_output_meanwhile(self, known: bytes) -> Thread:
+        """Has a thread copy its output from the beginning."""
+        import threading
+
+        thread = threading.Thread(target=self.copy_output, args=(0.0, known), daemon=True)
+        thread.start()
+        return thread
 
     def restored(self) -> str:
         """What "fleetctl volumes" has told of its data, if it had to restore them."""
@@ -387,11 +240,18 @@ class Container:
         fcntl.flock(lock, fcntl.LOCK_EX)
         return lock
 
-    def follow(self, known: bytes) -> int:
-        """Copies its output until it has ended, and none is in its place; returns its exit code."""
+    def follow(self, known: bytes, early: Thread | None = None) -> int:
+        """Copies its output until it has ended, and none is in its place; returns its exit code.
+
+        ``early`` is the thread that copies it already, if there is one.
+        """
         since = 0.0
         while True:
-            self.copy_output(since, known)
+            if early:
+                early.join()
+                early = None
+            else:
+                self.copy_output(since, known)
             since = time.time()
             os.close(self.updating())
             before, known = known, self.look()
@@ -490,32 +350,29 @@ def health_of(state: dict[str, Any]) -> str:
     return "" if status == "none" else status
 
 
+def listening(known: bytes) -> set[int]:
+    """The TCP ports of a container at which its programs take connections from outside."""
+    ports = set()
+    for table in ("tcp", "tcp6"):
+        try:
+            with open(f"/proc/{state_of(known).get('Pid', 0)}/net/{table}") as lines:
+                rows = [line.split() for line in lines]
+        except OSError:  # it has ended, or there is no IPv6
+            continue
+        places = [row[1].split(":") for row in rows if row[3] == LISTEN]
+        ports |= {int(port, 16) for address, port in places if address not in LOOPBACK}
+    return ports
+
+
+def awaited_ports(ready: str) -> set[int]:
+    """The ports in a word such as "up:80,443"."""
+    return {int(port) for port in ready.partition(":")[2].split(",") if port}
+
+
 def sentence_of(problem: str) -> str:
     """Of what the engine says when there is no container, the reason; before it, it tells how it pulls the image."""
     lines = problem.strip().splitlines()
     return next((line for line in lines if line.startswith(("docker: ", "Error"))), lines[-1])
-
-
-def spawn(command: list[str], actions: list[tuple[int, int, int]]) -> int:
-    """Starts a command without its standard output and without systemd's socket, to which podman would speak."""
-    environment = {name: value for name, value in os.environ.items() if name != "NOTIFY_SOCKET"}
-    silent = (os.POSIX_SPAWN_OPEN, 1, "/dev/null", os.O_WRONLY, 0)
-    return os.posix_spawnp(command[0], command, environment, file_actions=[silent, *actions])
-
-
-def docker(*words: str, to: int = 0) -> int:
-    """Has the engine do something; its exit status. What it says goes to this stream, if any."""
-    _child, status = os.waitpid(spawn(["docker", *words], [(os.POSIX_SPAWN_DUP2, to, 1)] if to else []), 0)
-    return status
-
-
-def notify(text: str) -> None:
-    """Tells systemd, if that wants to know."""
-    address = os.environ.get("NOTIFY_SOCKET", "")
-    if address:
-        socket(AF_UNIX, SOCK_DGRAM).sendto(
-            text.encode(), address.replace("@", "\0", 1) if address[0] == "@" else address
-        )
 
 
 class Failures:
@@ -568,6 +425,30 @@ def aside(work: Callable[[], object]) -> None:
         os._exit(0)
 
 
+def supervise(container: Container, ready: str) -> int:
+    """Tells systemd when a container that was started is up, and follows it to its end; returns its exit code."""
+    known, early = container.look(), None
+    has_check = b'"Health":' in known and bool(health_of(state_of(known)))
+    if ready != "started":
+        # what it says while it starts tells why it does not come up
+        early = container.copy_output_meanwhile(known)
+        ready = "healthy" if has_check else ready
+        is_checked = ready == "healthy"
+        known = container.await_health(known=known) if is_checked else container.await_up(known, awaited_ports(ready))
+    runs = says(known, "Running")
+    if runs:
+        notify(f"READY=1\nERRNO=0\nSTATUS=container is {ready.partition(':')[0]}{container.restored()}")
+        if ready == "started" and has_check:
+            aside(container.await_health)  # "fleetctl announce" waits for the image's check
+        remove_old_images()
+    code = container.follow(known, early)
+    if code:
+        container.say(f"ended with {code}")
+    elif not runs:
+        notify("READY=1\nSTATUS=container has ended well")
+    return code
+
+
 def main(name: str, ready: str, arguments: list[str]) -> int:
     os.makedirs(STATE, mode=0o755, exist_ok=True)
     failures = Failures(name, arguments)
@@ -578,19 +459,6 @@ def main(name: str, ready: str, arguments: list[str]) -> int:
         # who waits for the unit hears of it at once, and need not see it fail again and again
         notify(f"ERRNO=5\nSTATUS={sentence_of(problem)}")
     else:
-        ready = ready.removeprefix("image-")
-        known = container.await_health() if ready == "healthy" else container.look()
-        runs = says(known, "Running")
-        if runs:
-            notify(f"READY=1\nERRNO=0\nSTATUS=container is {ready}{container.restored()}")
-            if ready != "healthy" and b'"Health":' in known:
-                # the image has a check, for which "fleetctl announce" waits
-                aside(container.await_health)
-            remove_old_images()
-        code = container.follow(known)
-        if code:
-            container.say(f"ended with {code}")
-        elif not runs:
-            notify("READY=1\nSTATUS=container has ended well")
+        code = supervise(container, ready.removeprefix("image-"))
     failures.note(code)
     return code

@@ -9,19 +9,15 @@ import subprocess
 import sys
 import time
 
-from .run import Container, docker, health_of, notify, remove_old_images, sentence_of, spawn, state_of
+from .run import Container, awaited_ports, health_of, listening, remove_old_images, sentence_of, state_of
+from .system import docker, notify, spawn
 
-# Seconds in which a new version without a health check has to run on to be up.
-SETTLE = 2.0
 # Seconds in which all proxies turn to the new address, also on a busy machine, before the old container stops.
 TOLD = 5
 # Seconds that a new version which listens at one port has for the others: it may have given them up.
 OTHER_PORTS = 10.0
 # Seconds before systemd would kill this program, in which it takes back a new version that does not listen.
 SPARE = 10.0
-# In the kernel's tables of sockets: the state of one that listens, and 127.0.0.1, ::1 and ::ffff:127.0.0.1.
-LISTEN = "0A"
-LOOPBACK = ("0100007F", "00000000000000000000000001000000", "0000000000000000FFFF00000100007F")
 
 
 def own_unit() -> tuple[list[str], float]:
@@ -30,20 +26,6 @@ def own_unit() -> tuple[list[str], float]:
     asked = ["busctl", "--json=short", "get-property", *unit, "ExecStart", "TimeoutStartUSec"]
     start, limit = map(json.loads, subprocess.run(asked, stdout=subprocess.PIPE, check=True).stdout.splitlines())
     return [word.replace("$$", "$") for word in start["data"][0][1]], limit["data"] / 1e6
-
-
-def listening(known: bytes) -> set[int]:
-    """The TCP ports of a container at which its programs take connections from outside."""
-    ports = set()
-    for table in ("tcp", "tcp6"):
-        try:
-            with open(f"/proc/{state_of(known).get('Pid', 0)}/net/{table}") as lines:
-                rows = [line.split() for line in lines]
-        except OSError:  # it has ended, or there is no IPv6
-            continue
-        places = [row[1].split(":") for row in rows if row[3] == LISTEN]
-        ports |= {int(port, 16) for address, port in places if address not in LOOPBACK}
-    return ports
 
 
 def published(known: bytes) -> set[int]:
@@ -72,15 +54,28 @@ def await_ports(container: Container, before: set[int], end: float) -> bool:
     return True
 
 
-def is_up(container: Container, before: set[int], end: float) -> bool:
+def _answers(container: Container, known: bytes, ports: set[int], before: set[int], end: float) -> bool:
+    """Whether a new version without a health check listens where it has to and the old one did, or has ended."""
+    known = container.await_up(known, ports, end)
+    if ports and state_of(known)["Status"] == "running" and not ports & listening(known):
+        container.status = (
+            f"the new version does not listen at 0.0.0.0:{min(ports)} (if it needs longer, raise start_timeout; if it"
+            " shall not, give it a health check, or set wait_for_ports)"
+        )
+        notify(f"STATUS={container.status}")
+        return False
+    return not before or await_ports(container, before, end)
+
+
+def is_up(container: Container, ports: set[int], before: set[int], end: float) -> bool:
     """Whether a new version has come up, as soon as that is known.
 
-    Without a health check that is when it listens where the one before did: many programs take long until then.
+    :param ports: of which it has to listen at one, if it has no health check
+    :param before: at which the version before listens
     """
-    if not health_of(state_of(container.look())):
-        time.sleep(SETTLE)
-        if before and not await_ports(container, before, end):
-            return False
+    known = container.look()
+    if not health_of(state_of(known)) and not _answers(container, known, ports, before, end):
+        return False
     state = state_of(container.await_health(patient=False))
     if state["Status"] != "running":
         container.status = f"the new version ended with {state['ExitCode']}"
@@ -109,7 +104,7 @@ def update(way: str, grace: str) -> int:
         ports = listening(Container(name).look())
         if way == "instead":
             docker("stop", f"--time={grace}", name)
-        replaced = docker("start", new.name) == 0 and is_up(new, ports, end)
+        replaced = docker("start", new.name) == 0 and is_up(new, awaited_ports(ready), ports, end)
         if replaced:
             docker("rename", name, old)
             docker("rename", new.name, name)

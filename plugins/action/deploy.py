@@ -1,0 +1,172 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The action of M(flotilla.cluster.deploy): plans here, and reaches the cluster through a module."""
+
+from __future__ import annotations
+
+import dataclasses
+import difflib
+import json
+import os
+import typing as t
+
+from ansible.errors import AnsibleConnectionFailure
+from ansible.module_utils.parsing.convert_bool import boolean
+from ansible.plugins.action import ActionBase
+
+from ..plugin_utils import _package  # noqa: F401  # pylint: disable=unused-import
+
+# isort: split
+from ...src.flotilla.client.applications import Cluster, Request
+from ...src.flotilla.client.errors import CtlError, UnreachableError
+from ...src.flotilla.deploy import operations
+from ...src.flotilla.deploy.application import Application, Sources
+from ...src.flotilla.deploy.apply import Options, Outcome, apply
+from ...src.flotilla.deploy.errors import BuildsNeededError
+from ...src.flotilla.deploy.follow import Observer
+from ...src.flotilla.deploy.plan import Policy, ReleasePlan, differs
+from ..plugin_utils import _variables
+from ..plugin_utils._output import hidden, progress
+
+CONNECTION = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout")
+ARGUMENTS: dict[str, dict[str, t.Any]] = {
+    "name": {"type": "str", "default": ""},
+    "compose": {"type": "list", "elements": "str", "default": []},
+    "compose_variables": {"type": "dict", "default": {}},
+    # the engine checks these, and shows no value that may be a password
+    "services": {"type": "list", "default": []},
+    "proxies": {"type": "list", "default": []},
+    "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
+    "pull": {"type": "str", "choices": ["", "missing", "always", "never"], "default": ""},
+    "replica_timeout": {"type": "int", "default": Policy.timeout},
+    "monitor": {"type": "int", "default": Policy.monitor},
+    "wait": {"type": "bool", "default": True},
+    "rollback": {"type": "bool", "default": True},
+    "allow_downtime": {"type": "bool", "default": False},
+    "new_volumes": {"type": "bool", "default": False},
+    "builds": {"type": "str", "choices": ["refuse", "report", "done"], "default": "refuse"},
+    # the module fleet_request checks these
+    **{name: {"type": "raw"} for name in CONNECTION},
+}
+#: The options that say what runs, by the variables of role service for them.
+_LISTS = {"service_list": "services", "service_proxies": "proxies", "service_compose": "compose"}
+Values = t.Mapping[str, t.Any]
+
+
+class ModuleTransport:
+    """Sends requests with the module fleet_request on the task's host, so that become and jump hosts work."""
+
+    def __init__(self, action: t.Any, connection: Values, task_vars: Values) -> None:
+        self._action, self._connection, self._task_vars = action, connection, task_vars
+        self.discovered: dict[str, t.Any] = {}
+        """The facts that Ansible has found on the way, such as the host's Python."""
+
+    def send(self, requests: t.Sequence[Request]) -> list[tuple[int, dict[str, t.Any]]]:
+        arguments = {**self._connection, "requests": json.dumps(requests)}
+        try:
+            result = self._action._execute_module(
+                "flotilla.cluster.fleet_request", arguments, task_vars=self._task_vars
+            )
+        except AnsibleConnectionFailure as error:
+            raise UnreachableError(str(error)) from None
+        self.discovered.update(result.get("ansible_facts") or {})
+        if "answers" not in result:
+            raise UnreachableError(str(result.get("msg") or "the module fleet_request has failed"))
+        return [(status, body) for status, body in json.loads(result["answers"])]
+
+
+def removed_by_misspelling(asked: Values, variables: t.Collection[str], plan: ReleasePlan) -> list[str]:
+    """Return errors about variables that are named nearly as an empty list of role service, if units would go."""
+    removed = [unit.name for unit in plan.release.units if unit.state == "absent"]
+    unknown = [name for name in variables if name not in _variables.defaults("service")] if removed else []
+    return [
+        f"{name} is not a variable of flotilla.cluster, and {meant} is empty, so {', '.join(removed)} would be removed:"
+        f" correct it to {meant}, or rename it if it is a variable of your own"
+        for meant, option in _LISTS.items()
+        if meant in variables and not asked[option]
+        for name in difflib.get_close_matches(meant, unknown, 3, 0.85)
+    ]
+
+
+def diff_of(outcome: Outcome) -> list[dict[str, str]]:
+    """Return the text of each unit that changes, with its desired state above it, as Ansible shows diffs."""
+    stored = {unit.name: unit for unit in outcome.before.own_units}
+    return [
+        {
+            "before_header": unit.name,
+            "after_header": unit.name,
+            "before": f"# desired state: {old.state}\n{old.content}" if (old := stored.get(unit.name)) else "",
+            "after": f"# desired state: {unit.state}\n{unit.content}" if unit.content else "",
+        }
+        for unit in outcome.plan.release.units
+        if differs(unit, stored.get(unit.name))
+    ]
+
+
+class ActionModule(ActionBase):
+    """The action that DOCUMENTATION of the module describes."""
+
+    _supports_check_mode = True
+    _supports_diff = True
+
+    def run(self, tmp: str | None = None, task_vars: dict[str, t.Any] | None = None) -> dict[str, t.Any]:
+        """Return what RETURN of the module describes."""
+        result, variables = super().run(tmp, task_vars), task_vars or {}
+        action: t.Any = self  # ansible-core's plugins have no annotations
+        _validation, asked = action.validate_argument_spec(argument_spec=ARGUMENTS)
+        transport = ModuleTransport(
+            action, {key: asked[key] for key in CONNECTION if asked[key] is not None}, variables
+        )
+        try:
+            with progress(self._task, variables):
+                result |= self._result(self._deploy(asked, variables, Cluster(transport)), variables)
+        except BuildsNeededError as error:
+            if asked["builds"] != "report":
+                return {**result, "failed": True, "msg": str(error)}
+            # arguments of a build may be passwords
+            return hidden({**result, "builds": [dataclasses.asdict(build) for build in error.builds]})
+        except UnreachableError as error:
+            return {**result, "failed": True, "unavailable": True, "msg": str(error)}
+        except (CtlError, OSError) as error:
+            return {**result, "failed": True, "msg": str(error)}
+        finally:
+            action._remove_tmp_path(action._connection._shell.tmpdir)
+        return {**result, "ansible_facts": transport.discovered} if transport.discovered else result
+
+    def _deploy(self, asked: Values, variables: Values, cluster: Cluster) -> Outcome:
+        folder = os.fspath(variables.get("playbook_dir", "."))
+        hint = "in the environment, in .env beside the file, or in service_compose_variables"
+        # removing needs the name alone
+        compose = [] if asked["state"] == "absent" and asked["name"] else asked["compose"]
+        sources = Sources(
+            asked["name"], compose, folder, asked["compose_variables"], asked["services"], asked["proxies"], hint
+        )
+        application, template = Application(sources), t.cast("t.Any", self._templar).template
+        options = Options(
+            Policy(asked["replica_timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"]),
+            dry_run=bool(self._task.check_mode),
+            wait=asked["wait"],
+            pull=asked["pull"],
+            allow_downtime=asked["allow_downtime"],
+            firewall=boolean(template(variables.get("firewall_enabled", True)), strict=False),
+            probe_image=str(template(variables.get("docker_probe_image", Options.probe_image))),
+            built=asked["builds"] == "done",
+            check=lambda plan: removed_by_misspelling(asked, variables, plan),
+        )
+        if asked["state"] == "absent":
+            return operations.remove(cluster, cluster.state(application.name), options, Observer())
+        return apply(application, cluster, options, Observer())
+
+    def _result(self, outcome: Outcome, variables: Values) -> dict[str, t.Any]:
+        status = outcome.status or outcome.before.application.current
+        misspelt = _variables.misspelt(variables, ["service"]) if "service_list" in variables else []
+        return {
+            "changed": outcome.changed,
+            "name": outcome.before.application.name,
+            "release": status.number if status and not outcome.plan.release.removes else 0,
+            "changes": [dataclasses.asdict(change) for change in outcome.plan.changes],
+            "addresses": list(outcome.plan.release.addresses),
+            "warnings": [*outcome.plan.warnings, *misspelt],
+            **({"diff": diff_of(outcome)} if self._task.diff else {}),
+        }

@@ -1,0 +1,94 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Converts dataclasses to JSON values and back, by their annotations."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+import typing as t
+from collections.abc import Mapping, Sequence
+
+T = t.TypeVar("T")
+
+#: Metadata of a text field whose value many records share, such as the unit file of a hundred replicas.
+SHARED = {"shared": True}
+_TEXTS = "$texts"
+
+
+def encode(record: t.Any) -> dict[str, t.Any]:
+    """Return a dataclass as a JSON object, without the fields that have their default.
+
+    A field marked with ``SHARED`` becomes an index into the object's list ``$texts``, which has each text once.
+    """
+    texts: dict[str, int] = {}
+
+    def convert(value: t.Any) -> t.Any:
+        if dataclasses.is_dataclass(value):
+            pairs = ((field, getattr(value, field.name)) for field in dataclasses.fields(value))
+            return {
+                field.name: texts.setdefault(inner, len(texts)) if field.metadata.get("shared") else convert(inner)
+                for field, inner in pairs
+                if inner != field.default
+            }
+        if isinstance(value, Mapping):
+            return {key: convert(inner) for key, inner in value.items()}
+        return [convert(inner) for inner in value] if isinstance(value, (list, tuple)) else value
+
+    data: dict[str, t.Any] = convert(record)
+    return {**data, _TEXTS: list(texts)} if texts else data
+
+
+def decode(kind: type[T], data: object) -> T:
+    """Return the dataclass that :func:`encode` made this value of. Lists become tuples.
+
+    Unknown keys are ignored, as a newer version may have written them. Raises ValueError, which names the field.
+    """
+    texts = data.get(_TEXTS) if isinstance(data, dict) else None
+    return t.cast("T", _decode(kind, data, texts if isinstance(texts, list) else [], kind.__name__))
+
+
+@functools.cache
+def annotations_of(kind: t.Any) -> dict[str, t.Any]:
+    """Return the types of a dataclass's fields by name."""
+    return t.get_type_hints(kind)
+
+
+def without_none(kind: t.Any) -> t.Any:
+    """Return ``X`` for the type ``X | None``, and any other type as it is."""
+    arguments = t.get_args(kind)
+    return arguments[0] if type(None) in arguments else kind
+
+
+def _decode(kind: t.Any, value: t.Any, texts: list[str], path: str) -> t.Any:
+    if kind is object or (value is None and without_none(kind) is not kind):
+        return value
+    kind = without_none(kind)
+    origin, arguments = t.get_origin(kind), t.get_args(kind)
+    if dataclasses.is_dataclass(kind) and isinstance(value, dict):
+        return _record(kind, value, texts, path)
+    if origin in (tuple, Sequence) and isinstance(value, list):
+        return tuple(_decode(arguments[0], inner, texts, path) for inner in value)
+    if origin is Mapping and isinstance(value, dict):
+        return {key: _decode(arguments[1], inner, texts, path) for key, inner in value.items()}
+    if type(value) is kind or (kind is float and type(value) is int):  # pylint: disable=unidiomatic-typecheck
+        return value
+    raise ValueError(f"{path} has the wrong type, {type(value).__name__}")
+
+
+def _record(kind: t.Any, data: dict[str, t.Any], texts: list[str], path: str) -> t.Any:
+    values = {}
+    for field in dataclasses.fields(kind):
+        name = f"{path}.{field.name}"
+        if field.name not in data:
+            if field.default is field.default_factory is dataclasses.MISSING:
+                raise ValueError(f"{name} is missing")
+            continue
+        value = data[field.name]
+        if field.metadata.get("shared"):
+            if value not in range(len(texts)):
+                raise ValueError(f"{name} is not an index into {_TEXTS}")
+            value = texts[int(value)]
+        values[field.name] = _decode(annotations_of(kind)[field.name], value, texts, name)
+    return kind(**values)

@@ -1,0 +1,130 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a deployment asks of machines before it changes anything, and what they report (with :mod:`.codec`).
+
+fleetd passes a request on to each machine, where ``fleetctl machine-request`` answers it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+QUICK_SECONDS = 8
+SLOW_SECONDS = 1800
+
+
+@dataclass(frozen=True)
+class BackupCheck:
+    """Backup settings to try before they are deployed.
+
+    :ivar file: the name of the cluster's file with the settings; passwords never travel in a request
+    :ivar anywhere: whether the replica may run on any machine, so that each must reach the target
+    """
+
+    unit: str
+    container: str
+    file: str
+    anywhere: bool = False
+
+
+@dataclass(frozen=True)
+class MachineRequest:
+    """What machines are to do and report.
+
+    :ivar machines: ids of those to ask; empty for all that are present
+    :ivar images: names of images to describe
+    :ivar pull: names of images to pull first
+    :ivar resources: whether to list programs, volumes, containers and listening ports, and the firewall's state
+    :ivar hosts: host names to resolve
+    :ivar probe_image: an image with ``nc``, with which to test that containers reach their machine; "" for no test
+    :ivar environment_of: an application whose replicas with outdated environment files are to be listed
+    :ivar all_backups: whether to check the backups of replicas that are on other machines, too
+    """
+
+    machines: tuple[str, ...] = ()
+    images: tuple[str, ...] = ()
+    pull: tuple[str, ...] = ()
+    resources: bool = False
+    hosts: tuple[str, ...] = ()
+    probe_image: str = ""
+    environment_of: str = ""
+    backups: tuple[BackupCheck, ...] = ()
+    all_backups: bool = False
+    remove_volumes: tuple[str, ...] = ()
+
+    @property
+    def seconds(self) -> int:
+        """How long a machine may take to answer."""
+        if self.pull or self.backups or self.remove_volumes:
+            return SLOW_SECONDS
+        return 60 if self.resources or self.hosts or self.probe_image else QUICK_SECONDS
+
+
+@dataclass(frozen=True)
+class Image:
+    """An image on a machine.
+
+    :ivar digests: ``REPOSITORY@DIGEST`` for each repository that it came from
+    :ivar created: in ISO 8601
+    :ivar content: a hash of its layers and settings, which unlike the id does not depend on when it was made
+    :ivar ports: that it exposes, such as ``80/tcp``
+    :ivar volumes: folders for which the engine makes a volume
+    """
+
+    id: str
+    digests: tuple[str, ...] = ()
+    created: str = ""
+    content: str = ""
+    ports: tuple[str, ...] = ()
+    volumes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Listener:
+    """A TCP port that is taken, by a container of this name or else by this program."""
+
+    port: int
+    program: str = ""
+    container: str = ""
+
+
+@dataclass(frozen=True)
+class ForeignContainer:
+    """A container that no unit has made, and the named volumes that it writes to now."""
+
+    name: str
+    volumes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class MachineReport:
+    """One machine's answer to a :class:`MachineRequest`.
+
+    :ivar unreachable: why there is no answer; all that follows is empty then
+    :ivar errors: what it could not do, a sentence each
+    :ivar images: those that it has, by the names asked for
+    :ivar firewall: active, inactive, or absent if the cluster's firewall is not installed
+    :ivar blocks_containers: whether a firewall drops what containers send to the machine
+    :ivar outdated: units that were started before one of their environment files changed
+    """
+
+    machine: str = ""
+    name: str = ""
+    unreachable: str = ""
+    errors: tuple[str, ...] = ()
+    images: Mapping[str, Image] = field(default_factory=dict)
+    missing_programs: tuple[str, ...] = ()
+    firewall: str = ""
+    volumes: tuple[str, ...] = ()
+    listeners: tuple[Listener, ...] = ()
+    containers: tuple[ForeignContainer, ...] = ()
+    unknown_hosts: tuple[str, ...] = ()
+    blocks_containers: bool = False
+    outdated: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class MachineReports:
+    reports: tuple[MachineReport, ...] = ()

@@ -1,0 +1,318 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Applications and their releases, as etcd stores them and the HTTP API transfers them (with :mod:`.codec`).
+
+A client plans a :class:`Release` and submits it. The leader rolls it out, and reports in its :class:`ReleaseStatus`::
+
+    deploying -> monitoring -> deployed
+        |            |
+        +------------+-> rolling-back -> rolled-back
+        |            |        |
+        +------------+--------+-> failed
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from .codec import SHARED
+
+DEPLOYING, MONITORING, DEPLOYED = "deploying", "monitoring", "deployed"
+ROLLING_BACK, ROLLED_BACK, FAILED = "rolling-back", "rolled-back", "failed"
+ACTIVE = (DEPLOYING, MONITORING, ROLLING_BACK)
+
+CREATE, UPDATE, REMOVE = "create", "update", "remove"
+
+#: Releases of an application that the cluster keeps, with their files and images.
+KEPT = 10
+#: The section of a unit file that says which application (``Group``) and service (``Service``) it belongs to.
+SECTION = "X-Flotilla"
+APPLICATION_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
+
+
+def certificates_group(application: str) -> str:
+    """Return the name of the group of files that holds an application's TLS certificates."""
+    return f"{application}-tls"
+
+
+@dataclass(frozen=True)
+class ReleaseUnit:
+    """A unit as a release wants it.
+
+    :ivar state: inactive, loaded, launched, or absent
+    :ivar content: the text of its unit file; "" if it is absent
+    :ivar after: names of units that must be up before this one changes
+    :ivar service: the service or proxy that it belongs to
+    """
+
+    name: str
+    state: str
+    content: str = field(default="", metadata=SHARED)
+    after: tuple[str, ...] = ()
+    service: str = ""
+
+
+@dataclass(frozen=True)
+class ImagePin:
+    """Which image a name such as ``nginx:1.28`` stood for when a release was made.
+
+    :ivar pinned: ``REPOSITORY@DIGEST`` or an image id, which units run; "" if they run the name
+    :ivar ids: the id that the engine gives it, one for each architecture
+    :ivar stale: ids of older images that some machines still have under the name
+    :ivar ports: that the image exposes, such as ``80/tcp``
+    :ivar volumes: folders for which the engine makes a volume
+    :ivar built: whether it was built for the release; its tag is a hash of its sources, and needs no pin
+    """
+
+    reference: str
+    pinned: str = ""
+    ids: tuple[str, ...] = ()
+    stale: tuple[str, ...] = ()
+    ports: tuple[str, ...] = ()
+    volumes: tuple[str, ...] = ()
+    built: bool = False
+
+
+@dataclass(frozen=True)
+class Change:
+    """What a release does to a service: ``action`` is create, update or remove, ``detail`` a few words or ""."""
+
+    service: str
+    action: str
+    detail: str = ""
+
+
+@dataclass(frozen=True)
+class Release:
+    """All that the cluster needs to roll a version of an application out, or back. It never changes.
+
+    :ivar units: in the order in which they are stored or removed
+    :ivar undo: the same for a rollback; empty if a failed release stays as it is
+    :ivar description: the deployment as JSON, without secrets; "" for a release that was adopted
+    :ivar files: names of the files that it needs, with their versions
+    :ivar labels: metadata keys of machines that have its built images
+    :ivar volumes: names of the volumes that belong to the application alone
+    :ivar addresses: where its services answer, a sentence each
+    :ivar timeout: seconds that may pass until the next replica is up
+    :ivar monitor: seconds for which replicas must keep running once all are up
+    :ivar replaced: replicas that get a new version; one failure while monitoring rolls the release back
+    :ivar created: replicas that are new; they may fail a few times, as while their database starts
+    :ivar unplaced: units that had no machine before; the release does not wait for them
+    :ivar migrations: units that run once in this release
+    :ivar remove_files: names of files to remove when it is deployed
+    :ivar remove_files_on_undo: names of files to remove when it is rolled back
+    :ivar removes: whether the application ends with it, and its records and files go
+    """
+
+    units: tuple[ReleaseUnit, ...] = ()
+    undo: tuple[ReleaseUnit, ...] = ()
+    description: str = ""
+    images: tuple[ImagePin, ...] = ()
+    files: tuple[str, ...] = ()
+    labels: tuple[str, ...] = ()
+    volumes: tuple[str, ...] = ()
+    addresses: tuple[str, ...] = ()
+    timeout: int = 300
+    monitor: int = 0
+    replaced: tuple[str, ...] = ()
+    created: tuple[str, ...] = ()
+    unplaced: tuple[str, ...] = ()
+    migrations: tuple[str, ...] = ()
+    remove_files: tuple[str, ...] = ()
+    remove_files_on_undo: tuple[str, ...] = ()
+    removes: bool = False
+
+
+@dataclass(frozen=True)
+class ServiceProgress:
+    """How far the rollout of one service is: ``machines`` are host names, ``detail`` is what it waits for."""
+
+    service: str
+    done: bool = False
+    machines: tuple[str, ...] = ()
+    detail: str = ""
+
+
+@dataclass(frozen=True)
+class ReleaseStatus:
+    """One line of an application's history.
+
+    :ivar token: chosen by the client, so that a submission that is sent twice makes one release
+    :ivar created: seconds since the epoch; 0 for a release that was adopted
+    :ivar rollback_to: the number of the release that a person has rolled back to with this one, or 0
+    :ivar changes: empty if it only waits for units that were not up
+    :ivar monitor: seconds for which it is watched once it is up
+    :ivar migrations: services that run once and were started by it
+    :ivar message: why it failed
+    :ivar logs: the last lines of the unit that failed
+    :ivar seen: whether a client has reported its failure to a person; until then the cluster has a notice
+    """
+
+    number: int = 0
+    state: str = DEPLOYING
+    token: str = ""
+    created: int = 0
+    author: str = ""
+    commit: str = ""
+    rollback_to: int = 0
+    changes: tuple[Change, ...] = ()
+    monitor: int = 0
+    migrations: tuple[str, ...] = ()
+    progress: tuple[ServiceProgress, ...] = ()
+    message: str = ""
+    logs: tuple[str, ...] = ()
+    seen: bool = False
+
+    @property
+    def has_failed(self) -> bool:
+        return self.state in (ROLLED_BACK, FAILED)
+
+    @property
+    def migrations_note(self) -> str:
+        """What to add to the message of a rollback, which does not undo migrations; "" if none has run."""
+        if not self.migrations or self.state != ROLLED_BACK:
+            return ""
+        return f"; the migration {', '.join(self.migrations)} has run, and was not undone"
+
+    def in_progress(self, application: str) -> str:
+        """Return the sentence with which a second deployment is refused while this release changes units."""
+        cancel = f", or cancel it with 'flotilla -p {application} rollback'" if self.state == DEPLOYING else ""
+        what = "deployed" if self.state == DEPLOYING else "rolled back"
+        return f"release {self.number} of {application}, by {self.author}, is being {what}: wait for its end{cancel}"
+
+
+@dataclass(frozen=True)
+class Application:
+    """The history of an application, oldest release first. ``revision`` is that of its record in etcd, or 0."""
+
+    name: str
+    releases: tuple[ReleaseStatus, ...] = ()
+    revision: int = 0
+
+    def release(self, number: int) -> ReleaseStatus | None:
+        return next((release for release in self.releases if release.number == number), None)
+
+    @property
+    def latest(self) -> ReleaseStatus | None:
+        return self.releases[-1] if self.releases else None
+
+    @property
+    def current(self) -> ReleaseStatus | None:
+        """The newest release that was not rolled back: the one whose units the cluster has."""
+        return next((release for release in reversed(self.releases) if release.state != ROLLED_BACK), None)
+
+    @property
+    def active(self) -> ReleaseStatus | None:
+        """The release that the leader works on.
+
+        A release may be submitted while the one before is monitored. If it is rolled back, that one is active again.
+        """
+        return self.current if self.current and self.current.state in ACTIVE else None
+
+    @property
+    def lock_holder(self) -> ReleaseStatus | None:
+        """The release that is changing units now, so that no other can be submitted."""
+        active = self.active
+        return active if active and active.state != MONITORING and active.changes else None
+
+    @property
+    def base(self) -> tuple[int, int]:
+        """The numbers of the latest and the current release. A plan is valid for as long as these stay the same."""
+        return (self.latest.number if self.latest else 0, self.current.number if self.current else 0)
+
+
+@dataclass(frozen=True)
+class Submission:
+    """A release with its line of history, and the :attr:`Application.base` that it was planned on."""
+
+    release: Release
+    status: ReleaseStatus
+    base: tuple[int, ...]
+
+
+@dataclass(frozen=True)
+class Replica:
+    """What systemd says of a unit on the machine with this id; ``error`` is why fleetd cannot run it there."""
+
+    machine: str
+    active: str = ""
+    sub: str = ""
+    error: str = ""
+
+
+@dataclass(frozen=True)
+class StoredUnit:
+    """A unit that the cluster has.
+
+    :ivar application: "" for a unit of no application, whose content is left out
+    :ivar up: whether it is in its desired state; this and what follows is told only of the application asked for
+    :ivar reason: why it has no machine, or what it waits for
+    """
+
+    name: str
+    state: str
+    content: str = field(default="", metadata=SHARED)
+    application: str = ""
+    service: str = ""
+    up: bool = False
+    unplaced: bool = False
+    reason: str = ""
+    replicas: tuple[Replica, ...] = ()
+
+
+@dataclass(frozen=True)
+class ClusterMachine:
+    """A machine that is present."""
+
+    id: str
+    name: str = ""
+    address: str = ""
+    metadata: Mapping[str, str] = field(default_factory=dict)
+    draining: bool = False
+
+
+@dataclass(frozen=True)
+class ClusterState:
+    """What a client needs to plan or show one application, read at one revision of etcd.
+
+    :ivar release: the content of the application's current release
+    :ivar missing: names of machines that are away and expected back
+    :ivar announced: names of the services that are announced now
+    """
+
+    application: Application
+    release: Release = Release()
+    units: tuple[StoredUnit, ...] = ()
+    machines: tuple[ClusterMachine, ...] = ()
+    missing: tuple[str, ...] = ()
+    announced: tuple[str, ...] = ()
+
+    @property
+    def own_units(self) -> tuple[StoredUnit, ...]:
+        return tuple(unit for unit in self.units if unit.application == self.application.name)
+
+    @property
+    def other_units(self) -> tuple[StoredUnit, ...]:
+        return tuple(unit for unit in self.units if unit.application != self.application.name)
+
+    def machine_name(self, machine_id: str) -> str:
+        """Return a machine's host name, or the beginning of its id if that is not known."""
+        return next((one.name for one in self.machines if one.id == machine_id and one.name), machine_id[:8])
+
+
+@dataclass(frozen=True)
+class ApplicationSummary:
+    """One line of ``flotilla ls``: how many of the application's launched units are up, and its latest release."""
+
+    name: str
+    latest: ReleaseStatus
+    up: int = 0
+    launched: int = 0
+
+
+@dataclass(frozen=True)
+class ApplicationList:
+    applications: tuple[ApplicationSummary, ...] = ()

@@ -1,0 +1,148 @@
+#!/usr/bin/python
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+module: deploy
+short_description: Deploy an application from compose files and service descriptions
+version_added: 2.1.0
+description:
+  - Plans a release on the controller, submits it through the host's fleetd, and waits until it is up. The cluster
+    rolls it out, and rolls it back if it fails, also if the play is interrupted.
+  - It stores what C(flotilla up) stores. Run it on one machine of the cluster, with C(run_once).
+  - Role P(flotilla.cluster.service#role) calls it, and also builds images and falls back to other machines.
+extends_documentation_fragment:
+  - flotilla.cluster._attributes
+  - flotilla.cluster._fleet
+attributes:
+  check_mode:
+    support: full
+    details: No image is pulled, so a tag that has moved in its registry is not seen.
+  diff_mode:
+    support: full
+    details: It shows units, and never the contents of files.
+options:
+  name:
+    description: Name of the application. It is required except with O(compose), where docker compose gives one.
+    type: str
+    default: ""
+  compose:
+    description: Compose files on the controller, or folders with C(compose.yaml), relative to the playbook.
+      Several are merged.
+    type: list
+    elements: str
+    default: []
+  compose_variables:
+    description: Values of variables in these files, beside those from the environment and from the file C(.env).
+    type: dict
+    default: {}
+  services:
+    description: Services, with the keys of C(service_list) of role P(flotilla.cluster.service#role).
+    type: list
+    elements: dict
+    default: []
+  proxies:
+    description: Proxies, with the keys of C(service_proxies) of that role.
+    type: list
+    elements: dict
+    default: []
+  state:
+    description: V(absent) removes the application and its history, but not its volumes.
+    type: str
+    choices: [present, absent]
+    default: present
+  pull:
+    description: When tags are looked up in their registries, for all services. By default each service says so.
+    type: str
+    choices: ["", missing, always, never]
+    default: ""
+  replica_timeout:
+    description: Seconds that may pass until the next replica is up, or the longest C(start_timeout) of a service.
+    type: int
+    default: 300
+  monitor:
+    description: Seconds for which the cluster watches new replicas, for services that do not say so themselves.
+    type: int
+    default: 30
+  wait:
+    description: Whether to wait for the end of that watch. The task always waits until all replicas are up.
+    type: bool
+    default: true
+  rollback:
+    description: Whether the cluster rolls back a release that fails.
+    type: bool
+    default: true
+  allow_downtime:
+    description: Whether the task succeeds although a replica that was waiting for its machine before still does.
+    type: bool
+    default: false
+  new_volumes:
+    description: Whether new services may start with empty volumes while machines that may have their data are away.
+    type: bool
+    default: false
+  builds:
+    description:
+      - What to do if machines lack an image that the files build. V(refuse) fails.
+      - V(report) returns RV(builds), and deploys nothing. V(done) deploys to the machines that have the images.
+    type: str
+    choices: [refuse, report, done]
+    default: refuse
+seealso:
+  - module: flotilla.cluster.fleet_unit
+"""
+
+EXAMPLES = r"""
+---
+- name: Deploy the shop
+  flotilla.cluster.deploy:
+    compose: [shop/compose.yaml]
+    compose_variables:
+      DB_PASSWORD: "{{ vault_shop_password }}"
+  run_once: true
+
+- name: Run three web servers
+  flotilla.cluster.deploy:
+    name: site
+    services:
+      - {name: web, image: "nginx:1.28", replicas: 3, ports: ["8080:80"]}
+  run_once: true
+"""
+
+RETURN = r"""
+name:
+  description: Name of the application.
+  returned: success
+  type: str
+  sample: shop
+release:
+  description: Number of the release that runs, or in check mode of the one that runs now; 0 if there is none.
+  returned: success
+  type: int
+  sample: 4
+changes:
+  description: What changes, each with C(service), C(action) (V(create), V(update) or V(remove)) and C(detail).
+  returned: success
+  type: list
+  elements: dict
+  sample: [{service: shop-web, action: update, detail: image}]
+addresses:
+  description: Where services answer behind proxies, a sentence each.
+  returned: success
+  type: list
+  elements: str
+  sample: [shop-web answers at https://shop.example]
+builds:
+  description: Images that machines lack, with the options of M(flotilla.cluster.image_build). The result is hidden.
+  returned: with O(builds=report), if there are any
+  type: list
+  elements: dict
+  sample: [{name: "shop-web:0123456789ab", src: /srv/shop, dockerfile: Dockerfile, inline: "", options: []}]
+unavailable:
+  description: That the host's fleetd did not answer, so that another machine may do better.
+  returned: failure for that reason
+  type: bool
+  sample: true
+"""

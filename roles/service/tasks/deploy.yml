@@ -1,0 +1,25 @@
+---
+# An application belongs to the whole cluster: one host deploys for all, the first if it can.
+- name: deploy | Deploy the application, and wait until it is up
+  flotilla.cluster.deploy:
+    name: "{{ service_group }}"
+    compose: "{{ service_compose }}"
+    compose_variables: "{{ service_compose_variables }}"
+    services: "{{ service_list }}"
+    proxies: "{{ service_proxies }}"
+    state: "{{ service_state }}"
+    pull: "{{ service_pull }}"
+    replica_timeout: "{{ service_timeout }}"
+    monitor: "{{ service_monitor }}"
+    wait: "{{ service_wait }}"
+    rollback: "{{ service_rollback }}"
+    allow_downtime: "{{ service_allow_downtime }}"
+    new_volumes: "{{ service_new_volumes }}"
+    builds: "{{ __service_builds | default('report' if service_builds | bool else 'refuse') }}"
+  register: __service_result
+  run_once: true
+  delegate_to: "{{ __service_delegate | default(inventory_hostname) }}"
+  # the role asks other hosts then, and fails if none answers
+  failed_when:
+    - __service_result.failed | default(false)
+    - __service_result.unavailable is not defined

@@ -1,0 +1,182 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The command line of ``flotilla``. Verbs and flags are docker compose's wherever it has them."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any, NoReturn
+
+from ... import __version__
+from ...client.errors import UsageError
+from ..fleetctl.commands import GLOBAL_FLAGS
+
+#: The flags that say how to reach the cluster. They are fleetctl's, as are their variables and named clusters.
+CONNECTION_FLAGS = tuple(flag for flag in GLOBAL_FLAGS if not flag.hidden and flag.name not in ("help", "version"))
+_SHOWN_FLAGS = ("cluster", "tunnel", "endpoint")
+
+_EXAMPLES = """\
+examples:
+  flotilla up                     deploy the compose file of this folder
+  flotilla ps                     where its replicas run
+  flotilla logs -f web            what a service prints, from all machines
+  flotilla rollback               return to the release before
+  flotilla --cluster=prod ls      the applications of a cluster that "fleetctl cluster add" has named
+
+It reaches the cluster as fleetctl does, with the same flags and variables: see "fleetctl help"."""
+
+
+class Parser(argparse.ArgumentParser):
+    """Raises UsageError where argparse would exit, and keeps the lines of examples."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options, formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False)
+
+    def error(self, message: str) -> NoReturn:
+        raise UsageError(f"{message}\nRun '{self.prog} --help' for usage.")
+
+
+def count(text: str) -> int:
+    """Return a whole number that is not negative; argparse names this function in its error."""
+    if not (text.isascii() and text.isdigit()):
+        raise ValueError(text)
+    return int(text)
+
+
+def _add_common(parser: argparse.ArgumentParser, taken: str = "") -> None:
+    """Add the flags that may stand before or after the verb, without the short names in ``taken``."""
+    hidden = argparse.SUPPRESS  # as the default, so that a flag before the verb is not overwritten
+    files = ["--file"] if "f" in taken else ["-f", "--file"]
+    # argparse lets a verb's values replace those before the verb
+    parser.add_argument(
+        *files,
+        dest="files" if parser.prog == "flotilla" else "more_files",
+        action="append",
+        default=hidden,
+        metavar="FILE",
+        help="compose file; several are merged",
+    )
+    parser.add_argument("-p", "--project-name", default=hidden, metavar="NAME", help="name of the application")
+    for flag in CONNECTION_FLAGS:
+        value: dict[str, Any] = {"action": "store_const", "const": "true"} if flag.default is False else {}
+        text = flag.text if flag.name in _SHOWN_FLAGS and parser.prog == "flotilla" else hidden
+        parser.add_argument(f"--{flag.name}", dest=flag.name, default=hidden, help=text, **value)
+
+
+def _add_format(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--format", choices=("table", "json"), default="table", help="json is for programs")
+
+
+def _add_release(parser: argparse.ArgumentParser, waits: bool = True) -> None:
+    """Add the flags of the commands that make a release."""
+    parser.add_argument("--dry-run", action="store_true", help="show what would change, and change nothing")
+    if waits:
+        parser.add_argument("--wait", action="store_true", help="also wait until the cluster has stopped watching it")
+    _add_format(parser)
+
+
+def _add_up(parser: argparse.ArgumentParser) -> None:
+    _add_release(parser)
+    parser.add_argument("-d", "--detach", action="store_true", help="accepted; replicas always run in the background")
+    parser.add_argument(
+        "--remove-orphans", action="store_true", help="accepted; services that the file lacks always go"
+    )
+    parser.add_argument(
+        "--build", action="store_true", help="accepted; an image is built whenever its folder has changed"
+    )
+    parser.add_argument(
+        "--pull", choices=("always", "missing", "never"), default="", help="when to ask registries for tags"
+    )
+    parser.add_argument("--wait-timeout", type=count, metavar="SECONDS", help="until the next replica is up (300)")
+    parser.add_argument(
+        "--monitor", type=count, metavar="SECONDS", help="to watch services without update_config.monitor (30)"
+    )
+    parser.add_argument("--no-rollback", action="store_true", help="leave a release that fails as it is")
+    parser.add_argument(
+        "--new-volumes", action="store_true", help="begin without data if machines that may have them are away"
+    )
+    parser.add_argument(
+        "--allow-downtime", action="store_true", help="succeed although a replica still waits for its machine"
+    )
+
+
+def _add_command(parser: argparse.ArgumentParser) -> None:
+    """Add what exec and run have in common."""
+    parser.add_argument("-T", "--no-tty", "--no-TTY", action="store_true", help="give the command no terminal")
+    parser.add_argument("-i", "-t", "-it", dest="interactive", action="store_true", help=argparse.SUPPRESS)
+    parser.add_argument("-e", "--env", action="append", default=[], metavar="NAME=VALUE", help="set a variable")
+    parser.add_argument("-u", "--user", default="", help="user in the container")
+    parser.add_argument("-w", "--workdir", default="", help="folder in the container")
+    parser.add_argument(
+        "--index", type=count, default=0, metavar="N", help="which replica (the first that has a machine)"
+    )
+    parser.add_argument("service", metavar="SERVICE")
+    parser.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
+
+
+def parser() -> Parser:
+    """Return the parser. In its result, ``target`` is the module and function that run the verb."""
+    main = Parser(prog="flotilla", description="Deploys and operates applications on a cluster.", epilog=_EXAMPLES)
+    main.add_argument("-v", "--version", action="version", version=f"flotilla version {__version__}")
+    _add_common(main)
+    verbs = main.add_subparsers(title="commands", metavar="COMMAND", dest="verb")
+
+    def verb(name: str, module: str, text: str, example: str, services: bool = False) -> argparse.ArgumentParser:
+        own = verbs.add_parser(
+            name, help=text, description=f"{text[0].upper()}{text[1:]}.", epilog=f"example:\n  flotilla {example}"
+        )
+        own.set_defaults(target=f"{module}:{name}_command")
+        _add_common(own, "f" if name == "logs" else "")
+        if services:
+            own.add_argument("services", nargs="*", metavar="SERVICE", help="default: all")
+        return own
+
+    _add_up(
+        verb(
+            "up",
+            "releases",
+            "deploy the compose file as a new release, if anything has changed",
+            "up -f compose.yaml --wait",
+        )
+    )
+    down = verb("down", "releases", "remove the application and its history; volumes stay", "down -v")
+    _add_release(down, waits=False)
+    down.add_argument(
+        "-v", "--volumes", action="store_true", help="also remove its volumes, after listing them and asking"
+    )
+    down.add_argument("-y", "--yes", action="store_true", help="do not ask")
+    rollback = verb(
+        "rollback", "releases", "return to an earlier release, or cancel the one being deployed", "rollback 7"
+    )
+    _add_release(rollback)
+    rollback.add_argument("number", nargs="?", type=count, default=0, metavar="N", help="default: the one before")
+    rollback.add_argument("--force", action="store_true", help="although a migration has run since")
+    scale = verb("scale", "releases", "change numbers of replicas, until the next up", "scale web=5")
+    _add_release(scale)
+    scale.add_argument("counts", nargs="+", metavar="SERVICE=N")
+    _add_format(verb("ps", "show", "list the replicas, with their machines and states", "ps web", services=True))
+    _add_format(verb("ls", "show", "list the applications of the cluster", "ls"))
+    _add_format(verb("history", "show", "list the application's last ten releases", "-p shop history"))
+    logs = verb("logs", "replicas", "print what services have written, in order of time", "logs -f --tail=20 web", True)
+    logs.add_argument("-f", "--follow", action="store_true", help="go on printing what is added")
+    logs.add_argument("-n", "--tail", default="100", metavar="N", help="lines of each replica, or all (100)")
+    logs.add_argument("--since", default="", metavar="TIME", help="such as 10m, today or 14:30")
+    logs.add_argument("--until", default="", metavar="TIME")
+    _add_command(verb("exec", "replicas", "run a command in a replica's container, over ssh", "exec db psql -U shop"))
+    run = verb(
+        "run", "replicas", "run a command in a new container of a service, over ssh", "run --rm web ./manage.py check"
+    )
+    run.add_argument("--rm", action="store_true", help="accepted; the container is always removed")
+    run.add_argument("--entrypoint", help="in place of the image's")
+    _add_command(run)
+    verb("restart", "replicas", "restart replicas, one after the other", "restart web", services=True)
+    verb("stop", "replicas", "stop replicas; they stay on their machines", "stop worker", services=True)
+    verb("start", "replicas", "start replicas that were stopped", "start worker", services=True)
+    verb("pull", "releases", "pull the images on all machines; the next up deploys them", "pull web", services=True)
+    completion = verb(
+        "completion", "completion", "print what makes a shell complete commands, flags and services", "completion bash"
+    )
+    completion.add_argument("shell", choices=("bash",))
+    completion.add_argument("words", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
+    return main

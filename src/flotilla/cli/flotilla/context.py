@@ -1,0 +1,127 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the commands of ``flotilla`` share: the cluster, and the application that the command line means."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import threading
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from ...client.applications import Cluster
+from ...client.errors import CtlError, UsageError
+from ...client.flags import Flag, Options
+from ...client.session import Session
+from ...common.releases import APPLICATION_NAME, ClusterState
+from ..fleetctl.commands import GLOBAL_FLAGS, NEUTRAL
+from ..fleetctl.main import complete_options
+from .arguments import CONNECTION_FLAGS
+
+if TYPE_CHECKING:
+    from ...deploy.application import Application
+
+
+class Context:
+    """One run of a command."""
+
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        self.arguments = arguments
+        given, options = vars(arguments), Options(GLOBAL_FLAGS + NEUTRAL)
+        for flag in CONNECTION_FLAGS:
+            if flag.name in given:
+                options.put(flag.name, flag.read(given[flag.name], f"--{flag.name}"))
+        complete_options(options, os.environ)
+        self.session = Session(options)
+        self.cluster = Cluster(self.session)
+        self.files: list[str] = [*given.get("files", ()), *given.get("more_files", ())]
+        self.as_json = given.get("format") == "json"
+        self._name: str = given.get("project_name", "")
+
+    def close(self) -> None:
+        self.session.close()
+
+    def set_flags(self, flags: Sequence[Flag], **values: str | int | bool) -> None:
+        """Give the session the flags of a command of fleetctl, to call its code."""
+        for flag in flags:
+            self.session.options.default(flag)
+        for name, value in values.items():
+            self.session.options.put(name.replace("_", "-"), value)
+
+    @contextlib.contextmanager
+    def _connecting(self) -> Iterator[None]:
+        """Open the ssh tunnel while the block runs: it takes as long as reading a compose file."""
+        errors: list[CtlError] = []
+
+        def connect() -> None:
+            try:
+                self.session.connect()
+            except CtlError as error:
+                errors.append(error)
+
+        thread = threading.Thread(target=connect, daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            thread.join()
+        if errors:
+            raise errors[0]
+
+    @cached_property
+    def application(self) -> Application:
+        """The compose files, read. Raises CtlError."""
+        with self._connecting():
+            from ...deploy.application import Application, Sources
+
+            return Application(Sources(self._name, self.files or ["."]))
+
+    @property
+    def name(self) -> str:
+        """The name of the application: that of -p, or the one that docker compose gives to the files."""
+        if not self._name:
+            from ...deploy.errors import RefusedError
+
+            try:
+                return self.application.name
+            except RefusedError as error:
+                raise CtlError(
+                    f"{'; '.join(error.errors)}; or name the application with -p, from 'flotilla ls'"
+                ) from None
+        if not APPLICATION_NAME.fullmatch(self._name):
+            raise UsageError(f'--project-name is "{self._name}": use up to 64 letters, digits, ".", "_" and "-"')
+        return self._name
+
+    @cached_property
+    def state(self) -> ClusterState:
+        """What the cluster has of the application. Raises CtlError if it has nothing."""
+        state = self.cluster.state(self.name)
+        if not state.application.releases:
+            raise CtlError(
+                f"the cluster has no application {self.name}: deploy it with 'flotilla up', or see 'flotilla ls'"
+            )
+        return state
+
+    def services(self, words: Sequence[str]) -> list[str]:
+        """Return the cluster's names of the services that these words mean; without words, of all. Raises CtlError."""
+        from ...deploy.compose.report import service_name
+
+        known = list(dict.fromkeys(unit.service for unit in self.state.own_units))
+        names = [
+            word if word in known and service_name(self.name, word) not in known else service_name(self.name, word)
+            for word in words
+        ]
+        for word, name in zip(words, names, strict=True):
+            if name not in known:
+                shown = ", ".join(short_name(self.name, one) for one in known) or "none"
+                raise CtlError(f"{self.name} has no service {word}; its services are: {shown}")
+        return names or known
+
+
+def short_name(application: str, service: str) -> str:
+    """Return a service's name as its compose file has it."""
+    return service.removeprefix(f"{application.lower()}-")

@@ -1,0 +1,176 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The commands that change an application: up, down, rollback, scale and pull."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from dataclasses import asdict
+
+from ...client.errors import CtlError, UsageError
+from ...client.session import err, out
+from ...common.machine_requests import MachineRequest
+from ...common.releases import MONITORING, ROLLED_BACK
+from ...deploy import operations
+from ...deploy.apply import Options, Outcome, apply
+from ...deploy.follow import Observer
+from ...deploy.plan import Policy
+from ...deploy.stored import claims_of
+from ..fleetctl.table import to_json
+from .context import Context
+from .progress import Messages, Progress
+
+
+def _options(context: Context) -> Options:
+    return Options(dry_run=context.arguments.dry_run, wait=getattr(context.arguments, "wait", False))
+
+
+def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
+    """Run a command that may make a release, with the output that the flags ask for."""
+    name, options = context.name, _options(context)
+    try:
+        outcome = run(Messages() if context.as_json else Progress(name, options))
+    except KeyboardInterrupt:
+        err(f"\nThe cluster finishes or rolls back what was submitted: see 'flotilla -p {name} history'")
+        raise
+    if context.as_json:
+        record = {
+            "application": name,
+            "changed": outcome.changed,
+            "release": outcome.status and outcome.status.number,
+            "state": outcome.status and outcome.status.state,
+            "changes": [asdict(change) for change in outcome.plan.changes],
+            "addresses": outcome.plan.release.addresses,
+            "warnings": outcome.plan.warnings,
+        }
+        sys.stdout.write(to_json(record))
+    elif options.dry_run:
+        out(
+            "\n".join(
+                [
+                    *outcome.other_changes,
+                    "Dry run: nothing was changed." if outcome.changed else "Nothing would change.",
+                ]
+            )
+        )
+    elif not outcome.plan.release.removes:
+        out("\n".join([*outcome.other_changes, *outcome.plan.release.addresses, _verdict(name, outcome)]))
+    return outcome
+
+
+def _verdict(name: str, outcome: Outcome) -> str:
+    status, current = outcome.status, outcome.before.application.current
+    if status is None:
+        return f"{name} is up to date{f' at release {current.number}' if current else ''}."
+    if status.state == ROLLED_BACK:
+        return f"Release {status.number} of {name} is cancelled and rolled back{status.migrations_note}."
+    if status.state == MONITORING:
+        return (
+            f"Release {status.number} of {name} is up. The cluster watches it for {status.monitor} s"
+            " more, and rolls it back if a replica fails."
+        )
+    return f"Release {status.number} of {name} is up."
+
+
+def up_command(context: Context) -> int:
+    from .build import SshBuilder
+
+    given, default = context.arguments, Policy()
+    policy = Policy(
+        timeout=given.wait_timeout or default.timeout,
+        monitor=default.monitor if given.monitor is None else given.monitor,
+        rollback=not given.no_rollback,
+        new_volumes=given.new_volumes,
+    )
+    options = Options(
+        policy,
+        dry_run=given.dry_run,
+        wait=given.wait,
+        pull=given.pull,
+        allow_downtime=given.allow_downtime,
+        builder=SshBuilder(context.session),
+    )
+    application = context.application
+    _release(context, lambda observer: apply(application, context.cluster, options, observer))
+    return 0
+
+
+def _confirm(context: Context, volumes: dict[str, list[str]]) -> None:
+    """List the volumes that would be lost, and ask. Raises CtlError unless the answer is yes."""
+    err("These volumes are removed with all their data:")
+    for machine, names in volumes.items():
+        err(f"  {context.state.machine_name(machine)}: {', '.join(names)}")
+    if context.arguments.yes or context.arguments.dry_run:
+        return
+    if not sys.stdin.isatty():
+        raise CtlError("Nothing was changed: there is no terminal to ask at. Give --yes to remove them.")
+    sys.stderr.write(f"Remove {context.name} and these volumes? [y/N] ")
+    sys.stderr.flush()
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise CtlError("Nothing was changed.")
+
+
+def down_command(context: Context) -> int:
+    state = context.state if context.arguments.volumes else context.cluster.state(context.name)
+    volumes = operations.volumes_of(context.cluster, state) if context.arguments.volumes else {}
+    if volumes:
+        _confirm(context, volumes)
+    _release(context, lambda observer: operations.remove(context.cluster, state, _options(context), observer))
+    if context.arguments.dry_run:
+        return 0
+    reports = context.cluster.ask(
+        *(MachineRequest((machine,), remove_volumes=tuple(names)) for machine, names in volumes.items())
+    )
+    errors = [f"{one.name}: {error}" for one in reports for error in (*one.errors, one.unreachable) if error]
+    errors += [
+        f"{state.machine_name(machine)} has gone" for machine in volumes.keys() - {one.machine for one in reports}
+    ]
+    if errors:
+        raise CtlError(f"{context.name} is removed, but volumes are left; use docker volume rm: {'; '.join(errors)}")
+    if not context.as_json:
+        kept = "; its volumes stay" if state.release.volumes and not context.arguments.volumes else ""
+        out(
+            f"{context.name} is removed{kept}."
+            if state.application.releases
+            else f"The cluster has no application {context.name}."
+        )
+    return 0
+
+
+def rollback_command(context: Context) -> int:
+    given, cluster, state = context.arguments, context.cluster, context.state
+    _release(
+        context,
+        lambda observer: operations.roll_back(cluster, state, given.number, given.force, _options(context), observer),
+    )
+    return 0
+
+
+def scale_command(context: Context) -> int:
+    pairs = [word.partition("=")[::2] for word in context.arguments.counts]
+    for name, number in pairs:
+        if not (number.isascii() and number.isdigit()):
+            raise UsageError(f"the number of replicas of {name} is {number!r}: give SERVICE=N, such as web=3")
+    counts = {context.services([name])[0]: int(number) for name, number in pairs}
+    _release(
+        context, lambda observer: operations.scale(context.cluster, context.state, counts, _options(context), observer)
+    )
+    return 0
+
+
+def pull_command(context: Context) -> int:
+    services, state = context.services(context.arguments.services), context.state
+    operations.described(state)
+    wanted = {claims_of(unit.content).image for unit in state.own_units if unit.service in services}
+    tags = tuple(pin.reference for pin in state.release.images if pin.reference in wanted and not pin.built)
+    reports = context.cluster.ask(MachineRequest(images=tags, pull=tags)) if tags else []
+    if errors := [f"{one.name}: {error}" for one in reports for error in (*one.errors, one.unreachable) if error]:
+        raise CtlError("\n".join(errors))
+    for pin in (pin for pin in state.release.images if pin.reference in tags):
+        is_new = any(
+            report.images[pin.reference].id not in pin.ids for report in reports if pin.reference in report.images
+        )
+        out(f"{pin.reference}: {'a new image is pulled; flotilla up deploys it' if is_new else 'up to date'}")
+    return 0

@@ -1,0 +1,136 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The commands that only show: ps, ls and history."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict
+
+from ...client.session import out
+from ...common.releases import ReleaseStatus, Replica, StoredUnit
+from ...common.unit.name import is_template
+from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
+from ...deploy.stored import claims_of
+from ..fleetctl.table import render, to_json
+from .context import Context, short_name
+
+_STATES = {UP: "running", STARTING: "starting", LOOPING: "restarting", FAILED: "failed", REFUSED: "failed"}
+
+
+def _print(context: Context, records: Sequence[Mapping[str, object]], rows: Sequence[Sequence[object]]) -> None:
+    """Print records as JSON, or else the rows, of which the first has the headings."""
+    sys.stdout.write(
+        to_json(records) if context.as_json else render([[str(cell or "-") for cell in row] for row in rows])
+    )
+
+
+def _state(unit: StoredUnit, replica: Replica) -> str:
+    if not replica.machine:
+        return (
+            "completed"
+            if unit.up and unit.state == "launched"
+            else "waiting"
+            if unit.state == "launched"
+            else "stopped"
+        )
+    if replica.active == "deactivating" or replica.sub == "exited":
+        return "exited" if replica.sub == "exited" else "stopping"
+    return _STATES.get(
+        standing(replica.active, replica.sub, replica.error), "completed" if unit.state == "launched" else "stopped"
+    )
+
+
+def ps_command(context: Context) -> int:
+    state, services = context.state, context.services(context.arguments.services)
+    records = [
+        {
+            "service": short_name(context.name, unit.service),
+            "unit": unit.name,
+            "machine": state.machine_name(replica.machine),
+            "state": _state(unit, replica),
+            "image": held.image,
+            "reason": replica.error or ("" if unit.up else unit.reason),
+        }
+        for unit in state.own_units
+        if unit.service in services and not is_template(unit.name)
+        # proxies and sidekicks are of interest only when something is wrong with them
+        if (held := claims_of(unit.content)).container or not unit.up
+        for replica in sorted(unit.replicas, key=lambda one: state.machine_name(one.machine)) or [Replica("")]
+    ]
+    columns = [
+        "service",
+        "unit",
+        "machine",
+        "state",
+        "image",
+        *(["reason"] if any(one["reason"] for one in records) else []),
+    ]
+    _print(
+        context, records, [[name.upper() for name in columns], *([one[name] for name in columns] for one in records)]
+    )
+    return 0
+
+
+def _when(status: ReleaseStatus) -> str:
+    return time.strftime("%Y-%m-%d %H:%M", time.localtime(status.created)) if status.created else ""
+
+
+def ls_command(context: Context) -> int:
+    summaries = context.cluster.applications()
+    records = [
+        {
+            "name": one.name,
+            "release": one.latest.number,
+            "state": one.latest.state,
+            "created": one.latest.created,
+            "units_up": one.up,
+            "units": one.launched,
+        }
+        for one in summaries
+    ]
+    rows = [
+        [one.name, f"{one.up}/{one.launched}", one.latest.number, one.latest.state, _when(one.latest)]
+        for one in summaries
+    ]
+    _print(context, records, [["NAME", "UNITS UP", "RELEASE", "STATE", "CREATED"], *rows])
+    return 0
+
+
+def _what(application: str, status: ReleaseStatus) -> str:
+    if status.rollback_to:
+        return f"rollback to {status.rollback_to}"
+    changes = [
+        f"{one.action} {short_name(application, one.service)}{f' ({one.detail})' * bool(one.detail)}"
+        for one in status.changes
+    ]
+    return ", ".join(changes) or ("waited for units that were not up" if status.created else "adopted")
+
+
+def history_command(context: Context) -> int:
+    history = context.state.application
+    records = [
+        {
+            **{key: value for key, value in asdict(one).items() if key not in ("token", "progress", "seen")},
+            "current": one == history.current,
+        }
+        for one in history.releases
+    ]
+    rows = [
+        [
+            f"{one.number}{' *' * (one == history.current)}",
+            one.state,
+            _when(one),
+            one.author,
+            one.commit[:8] + one.commit[40:],
+            _what(history.name, one),
+        ]
+        for one in history.releases
+    ]
+    _print(context, records, [["RELEASE", "STATE", "CREATED", "BY", "COMMIT", "CHANGES"], *rows])
+    if (latest := history.latest) and latest.message and not context.as_json:
+        out("\n  ".join([f"\nRelease {latest.number}: {latest.message}{latest.migrations_note}", *latest.logs]))
+    return 0

@@ -1,0 +1,168 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The requests of fleet's HTTP API about applications, with typed records, over any transport."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple, Protocol, TypeVar
+from urllib.parse import urlencode
+
+from ..common import codec
+from ..common.machine_requests import MachineReport, MachineReports, MachineRequest
+from ..common.releases import (
+    Application,
+    ApplicationList,
+    ApplicationSummary,
+    ClusterState,
+    Release,
+    ReleaseStatus,
+    Submission,
+)
+from ..common.unit.api import NOT_THERE, error_message
+from .errors import CtlError, UnreachableError
+
+T = TypeVar("T")
+Json = dict[str, Any]
+
+_FILES_BYTES = 900_000  # of one request; the API takes 1 MiB
+_ASKED_AT_ONCE = 10  # for the timeout: fleetd asks many machines in several rounds
+
+
+class Request(NamedTuple):
+    """A request to a path below ``/fleet/v1``; ``seconds`` is its timeout. Each may be sent twice."""
+
+    method: str
+    path: str
+    body: object = None
+    seconds: float = 30.0
+
+
+class Transport(Protocol):
+    """The way to a fleetd: a connection of this process, or an Ansible module on one of the machines."""
+
+    def send(self, requests: Sequence[Request]) -> list[tuple[int, Json]]:
+        """Return status and body of each answer, up to the first error. Raises UnreachableError."""
+
+
+class FileContent(Protocol):
+    """A file of the cluster; bytes that are not UTF-8 are surrogates in its content."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def content(self) -> str: ...
+    @property
+    def mode(self) -> str: ...
+    @property
+    def versioned(self) -> bool: ...
+
+
+class StoredFile(NamedTuple):
+    """The name of a file with its version, and whether the cluster lacks this content."""
+
+    name: str
+    changed: bool
+
+
+def _file_requests(application: str, files: Sequence[FileContent], dry_run: bool) -> Iterator[Request]:
+    batches: list[list[Json]] = []
+    room = 0
+    for file in files:
+        content = base64.b64encode(file.content.encode("utf-8", "surrogateescape")).decode()
+        if (room := room - len(content) - 400) < 0:
+            batches.append([])
+            room = _FILES_BYTES - len(content)
+        batches[-1].append({"name": file.name, "content": content, "mode": file.mode, "versioned": file.versioned})
+    return (Request("PUT", f"/applications/{application}/files", {"files": one, "dryRun": dry_run}) for one in batches)
+
+
+def _machine_request(request: MachineRequest) -> Request:
+    return Request("POST", "/machine-requests", codec.encode(request), (request.seconds + 10) * _ASKED_AT_ONCE)
+
+
+def _decoded(kind: type[T], answer: Json) -> T:
+    try:
+        return codec.decode(kind, answer)
+    except ValueError as error:
+        raise CtlError(f"what answers is not fleet's API: {error}") from None
+
+
+class Cluster:
+    """A cluster's applications. Each method is one exchange over the transport, and raises CtlError."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def _send(self, *requests: Request) -> list[Json]:
+        answers = self._transport.send(requests) if requests else []
+        for status, body in answers:
+            message = error_message(body)
+            if status == 503:
+                raise UnreachableError(f"fleetd cannot do this now: {message or 'it gave no reason'}")
+            if status in NOT_THERE and not message:
+                raise CtlError("this cluster's fleet is older than 2.1, and knows no applications: run site.yml")
+            if status >= 300:
+                raise CtlError(message or f"fleetd answered {status} without a reason; its log may say why")
+        return [body for _status, body in answers]
+
+    def applications(self) -> Sequence[ApplicationSummary]:
+        return _decoded(ApplicationList, self._send(Request("GET", "/applications"))[0]).applications
+
+    def state(self, application: str) -> ClusterState:
+        return _decoded(ClusterState, self._send(Request("GET", f"/applications/{application}"))[0])
+
+    def read(
+        self, application: str, files: Sequence[FileContent], request: MachineRequest
+    ) -> tuple[ClusterState, Sequence[MachineReport], dict[str, StoredFile]]:
+        """Return the state, the machines' reports, and what the files would be called if they were stored, by name."""
+        first = Request("GET", f"/applications/{application}"), _machine_request(request)
+        state, reports, *stored = self._send(*first, *_file_requests(application, files, dry_run=True))
+        answers = [StoredFile(one["name"], one["changed"]) for batch in stored for one in batch["files"]]
+        by_name = {file.name: answer for file, answer in zip(files, answers, strict=True)}
+        return _decoded(ClusterState, state), _decoded(MachineReports, reports).reports, by_name
+
+    def ask(self, *requests: MachineRequest) -> list[MachineReport]:
+        """Have machines answer requests, one request after the other."""
+        answers = self._send(*map(_machine_request, requests))
+        return [report for answer in answers for report in _decoded(MachineReports, answer).reports]
+
+    def store_files(self, application: str, files: Sequence[FileContent]) -> None:
+        self._send(*_file_requests(application, files, dry_run=False))
+
+    def label(self, labels: Mapping[str, Sequence[str]]) -> None:
+        """Set these keys of metadata to "yes", by the ids of machines."""
+        paths = [f"/{machine}/metadata/{key}" for machine, keys in labels.items() for key in keys]
+        self._send(Request("PATCH", "/machines", [{"op": "add", "path": path, "value": "yes"} for path in paths]))
+
+    def submit(self, application: str, submission: Submission, files: Sequence[FileContent] = ()) -> Application:
+        """Store files, and then the release that needs them. Returns the history, of which it is the latest."""
+        post = Request("POST", f"/applications/{application}/releases", codec.encode(submission))
+        return _decoded(Application, self._send(*_file_requests(application, files, dry_run=False), post)[-1])
+
+    def release(self, application: str, number: int) -> Release:
+        return _decoded(Release, self._send(Request("GET", f"/applications/{application}/releases/{number}"))[0])
+
+    def news(self, known: Application, status: ReleaseStatus, with_progress: bool) -> Application:
+        """Return the history once a release has left its state, or has made progress; after 20 s as it is."""
+        query = {"revision": known.revision} if with_progress else {"release": status.number, "state": status.state}
+        path = f"/applications/{known.name}/releases?{urlencode(query)}"
+        return _decoded(Application, self._send(Request("GET", path, seconds=40))[0])
+
+    def acknowledge(self, application: str, number: int) -> None:
+        """Note that a person has been told of a release's failure, which ends its notice."""
+        self._send(Request("PATCH", f"/applications/{application}/releases/{number}", {"seen": True}))
+
+    def cancel(self, application: str, number: int, reason: str) -> Application:
+        """Have the cluster roll back a release that it is deploying or monitoring."""
+        request = Request("PATCH", f"/applications/{application}/releases/{number}", {"cancel": reason})
+        return _decoded(Application, self._send(request)[0])
+
+    def restart(self, unit: str, machine: str, seconds: float) -> None:
+        """Restart a unit on a machine, and return when systemd says that it is up."""
+        query = urlencode({"machineID": machine, "format": "json"})
+        answer = self._send(Request("POST", f"/units/{unit}/restart?{query}", seconds=seconds))[0]
+        if answer.get("code"):
+            raise CtlError(f"unit {unit} did not come up after its restart: {str(answer.get('text')).strip()}")

@@ -1,0 +1,118 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""An application as the user gives it: compose files and descriptions, which become a typed deployment."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from ..common.machine_requests import Image, MachineReport
+from ..common.releases import ClusterState
+from .checkout import commit_of
+from .compose.install import ComposeError
+from .compose.project import ComposeProject, read_project
+from .errors import RefusedError
+from .spec.deployment import Deployment, read_descriptions
+from .spec.proxy import Proxy
+from .spec.service import Service
+from .validation import name_errors, validate
+
+
+@dataclass(frozen=True)
+class Sources:
+    """What the user has given.
+
+    :ivar name: of the application; "" for the one that docker compose gives to the files
+    :ivar compose: paths of compose files or their folders, relative to ``folder``
+    :ivar variables: for those files, beside the environment and ``.env``
+    :ivar services: dictionaries with the keys of :class:`~.spec.service.Service`
+    :ivar proxies: dictionaries with the keys of :class:`~.spec.proxy.Proxy`
+    :ivar variables_hint: where the user can set a variable that is missing; "" for the environment and ``.env``
+    """
+
+    name: str = ""
+    compose: Sequence[str] = ()
+    folder: str = "."
+    variables: Mapping[str, object] = field(default_factory=dict)
+    services: Sequence[object] = ()
+    proxies: Sequence[object] = ()
+    variables_hint: str = ""
+
+
+class Application:
+    """Sources that have been read from the disk. Raises RefusedError if docker compose rejects them."""
+
+    def __init__(self, sources: Sources) -> None:
+        self._sources = sources
+        self._project: ComposeProject | None = None
+        if sources.compose:
+            variables = {key: str(value) for key, value in sources.variables.items()}
+            try:
+                self._project = read_project(sources.compose, sources.folder, sources.name, variables)
+            except ComposeError as error:
+                raise RefusedError(error.args) from None
+        self.name = self._project.name if self._project else sources.name
+        if errors := name_errors(self.name):
+            raise RefusedError(errors)
+
+    def commit(self) -> str:
+        """Return the git commit that the sources are from, or ""."""
+        return commit_of(self._project.project.folder if self._project else self._sources.folder)
+
+    def deployment(
+        self, state: ClusterState, images: Mapping[str, Image], reports: Sequence[MachineReport] | None = None
+    ) -> tuple[Deployment, list[str]]:
+        """Return the valid deployment, and warnings. Raises RefusedError.
+
+        Its files and the names of its images do not depend on the arguments.
+
+        :param images: those that machines have, by name
+        :param reports: what machines have said of their resources; None before they were asked
+        """
+        errors: list[str] = []
+        services = read_descriptions(Service, self._sources.services, errors)
+        proxies = read_descriptions(Proxy, self._sources.proxies, errors)
+        deployment, warnings = Deployment(self.name, services, proxies), list[str]()
+        if self._project and not errors:
+            deployment, warnings = self._with_compose(self._project, deployment, state, images, reports)
+        if errors := errors or validate(deployment, time.time()):
+            raise RefusedError(errors)
+        return deployment, warnings
+
+    def _with_compose(
+        self,
+        project: ComposeProject,
+        others: Deployment,
+        state: ClusterState,
+        images: Mapping[str, Image],
+        reports: Sequence[MachineReport] | None,
+    ) -> tuple[Deployment, list[str]]:
+        imported = project.translate(state, images, reports, others.proxies)
+        places = (
+            self._sources.variables_hint or f"in the environment or in {os.path.join(project.project.folder, '.env')}"
+        )
+        errors = [
+            f"variable {name} has no value: set it {places}; write ${{{name}:-}} if it may be empty, and $$ for a"
+            " dollar sign"
+            for name in project.unset
+        ]
+        if errors := errors + imported.problems:
+            raise RefusedError(errors)
+        # x-flotilla may hold anything
+        services = read_descriptions(Service, imported.services, errors)
+        proxies = read_descriptions(Proxy, imported.proxies, errors)
+        if errors:
+            raise RefusedError(errors)
+        deployment = Deployment(
+            self.name,
+            [*others.services, *services],
+            [*others.proxies, *proxies],
+            imported.builds,
+            imported.external,
+            project.private(services),
+        )
+        return deployment, [*imported.warnings, *project.warnings]

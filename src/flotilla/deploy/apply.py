@@ -1,0 +1,325 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Deploys an application: reads the cluster, plans a release, submits it, and follows it.
+
+The command ``flotilla up``, the module ``deploy`` and the git job all call :func:`apply`, and differ only in the
+transport of their :class:`~..client.applications.Cluster`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field, replace
+
+from ..client.applications import Cluster
+from ..client.errors import CtlError
+from ..common import releases
+from ..common.machine_requests import Image, MachineReport, MachineRequest
+from ..common.releases import DEPLOYING, ClusterMachine, ClusterState, ImagePin, ReleaseStatus
+from . import images, preflight
+from .application import Application
+from .errors import BuildsNeededError, RefusedError
+from .follow import Observer, check_unlocked, follow, local_author, submit
+from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
+from .render import backup, files
+from .spec.deployment import Build, Deployment
+
+#: Builds an image, or copies it from one of the first machines, which have it, to the second ones, which lack it.
+Builder = Callable[[Build, Sequence[ClusterMachine], Sequence[ClusterMachine]], None]
+
+
+@dataclass(frozen=True)
+class Options:
+    """How to deploy.
+
+    :ivar dry_run: whether to stop after the plan, with nothing pulled, built or stored
+    :ivar wait: whether to return only when the release's monitoring is over
+    :ivar pull: missing, always or never for all services; "" for what each says
+    :ivar allow_downtime: whether it succeeds although a replica that was waiting for its machine still does
+    :ivar firewall: whether the user expects the cluster's firewall on the machines
+    :ivar probe_image: an image with ``nc`` that machines have
+    :ivar builder: None if the caller cannot build
+    :ivar built: whether the caller has just built and copied images, as far as it reaches machines
+    :ivar check: returns more errors of a plan
+    """
+
+    policy: Policy = field(default_factory=Policy)
+    dry_run: bool = False
+    wait: bool = True
+    pull: str = ""
+    allow_downtime: bool = False
+    firewall: bool = False
+    probe_image: str = "flotilla/busybox:1"
+    author: str = ""
+    commit: str = ""
+    builder: Builder | None = None
+    built: bool = False
+    check: Callable[[ReleasePlan], Iterable[str]] = lambda _plan: ()
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """What a deployment has done, or with ``dry_run`` would do.
+
+    :ivar before: the cluster as it was
+    :ivar status: of the release that was followed; None if there was none
+    :ivar other_changes: what it did beside the release, a sentence each
+    """
+
+    before: ClusterState
+    plan: ReleasePlan
+    status: ReleaseStatus | None = None
+    other_changes: Sequence[str] = ()
+
+    @property
+    def changed(self) -> bool:
+        return bool(self.plan.changes or self.other_changes)
+
+
+def apply(application: Application, cluster: Cluster, options: Options, observer: Observer) -> Outcome:
+    """Make the cluster run an application, and return when it is up.
+
+    Raises RefusedError if the preflight fails, ReleaseFailedError if the release does, and CtlError otherwise.
+    """
+    return _Run(application, cluster, options, observer).run()
+
+
+class _Run:
+    """One deployment. If nothing has changed, the exchange with the cluster in ``__init__`` is the only one."""
+
+    def __init__(self, application: Application, cluster: Cluster, options: Options, observer: Observer) -> None:
+        self._application, self._cluster, self._options, self._observer = application, cluster, options, observer
+        self._name = application.name
+        self._draft, _warnings = application.deployment(ClusterState(releases.Application(self._name)), {})
+        self._files = files.files_of(self._draft)
+        self._reads_environment = any(service.environment_files for service in self._draft.services)
+        self._image_request = MachineRequest(images=tuple(sorted({one.image for one in self._draft.services})))
+        request = replace(self._image_request, environment_of=self._name if self._reads_environment else "")
+        self._state, reports, self._stored_files = cluster.read(self._name, self._files, request)
+        self._reports: Sequence[MachineReport] = reports
+        self._outdated = [(unit, report.machine) for report in reports for unit in report.outdated]
+        self._warnings: list[str] = []
+        self._other_changes: list[str] = []
+
+    def run(self) -> Outcome:
+        holder = self._state.application.lock_holder
+        if holder and (holder.state != DEPLOYING or self._options.dry_run):
+            check_unlocked(self._state.application)
+        self._build()
+        deployment, plan = self._plan(self._resolve_images())
+        if holder:
+            return self._join(holder, plan)
+        self._observer.planned(plan)
+        new_files, certificates = self._changed_files()
+        self._other_changes += [f"the certificate {file.name} is replaced" for file in certificates]
+        if self._options.dry_run:
+            self._other_changes += [f"{unit} is restarted for its environment file" for unit, _on in self._outdated]
+            return Outcome(self._state, plan, None, self._other_changes)
+        status = self._release(deployment, plan, new_files)
+        # last, as a certificate has no versions: it is served at once, and the one before is gone
+        self._cluster.store_files(self._name, certificates)
+        self._restart_outdated(plan, status is not None)
+        self._require_machines(plan, status is not None)
+        return Outcome(self._state, plan, status, self._other_changes)
+
+    # images
+
+    def _build(self) -> None:
+        """Have the built images on all machines that answer, and label those that have them."""
+        options, answering = self._options, {report.machine for report in self._reports if not report.unreachable}
+        missing = [build for build in self._draft.builds if {*self._having(build.name)} != answering]
+        if missing and options.dry_run:
+            self._other_changes += [f"the image {build.name} is built or copied" for build in missing]
+        elif missing and options.builder:
+            for build in missing:
+                having, machines = (
+                    self._having(build.name),
+                    [one for one in self._state.machines if one.id in answering],
+                )
+                options.builder(
+                    build,
+                    [one for one in machines if one.id in having],
+                    [one for one in machines if one.id not in having],
+                )
+                self._other_changes.append(f"the image {build.name} is built or copied")
+            self._reports = self._cluster.ask(self._image_request)
+        elif missing and not options.built:
+            raise BuildsNeededError(missing)
+        labels = {
+            machine.id: keys
+            for machine in self._state.machines
+            if (
+                keys := [
+                    one.key
+                    for one in self._draft.builds
+                    if machine.id in self._having(one.name) and one.key not in machine.metadata
+                ]
+            )
+        }
+        if labels and not options.dry_run:
+            self._cluster.label(labels)
+
+    def _having(self, image: str) -> list[str]:
+        return [report.machine for report in self._reports if image in report.images]
+
+    def _pull(self, previous: dict[str, ImagePin]) -> dict[str, Image]:
+        """Pull the images that are to be looked up in their registries, each on one machine; returns them by name."""
+        tags, requests = images.tags_of(self._draft), {}
+        for service in self._draft.services:
+            policy = self._options.pull or service.pull
+            is_missing = not self._having(service.image) and service.image not in previous
+            if service.image not in tags or not (is_missing or policy == "always"):
+                continue
+            if policy == "never":
+                raise RefusedError(
+                    [f"no machine has the image {service.image}, and pull is never: load it with image_load"]
+                )
+            machine = images.puller(service, self._state.machines, self._reports)
+            requests[service.image] = MachineRequest((machine,), images=(service.image,), pull=(service.image,))
+        if requests and self._options.dry_run:
+            self._warnings += [f"{name} would be pulled, which may change more than is shown" for name in requests]
+            return {}
+        if requests and all(report.unreachable for report in self._reports):
+            raise RefusedError(
+                f"{one.name} cannot tell which images it has: {one.unreachable}" for one in self._reports
+            )
+        if requests:
+            self._observer.note(f"Pulling {', '.join(requests)}")
+        reports = self._cluster.ask(*requests.values())
+        hint = "correct its name, or if it is in no registry, give its service build, or load it with image_load"
+        errors = [f"{one.name} {error}; {hint}" for one in reports for error in one.errors]
+        errors += [f"{one.name} did not pull an image: {one.unreachable}" for one in reports if one.unreachable]
+        if errors:
+            raise RefusedError(errors)
+        return {name: image for report in reports for name, image in report.images.items()}
+
+    def _resolve_images(self) -> tuple[dict[str, ImagePin], dict[str, Image]]:
+        """Return the pin of each image, and what is known of it, by its name."""
+        previous = {pin.reference: pin for pin in self._state.release.images}
+        pulled = self._pull(previous)
+        pins = {build.name: ImagePin(build.name, built=True) for build in self._draft.builds}
+        for tag in images.tags_of(self._draft):
+            pin, warning = images.resolve(tag, previous.get(tag), images.found_on(self._reports, tag), pulled.get(tag))
+            pins[tag] = pin or ImagePin(tag)
+            self._warnings += [warning] if warning else []
+        described = {}
+        for name, pin in pins.items():
+            found = [*images.found_on(self._reports, name).values(), *([pulled[name]] if name in pulled else [])]
+            pins[name] = pin = images.with_config(pin, found, previous.get(name))
+            described[name] = Image("", ports=pin.ports, volumes=pin.volumes)
+        return pins, described
+
+    # the plan
+
+    def _plan(self, resolved: tuple[dict[str, ImagePin], dict[str, Image]]) -> tuple[Deployment, ReleasePlan]:
+        """Plan, and again with the machines' resources if the release claims any. Raises RefusedError."""
+        (pins, described), state, options = resolved, self._state, self._options
+        known = Known(state, {name: stored.name for name, stored in self._stored_files.items()}, pins)
+        deployment, warnings = self._application.deployment(state, described)
+        plan, errors = plan_release(deployment, known, options.policy), list[str]()
+        if request := preflight.request_for(deployment, plan.release, state, options.probe_image):
+            reports = self._cluster.ask(request)
+            deployment, warnings = self._application.deployment(state, described, reports)
+            plan = plan_release(deployment, replace(known, reports=reports), options.policy)
+            errors, open_services = preflight.firewall(deployment, reports, options.firewall)
+            errors += preflight.errors(deployment, plan.release, state, reports)
+            warnings += open_services
+        if errors := [*plan.errors, *options.check(plan), *errors]:
+            raise RefusedError(errors)
+        silent = [
+            f"{one.name} did not answer, and may lack images: {one.unreachable}"
+            for one in self._reports
+            if one.unreachable
+        ]
+        return deployment, replace(plan, warnings=(*warnings, *plan.warnings, *self._warnings, *silent))
+
+    def _changed_files(self) -> tuple[list[files.ClusterFile], list[files.ClusterFile]]:
+        """Return the files that the cluster lacks, and apart from them the certificates that replace others."""
+        served = {files.certificate_name(self._name, host) for host in https_hosts(self._state.own_units)}
+        changed = [file for file in self._files if self._stored_files[file.name].changed]
+        return [file for file in changed if file.name not in served], [file for file in changed if file.name in served]
+
+    # the release
+
+    def _join(self, holder: ReleaseStatus, plan: ReleasePlan) -> Outcome:
+        """Follow the release in progress if it is this very one, as after Ctrl-C; any other refuses this one."""
+        theirs, ours = (
+            {(one.name, one.state, one.content) for one in release.units if one.content}
+            for release in (self._state.release, plan.release)
+        )
+        if theirs != ours:
+            check_unlocked(self._state.application)
+        plan = replace(plan, changes=holder.changes)
+        self._observer.planned(plan)
+        return Outcome(
+            self._state,
+            plan,
+            follow(self._cluster, self._state.application, holder.number, self._observer, self._options.wait),
+        )
+
+    def _release(
+        self, deployment: Deployment, plan: ReleasePlan, new_files: list[files.ClusterFile]
+    ) -> ReleaseStatus | None:
+        """Submit and follow the release, unless nothing changes and all units are up."""
+        state, latest = self._state, self._state.application.latest
+        if not plan.changes and not new_files and all(unit.up or unit.unplaced for unit in state.own_units):
+            if latest and latest.has_failed and not latest.seen:
+                self._cluster.acknowledge(self._name, latest.number)
+            return None
+        self._check_backups(deployment, new_files)
+        origin = ReleaseStatus(
+            author=self._options.author or local_author(), commit=self._options.commit or self._application.commit()
+        )
+        history, number = submit(self._cluster, state, plan, origin, new_files)
+        return follow(self._cluster, history, number, self._observer, self._options.wait)
+
+    def _check_backups(self, deployment: Deployment, new_files: Sequence[files.ClusterFile]) -> None:
+        """Have machines open the repositories with settings that are new. Raises RefusedError."""
+        settings = {
+            service.name: file for service in deployment.services if (file := files.backup_file(self._name, service))
+        }
+        versions = {name: self._stored_files[file.name].name for name, file in settings.items()}
+        new = [
+            one
+            for one in deployment.services
+            if one.name in versions and versions[one.name] not in self._state.release.files
+        ]
+        checks = tuple(check for one in new for check in backup.checks(one, versions[one.name]))
+        machines = tuple(report.machine for report in self._reports if not report.unreachable)
+        if not checks or not machines:
+            return
+        self._observer.note("Checking the settings of backups")
+        self._cluster.store_files(self._name, [file for file in new_files if file in settings.values()])
+        # each machine checks the replicas that it runs, and the first one all others too
+        requests = [MachineRequest(machines[:1], backups=checks, all_backups=True)]
+        requests += [MachineRequest(machines[1:], backups=checks)] if machines[1:] else []
+        first, *others = self._cluster.ask(*requests)
+        silent = (
+            [f"{first.name} did not check the settings of backups: {first.unreachable}"] if first.unreachable else []
+        )
+        if errors := [*silent, *(error for report in (first, *others) for error in report.errors)]:
+            raise RefusedError(errors)
+
+    def _restart_outdated(self, plan: ReleasePlan, has_released: bool) -> None:
+        """A container reads its environment files when it starts; a change would take effect at some later restart."""
+        if self._outdated and has_released:
+            reports = self._cluster.ask(MachineRequest(environment_of=self._name))
+            self._outdated = [(unit, report.machine) for report in reports for unit in report.outdated]
+        for unit, machine in sorted(self._outdated):
+            self._observer.note(f"Restarting {unit}, as an environment file has changed")
+            self._cluster.restart(unit, machine, plan.release.timeout + 60)
+            self._other_changes.append(f"{unit} is restarted for its environment file")
+
+    def _require_machines(self, plan: ReleasePlan, has_released: bool) -> None:
+        """Raise CtlError if units that were waiting for a machine still are. All others have the new version."""
+        if not plan.release.unplaced or self._options.allow_downtime:
+            return
+        state = self._cluster.state(self._name) if has_released else self._state
+        down = [
+            f"unit {one.name} has no machine to run on: {one.reason}"
+            for one in state.own_units
+            if one.unplaced and one.state == "launched"
+        ]
+        if down:
+            raise CtlError(f"{'; '.join(down[:5])}; all other units are as wanted")

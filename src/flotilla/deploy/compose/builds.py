@@ -1,0 +1,55 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Images that are made of folders beside compose files."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import typing as t
+
+from ...common.unit.records import BUILT
+from ..spec.deployment import Build
+from . import options
+from .context import INLINE, Context
+from .report import Project, Report
+
+_OPTIONS = {
+    "args": "--build-arg",
+    "extra_hosts": "--add-host",
+    "labels": "--label",
+    "network": "--network",
+    "shm_size": "--shm-size",
+    "target": "--target",
+    "ulimits": "--ulimit",
+}
+
+
+def _key_of(image: str, deployment: str) -> str:
+    """The key in the metadata of machines that have an image. It says which deployment may take it away."""
+    return f"{BUILT}{deployment}.{hashlib.sha256(image.encode()).hexdigest()[:8]}"
+
+
+def read(name: str, project: Project, report: Report) -> Build | None:
+    """How the image of a service is built; None when it is not, or cannot be."""
+    service = project.model["services"][name]
+    build: t.Mapping[str, t.Any] = service.get("build") or {}
+    if not build:
+        return None
+    path, folder = f"services.{name}.build", str(build.get("context") or ".")
+    if re.match(r"[\w+]+://|git@", folder):
+        report.refuse(f"{path}.context", f"remote context {folder} is unsupported: clone it, and use the local path")
+        return None
+    inline = str(build.get("dockerfile_inline") or "")
+    context = Context(project.path(folder), INLINE if inline else build.get("dockerfile") or "Dockerfile", inline)
+    words = [word for key, option in _OPTIONS.items() if build.get(key) for word in options.words(option, build[key])]
+    try:
+        digest = project.digests[name] = project.digests.get(name) or context.digest(*words)
+    except OSError as error:
+        report.refuse(path, f"{error.filename}: {error.strerror}")
+        return None
+    base = re.sub(r"[:@][^/]*$", "", service.get("image") or project.named(name))
+    image = f"{base}:{digest}"
+    return Build(image, _key_of(image, project.model["name"]), context.folder, context.dockerfile, inline, words)

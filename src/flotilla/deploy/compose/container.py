@@ -1,0 +1,272 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What one service of a compose file says by itself, as ``service_list`` takes it."""
+
+from __future__ import annotations
+
+import itertools
+import re
+import typing as t
+
+from ..render.files import is_line
+from ..spec.service import PORT, Service
+from . import jobs, keys, options
+from .mounts import Mounts
+from .report import Model, Project, Report
+
+Description = dict[str, t.Any]
+
+_LABEL = re.compile(r"\s*node\.labels\.([\w.-]+)\s*==\s*([^\s,]+)\s*")
+# what each machine of a fleet is
+_EVERYWHERE = re.compile(r"\s*node\.(role\s*==\s*\w+|platform\.os\s*==\s*linux)\s*")
+# addresses that each machine has, with whether a proxy has to be told
+_EACH_HAS = {"": False, "0.0.0.0": False, "::": False, "127.0.0.1": True, "::1": True}
+_ANY = ("", "0.0.0.0", "::")
+_SHARED = ("--ipc", "--network", "--pid", "--uts")
+# between two health checks, and for one, where a file says nothing; role service itself takes 5
+_DOCKERS_SECONDS = 30
+_DOCKERS_RETRIES = 3
+# for a start where nothing else is said, and of these for the pull: docker's own times of a check leave so many
+_START_SECONDS = 300
+_PULL_SECONDS = 120
+
+
+def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, report: Report) -> Description:
+    """The description of a service, in which some keys may be empty; ``everywhere`` has ports for a proxy.
+
+    :param is_awaited: whether another service waits for its end
+    """
+    service: Model = project.model["services"][name]
+    deploy = service.get("deploy") or {}
+    mode = str(deploy.get("mode") or "replicated")
+    once = is_awaited or mode.endswith("-job")
+    replicas = None if once or mode.startswith("global") else service.get("scale", deploy.get("replicas"))
+    update = deploy.get("update_config") or {}
+    parallel = update.get("parallelism")
+    ports, spans, everywhere = _ports(name, service, once or mode.startswith("global"), report)
+    entrypoint, command = _command(service)
+    resources, limits = _resources(service)
+    health, checks = _health(name, service, report)
+    if not health and "--no-healthcheck" not in checks and not once and _has_to_be_healthy(name, project):
+        health = {"from_image": True}
+    environment, secret = _environment(service)
+    arguments = [*spans, *mounts.arguments, *_arguments(name, service, report), *entrypoint, *limits, *checks]
+    # without a value, docker takes the variable out of the image's environment
+    arguments += [f"--env={key}" for key, value in (service.get("environment") or {}).items() if value is None]
+    texts = {
+        "command": command,
+        "environment": environment,
+        "volumes": mounts.volumes,
+        "health": health,
+        "arguments": arguments,
+    }
+    # one that is not required may be left out with its profile
+    waits_for = [other for other in service.get("depends_on") or {} if other in project.model["services"]]
+    waits_for += [link.partition(":")[0] for link in service.get("links") or []]
+    return {
+        "name": project.named(name),
+        "image": service.get("image"),
+        **_literal(texts),
+        "secret_environment": secret,
+        "files": mounts.files,
+        "ports": ports,
+        "everywhere": everywhere,
+        "replicas": replicas,
+        "global": mode.startswith("global"),
+        "once": once,
+        "schedule": service.get(jobs.SCHEDULE),
+        "after": list(dict.fromkeys(map(project.named, waits_for))),
+        "constraints": _constraints(name, deploy.get("placement") or {}, report),
+        "resources": resources,
+        "parallel": None if once or parallel is None else int(parallel) or replicas,
+        "monitor": options.seconds(update["monitor"]) if update.get("monitor") else None,
+        # not what is exposed: a worker has the image of a server, and does not listen
+        "wait_for_ports": [int(port["target"]) for port in service.get("ports") or () if port.get("protocol") != "udp"],
+        "pull": _pull(str(service.get("pull_policy") or "")),
+        "restart": _restart(name, service, once, report),
+        "start_timeout": None if once or "--no-healthcheck" in checks else _start_timeout(service),
+        "stop_timeout": options.seconds(service["stop_grace_period"]) if service.get("stop_grace_period") else None,
+    }
+
+
+def outline(draft: Model) -> Service:
+    """When and where a description runs, before x-flotilla has added what may be of any type."""
+    fields = {key: draft[key] for key in ("name", "image", "once", "schedule", "after", "ports")}
+    return Service(is_global=draft["global"], **fields)
+
+
+def _has_to_be_healthy(name: str, project: Project) -> bool:
+    """Whether another service waits for that."""
+    waits = [(other.get("depends_on") or {}).get(name) or {} for other in project.model["services"].values()]
+    return any(wait.get("condition") == "service_healthy" for wait in waits)
+
+
+def _literal(value: t.Any) -> t.Any:
+    """Texts in which systemd finds no specifier."""
+    if isinstance(value, dict):
+        return {key: _literal(inner) for key, inner in value.items()}
+    if isinstance(value, list):
+        return [_literal(inner) for inner in value]
+    return value.replace("%", "%%") if isinstance(value, str) else value
+
+
+def _environment(service: Model) -> tuple[Description, Description]:
+    """Variables that docker cannot read from a file, which become secret arguments, and all others."""
+    variables = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
+    multiline = {key: value for key, value in variables.items() if not is_line(value)}
+    return multiline, {key: value for key, value in variables.items() if key not in multiline}
+
+
+def _command(service: Model) -> tuple[list[str], list[str]]:
+    """An option for the entrypoint, which is one word there, and the command with the other words."""
+    entrypoint, command = service.get("entrypoint"), service.get("command") or []
+    if entrypoint is None:
+        return [], command
+    return [f"--entrypoint={entrypoint[0] if entrypoint else ''}"], [*entrypoint[1:], *command]
+
+
+def _arguments(name: str, service: Model, report: Report) -> list[str]:
+    """Options of ``docker run`` that take the values of keys as they are."""
+    arguments: list[str] = []
+    for place in keys.places({"services": {name: service}}):
+        option = keys.KEYS[place.key].option if place.key else ""
+        if option in _SHARED and ":" in str(place.value):
+            hint = "connect to it by name over the network"
+            report.refuse(place.path, f"{place.value} refers to a container that may run on another machine: {hint}")
+        elif option and place.value != "bridge":
+            arguments += options.words(option, place.value)
+    return list(dict.fromkeys(arguments))
+
+
+def _ports(
+    name: str, service: Model, on_machine: bool, report: Report
+) -> tuple[list[str], list[str], list[Description]]:
+    """Ports of the machine that runs the service, options for those that docker chooses, and ports of all
+    machines, with the ``target`` in the container.
+
+    :param on_machine: whether all are of the first kind
+    """
+    ports: list[str] = []
+    spans: list[str] = []
+    everywhere: list[Description] = []
+    if service.get("ports") and service.get("network_mode") == "host":
+        sentence = "ignored with network_mode host, so only the service's machine answers: remove one of the two"
+        report.warn(f"services.{name}.ports", sentence)
+        return ports, spans, everywhere
+    for port in service.get("ports") or []:
+        address, published = str(port.get("host_ip") or ""), str(port.get("published") or "")
+        container = f"{port['target']}/{port.get('protocol') or 'tcp'}".removesuffix("/tcp")
+        before = f"[{address}]:" if ":" in address else f"{address}:" if address else ""
+        if "-" in published:
+            spans.append(f"--publish={before}{published}:{container}")
+        elif not published.isdigit() or not int(published):
+            if address in _ANY:
+                # with its protocol it is open to all, even if it is announced too
+                ports.append(container if "/" in container else f"{container}/tcp")
+            else:
+                spans.append(f"--publish={before}:{container}")
+        elif on_machine or port.get("mode") == "host" or "/" in container or address not in _EACH_HAS:
+            ports.append(f"{before}{published}:{container}")
+        else:
+            own = {"address": address} if _EACH_HAS[address] else {}
+            everywhere.append({"port": int(published), "target": int(port["target"]), **own})
+    _refuse_twice(name, ports, everywhere, report)
+    return ports, spans, everywhere
+
+
+def _refuse_twice(name: str, ports: list[str], everywhere: list[Description], report: Report) -> None:
+    """One without an address has the port at all addresses."""
+    matches = [match for text in ports if (match := PORT.fullmatch(text)) and match["host"]]
+    taken = [(int(match["host"]), match["protocol"], (match["address"] or "").strip("[]")) for match in matches]
+    taken += [(entry["port"], None, entry.get("address", "")) for entry in everywhere]
+    for one, other in itertools.combinations(taken, 2):
+        if one[:2] == other[:2] and (one == other or "" in (one[2], other[2])):
+            hint = "keep one entry (use !override if they come from different files)"
+            report.refuse(f"services.{name}.ports", f"host port {one[0]} is published twice: {hint}")
+
+
+def _resources(service: Model) -> tuple[Description, list[str]]:
+    """What fleet keeps free, and options for what the container gets at most, where that is not the same."""
+    declared = (service.get("deploy") or {}).get("resources") or {}
+    limits, kept = declared.get("limits") or {}, declared.get("reservations") or {}
+    most = {
+        "memory": limits.get("memory") or service.get("mem_limit"),
+        "cpus": limits.get("cpus") or service.get("cpus"),
+    }
+    resources = {key: kept[key] for key in most if kept.get(key)}
+    # what is kept free is a limit as well, unless another one follows
+    arguments = [f"--{key}={most[key] or 0}" for key in most if most[key] != kept.get(key)]
+    arguments += [f"--pids-limit={limits['pids']}"] if limits.get("pids") else []
+    return resources, [*arguments, *options.words("--gpus", kept.get("devices") or [])]
+
+
+def _health(name: str, service: Model, report: Report) -> tuple[Description, list[str]]:
+    """The health check, and options for that of the image."""
+    check: Model = service.get("healthcheck") or {}
+    test = check.get("test") or []
+    if test == ["CMD-SHELL", "NONE"]:
+        sentence = 'docker compose would run a program called NONE, but here it disables the check: write ["NONE"]'
+        report.warn(f"services.{name}.healthcheck.test", sentence)
+    if test in (["CMD"], ["CMD-SHELL"]):
+        report.refuse(f"services.{name}.healthcheck.test", f"{test[0]} has no command: add it to the list")
+        return {}, []
+    if check.get("disable") or test in (["NONE"], ["CMD-SHELL", "NONE"]):
+        return {}, ["--no-healthcheck"]
+    times = {key: options.seconds(check[key]) for key in ("interval", "timeout", "start_period") if check.get(key)}
+    retries = {"retries": check["retries"]} if check.get("retries") else {}
+    if test:
+        times = {"interval": _DOCKERS_SECONDS, "timeout": _DOCKERS_SECONDS, **times}
+        return {"command": test[1] if test[0] == "CMD-SHELL" else test[1:], **times, **retries}, []
+    arguments = [f"--health-{key.replace('_', '-')}={value}s" for key, value in times.items()]
+    return {}, [*arguments, *(f"--health-{key}={value}" for key, value in retries.items())]
+
+
+def _start_timeout(service: Model) -> int | None:
+    """Seconds for the pull and until docker calls the container unhealthy, where the usual ones are too few."""
+    check: Model = service.get("healthcheck") or {}
+    each = sum(options.seconds(check.get(key) or "") or _DOCKERS_SECONDS for key in ("interval", "timeout"))
+    tries = int(check.get("retries") or _DOCKERS_RETRIES)
+    seconds = _PULL_SECONDS + options.seconds(check.get("start_period") or "") + tries * each
+    return seconds if seconds > _START_SECONDS else None
+
+
+def _pull(policy: str) -> str:
+    if policy in ("never", "always"):
+        return policy
+    return "always" if policy in ("daily", "weekly") or policy.startswith("every_") else ""
+
+
+def _restart(name: str, service: Model, once: bool, report: Report) -> str:
+    """When it is started again, "" when the file does not say so."""
+    policy = (service.get("deploy") or {}).get("restart_policy")
+    restart, _colon, retries = str(service.get("restart") or "").partition(":")
+    if retries:
+        sentence = f"the retry limit {retries} is ignored, so it restarts after every failure: write on-failure, or no"
+        report.warn(f"services.{name}.restart", sentence)
+    if policy is not None and not restart:
+        restart = {"none": "no", "on-failure": "on-failure"}.get(policy.get("condition"), "always")
+    if restart in ("always", "unless-stopped"):
+        return "on-failure" if once else "always"
+    return restart
+
+
+def _constraints(name: str, placement: Model, report: Report) -> Description:
+    """Where replicas may run."""
+    path, metadata = f"services.{name}.deploy.placement", []
+    for text in placement.get("constraints") or []:
+        if label := _LABEL.fullmatch(text):
+            metadata.append(f"{label[1]}={label[2]}")
+        elif not _EVERYWHERE.fullmatch(text):
+            hint = "label the machines (fleet_metadata), and write node.labels.KEY == VALUE"
+            report.refuse(f"{path}.constraints", f'"{text}" is unsupported: {hint}')
+    spread = [str(entry.get("spread")) for entry in placement.get("preferences") or []][:1]
+    if spread and not spread[0].startswith("node.labels."):
+        report.refuse(f"{path}.preferences", f'"{spread[0]}" is unsupported: write node.labels.KEY')
+    constraints = {
+        "metadata": metadata,
+        "spread_by": "".join(spread).removeprefix("node.labels."),
+        "max_per_machine": int(placement.get("max_replicas_per_node") or 0),
+    }
+    return {key: value for key, value in constraints.items() if value}

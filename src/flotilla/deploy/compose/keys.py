@@ -1,0 +1,273 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What becomes of each key of a compose file. ``make docs`` writes docs/from-compose.md from this table."""
+
+from __future__ import annotations
+
+import typing as t
+
+
+class Key(t.NamedTuple):
+    """One key.
+
+    :ivar text: what becomes of it, in Markdown; of one that is refused, what to do instead
+    :ivar option: the option of ``docker run`` that takes its value as it is, "" for none
+    """
+
+    text: str = ""
+    option: str = ""
+    refused: bool = False
+
+
+def _option(name: str, text: str = "") -> Key:
+    return Key(text, name)
+
+
+def _refused(hint: str) -> Key:
+    return Key(hint, refused=True)
+
+
+_RESOLVED = Key("docker compose resolves it")
+_WINDOWS = _refused("remove it (Windows only)")
+_HOOK = _refused("move the command to the image's entrypoint, or to a separate service that others depend on")
+_BUILDKIT = _refused("build the image yourself and set only `image`")
+
+#: "*" stands for a name. A key that is not listed goes with the one above it.
+KEYS: dict[str, Key] = {
+    "name": Key("name of the deployment (`service_group`), with which the names of its services begin"),
+    "version": Key("no effect, as with docker compose"),
+    "include": _RESOLVED,
+    "jobs.*": Key("a service with `schedule`. Runs that are missed are skipped, and none begins beside another one"),
+    "models.*": _refused("run the model as a service"),
+    "networks.*": Key("services of one network reach one another by name. No network is made"),
+    "networks.*.external": Key(
+        "no effect, with a warning: name services of other deployments below `x-flotilla`, in `uses`"
+    ),
+    "networks.*.internal": Key("no effect, with a warning: containers reach other networks"),
+    "volumes.*": Key("a volume of the machine that runs the service, with the name that docker compose gives to it"),
+    "volumes.*.driver": Key("driver of the volume, which has to be on the machines"),
+    "volumes.*.driver_opts": Key(
+        "options of its driver. A volume of type `nfs` or `cifs` keeps no service on its machine"
+    ),
+    "volumes.*.external": Key(
+        "refused at the first deployment unless a machine has the volume; the service goes there"
+    ),
+    "volumes.*.labels": Key("no effect"),
+    "configs.*": Key("text of `files`: `content`, `file` or `environment`"),
+    "configs.*.external": _refused("use `file`, `content` or `environment`"),
+    "configs.*.labels": Key("no effect"),
+    "configs.*.template_driver": _refused("provide the rendered content instead"),
+    "secrets.*": Key("text of `files`: `file` or `environment`"),
+    "secrets.*.driver": _refused("use `file` or `environment`"),
+    "secrets.*.external": _refused("use `file` or `environment`"),
+    "secrets.*.labels": Key("no effect"),
+    "secrets.*.template_driver": _refused("provide the rendered content instead"),
+    "services.*.annotations": _option("--annotation", "with docker 25 or newer"),
+    "services.*.attach": Key("no effect: `fleetctl journal` shows the output of containers"),
+    "services.*.blkio_config.weight": _option("--blkio-weight"),
+    "services.*.blkio_config.weight_device": _option("--blkio-weight-device"),
+    "services.*.blkio_config.device_read_bps": _option("--device-read-bps"),
+    "services.*.blkio_config.device_read_iops": _option("--device-read-iops"),
+    "services.*.blkio_config.device_write_bps": _option("--device-write-bps"),
+    "services.*.blkio_config.device_write_iops": _option("--device-write-iops"),
+    "services.*.build": Key("the image is built on one machine and copied to all"),
+    "services.*.build.additional_contexts": _BUILDKIT,
+    "services.*.build.args": Key("`docker build --build-arg`"),
+    "services.*.build.cache_from": Key("no effect"),
+    "services.*.build.cache_to": Key("no effect"),
+    "services.*.build.context": Key("a folder beside the compose file, without what `.dockerignore` names. No URL"),
+    "services.*.build.entitlements": _BUILDKIT,
+    "services.*.build.extra_hosts": Key("`docker build --add-host`"),
+    "services.*.build.isolation": _WINDOWS,
+    "services.*.build.labels": Key("`docker build --label`"),
+    "services.*.build.network": Key("`docker build --network`"),
+    "services.*.build.no_cache": Key("no effect: it is built only when something has changed"),
+    "services.*.build.no_cache_filter": Key("no effect: it is built only when something has changed"),
+    "services.*.build.platforms": _BUILDKIT,
+    "services.*.build.privileged": _BUILDKIT,
+    "services.*.build.provenance": Key("no effect"),
+    "services.*.build.pull": Key("no effect"),
+    "services.*.build.sbom": Key("no effect"),
+    "services.*.build.secrets": _BUILDKIT,
+    "services.*.build.shm_size": Key("`docker build --shm-size`"),
+    "services.*.build.ssh": _BUILDKIT,
+    "services.*.build.tags": Key("no effect: the tag identifies what the image was built from"),
+    "services.*.build.target": Key("`docker build --target`"),
+    "services.*.build.ulimits": Key("`docker build --ulimit`"),
+    "services.*.cap_add": _option("--cap-add"),
+    "services.*.cap_drop": _option("--cap-drop"),
+    "services.*.cgroup": _option("--cgroupns"),
+    "services.*.cgroup_parent": _option("--cgroup-parent"),
+    "services.*.command": Key("`command`. One text is cut at an unquoted `&`, `;`, `|`, `<` or `>`, with a warning"),
+    "services.*.configs": Key("`files`, which are root's; with `uid` or `gid` every user of the container may read it"),
+    "services.*.container_name": Key(
+        "a further name for other services. The container is called as docker compose would without it"
+    ),
+    "services.*.cpu_count": _WINDOWS,
+    "services.*.cpu_percent": _WINDOWS,
+    "services.*.cpu_period": _option("--cpu-period"),
+    "services.*.cpu_quota": _option("--cpu-quota"),
+    "services.*.cpu_rt_period": _option("--cpu-rt-period"),
+    "services.*.cpu_rt_runtime": _option("--cpu-rt-runtime"),
+    "services.*.cpu_shares": _option("--cpu-shares"),
+    "services.*.cpus": Key("`docker run --cpus`"),
+    "services.*.cpuset": _option("--cpuset-cpus"),
+    "services.*.credential_spec": _WINDOWS,
+    "services.*.depends_on": Key(
+        "`after`: the other one is up, or healthy if it has a health check. `restart` has no effect"
+    ),
+    "services.*.depends_on.*.condition": Key("`service_completed_successfully` makes the other one run `once`"),
+    "services.*.deploy.endpoint_mode": Key("no effect"),
+    "services.*.deploy.labels": _option("--label"),
+    "services.*.deploy.mode": Key("`global`; `replicated-job` and `global-job` run `once`"),
+    "services.*.deploy.placement.constraints": Key(
+        "`node.labels.KEY == VALUE` is metadata of machines. `node.role` and `node.platform.os` have no effect; others"
+        " are refused"
+    ),
+    "services.*.deploy.placement.max_replicas_per_node": Key("`constraints.max_per_machine`"),
+    "services.*.deploy.placement.preferences": Key("`constraints.spread_by`; only the first, by a label"),
+    "services.*.deploy.replicas": Key("`replicas`"),
+    "services.*.deploy.resources.limits": Key("`docker run --memory`, `--cpus` and `--pids-limit`"),
+    "services.*.deploy.resources.reservations": Key("`resources`: fleet reserves it"),
+    "services.*.deploy.resources.reservations.devices": Key("`docker run --gpus`"),
+    "services.*.deploy.resources.reservations.generic_resources": _refused(
+        "label the machines that have the resource, and require the label in `deploy.placement.constraints`"
+    ),
+    "services.*.deploy.restart_policy": Key("`condition` is `restart`. The rest has no effect: systemd never gives up"),
+    "services.*.deploy.rollback_config": Key("no effect: a failed deployment is rolled back as a whole"),
+    "services.*.deploy.update_config": Key("no effect: each replica is up before the next one is updated"),
+    "services.*.deploy.update_config.monitor": Key("`monitor`"),
+    "services.*.deploy.update_config.parallelism": Key("`parallel`"),
+    "services.*.develop": Key("no effect"),
+    "services.*.device_cgroup_rules": _option("--device-cgroup-rule"),
+    "services.*.devices": _option("--device"),
+    "services.*.dns": _option("--dns"),
+    "services.*.dns_opt": _option("--dns-option"),
+    "services.*.dns_search": _option("--dns-search"),
+    "services.*.domainname": _option("--domainname"),
+    "services.*.entrypoint": Key("`docker run --entrypoint`; the same warning as for `command`"),
+    "services.*.env_file": _RESOLVED,
+    "services.*.environment": Key("`secret_environment`; what has several lines is `environment`"),
+    "services.*.expose": Key("`announce`, where another service or a proxy needs it. Not for UDP, with a warning"),
+    "services.*.extends": _RESOLVED,
+    "services.*.external_links": _refused("list the other deployment's service in `uses` under `x-flotilla`"),
+    "services.*.extra_hosts": _option("--add-host"),
+    "services.*.gpus": _option("--gpus"),
+    "services.*.group_add": _option("--group-add"),
+    "services.*.healthcheck": Key("`health`. `CMD` needs no shell in the image"),
+    "services.*.healthcheck.disable": Key("`docker run --no-healthcheck`"),
+    "services.*.healthcheck.start_interval": Key("no effect: until a check has passed, it runs every five seconds"),
+    "services.*.healthcheck.start_period": Key("part of `health`; `start_timeout` grows with it"),
+    "services.*.hostname": _option("--hostname", "and a further name for other services"),
+    "services.*.image": Key("`image`"),
+    "services.*.init": _option("--init"),
+    "services.*.ipc": _option("--ipc"),
+    "services.*.isolation": _WINDOWS,
+    "services.*.label_file": _RESOLVED,
+    "services.*.labels": _option("--label"),
+    "services.*.links": Key("`after`, and `uses` with that name"),
+    "services.*.logging.driver": _option("--log-driver"),
+    "services.*.logging.options": _option("--log-opt"),
+    "services.*.mac_address": _option("--mac-address"),
+    "services.*.mem_limit": Key("`docker run --memory`"),
+    "services.*.mem_reservation": _option("--memory-reservation"),
+    "services.*.mem_swappiness": _option("--memory-swappiness"),
+    "services.*.memswap_limit": _option("--memory-swap"),
+    "services.*.models": _refused("run the model as a service"),
+    "services.*.network_mode": _option(
+        "--network", "`host` and `none`. With `host`, `ports` have no effect, with a warning"
+    ),
+    "services.*.networks": Key("`uses`: services of the same network that this one names, or depends on"),
+    "services.*.networks.*.aliases": Key("further names for other services"),
+    "services.*.networks.*.driver_opts": _refused("remove it, since no network is created"),
+    "services.*.networks.*.interface_name": _refused("remove it, since no network is created"),
+    "services.*.networks.*.ipv4_address": _refused("remove it, and use the service's name in place of the address"),
+    "services.*.networks.*.ipv6_address": _refused("remove it, and use the service's name in place of the address"),
+    "services.*.networks.*.link_local_ips": _refused("remove it, and use the service's name in place of the address"),
+    "services.*.networks.*.mac_address": _refused("set `mac_address` on the service itself"),
+    "services.*.oom_kill_disable": _option("--oom-kill-disable"),
+    "services.*.oom_score_adj": _option("--oom-score-adj"),
+    "services.*.pid": _option("--pid"),
+    "services.*.pids_limit": _option("--pids-limit"),
+    "services.*.platform": _option("--platform"),
+    "services.*.ports": Key("`service_proxies`: they answer on all machines"),
+    "services.*.ports.mode": Key("`host`, like UDP and port ranges: `ports` of the machine that runs the service"),
+    "services.*.post_start": _HOOK,
+    "services.*.pre_start": _HOOK,
+    "services.*.pre_stop": _HOOK,
+    "services.*.privileged": _option("--privileged"),
+    "services.*.profiles": Key("docker compose resolves it; `COMPOSE_PROFILES` says which count"),
+    "services.*.provider": _refused("run the provided resource as a service"),
+    "services.*.pull_policy": Key("`pull`; what asks for a pull at times is `always`"),
+    "services.*.pull_refresh_after": Key("no effect"),
+    "services.*.read_only": _option("--read-only"),
+    "services.*.restart": Key(
+        "`restart`. Without it, what has a port or a health check runs `always`, and all else until it ends with 0."
+        " The number of `on-failure:3` has no effect, with a warning: systemd never gives up"
+    ),
+    "services.*.runtime": _option("--runtime"),
+    "services.*.scale": Key("`replicas`"),
+    "services.*.secrets": Key("`files`, which are root's; with `uid` or `gid` every user of the container may read it"),
+    "services.*.security_opt": _option("--security-opt"),
+    "services.*.shm_size": _option("--shm-size"),
+    "services.*.stdin_open": _option("--interactive"),
+    "services.*.stop_grace_period": Key("`stop_timeout`"),
+    "services.*.stop_signal": _option("--stop-signal"),
+    "services.*.storage_opt": _option("--storage-opt"),
+    "services.*.sysctls": _option("--sysctl"),
+    "services.*.tmpfs": _option("--tmpfs"),
+    "services.*.tty": _option("--tty"),
+    "services.*.ulimits": _option("--ulimit"),
+    "services.*.umask": _refused("set it in the image's entrypoint"),
+    "services.*.use_api_socket": _refused("mount `/var/run/docker.sock`"),
+    "services.*.user": _option("--user"),
+    "services.*.userns_mode": _option("--userns"),
+    "services.*.uts": _option("--uts"),
+    "services.*.volumes": Key("see [volumes and files](#volumes-and-files)"),
+    "services.*.volumes.bind.create_host_path": Key(
+        "`false` refuses a `./path` that is not there. A `/path` is made on a machine that lacks it, and `false` warns"
+    ),
+    "services.*.volumes.bind.recursive": _refused("remove it"),
+    "services.*.volumes.consistency": Key("no effect"),
+    "services.*.volumes.image": _refused("copy the files into the service's image with `build`"),
+    "services.*.volumes.volume.labels": Key("no effect"),
+    "services.*.volumes.volume.subpath": _refused("mount the whole volume, or use two"),
+    "services.*.volumes_from": _refused("give both services the same `volumes`"),
+    "services.*.working_dir": _option("--workdir"),
+}
+
+
+#: Keys that have listed ones below them.
+_ABOVE = {".".join(words[:count]) for words in (key.split(".") for key in KEYS) for count in range(len(words))}
+
+
+def above(pattern: str) -> str:
+    """The listed key that counts for this one, "" when there is none."""
+    while pattern and pattern not in KEYS:
+        pattern = pattern.rpartition(".")[0]
+    return pattern
+
+
+class Place(t.NamedTuple):
+    """A value of a model: its path there, the listed key that counts for it ("" for none), and itself."""
+
+    path: str
+    key: str
+    value: t.Any
+
+
+def places(value: t.Any, path: str = "", pattern: str = "") -> t.Iterator[Place]:
+    """All values of a model that a key counts for, without those that are not set."""
+    if value is None or pattern.rpartition(".")[2].startswith("x-"):
+        return
+    if pattern in KEYS or pattern not in _ABOVE:
+        yield Place(path, above(pattern), value)
+    if pattern not in _ABOVE:
+        return
+    for item in value if isinstance(value, list) else [value]:
+        for name, inner in item.items() if isinstance(item, dict) else ():
+            below = [f"{pattern}.{word}".lstrip(".") for word in (str(name), "*")]
+            named = next((key for key in below if key in KEYS or key in _ABOVE), below[0])
+            yield from places(inner, f"{path}.{name}".lstrip("."), named)

@@ -1,0 +1,307 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Volumes, folders, configs and secrets of a service: what lies on machines, and what is brought to them."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import os
+import re
+import typing as t
+
+from ...common.unit.records import FILE_MAX, SYSTEM_FOLDERS
+from .. import validation as _service_problems
+from . import options
+from .report import Model, Project, Report
+from .source import inner
+
+# files that a folder may have to be brought to machines one by one
+_FILES_MAX = 100
+_DRIVE = re.compile(r"([A-Za-z]):(/.*)")
+# folders whose content programs make again
+_SCRATCH = re.compile(r"(/var)?/(run|log)(/.*)?|.*/\.?(tmp|temp|cache|node_modules|venv|next|__pycache__)(/.*)?")
+# what makes git keep an empty folder; PostgreSQL refuses to begin in one that has a file
+_PLACEHOLDERS = (".gitkeep", ".keep", ".gitignore")
+
+
+class UnfitError(Exception):
+    """Why a file or a folder of the controller cannot be brought to machines."""
+
+
+@dataclasses.dataclass
+class Mounts:
+    """What a container gets to see, in the terms of ``service_list``.
+
+    :ivar data: volumes and folders of its machine in which it keeps data
+    :ivar origins: names of its volumes, each with what it stands for
+    """
+
+    volumes: list[str] = dataclasses.field(default_factory=list)
+    arguments: list[str] = dataclasses.field(default_factory=list)
+    files: list[dict[str, str]] = dataclasses.field(default_factory=list)
+    data: set[str] = dataclasses.field(default_factory=set)
+    origins: list[tuple[str, str]] = dataclasses.field(default_factory=list)
+
+    def keep(self, volume: str, target: str, origin: str) -> None:
+        """Add a volume for data that have none with a name in the file."""
+        self.volumes.append(f"{volume}:{target}")
+        self.data.add(volume)
+        self.origins.append((volume, origin))
+
+
+def _word(path: str) -> str:
+    """A path as part of a volume's name."""
+    return re.sub("[^A-Za-z0-9]+", "-", path).strip("-") or "folder"
+
+
+def _text(path: str) -> str:
+    """Return a file's content; bytes that are not UTF-8 become surrogates. Raises UnfitError."""
+    try:
+        size = os.path.getsize(path)
+        if size > FILE_MAX:
+            raise UnfitError(f"{path} is {size} bytes, over the limit of {FILE_MAX}")
+        with open(path, encoding="utf-8", errors="surrogateescape", newline="") as file:
+            return file.read()
+    except OSError as error:
+        raise UnfitError(f"{path}: {error.strerror}") from None
+
+
+def _mode(path: str) -> str:
+    """Whoever the container runs as may read it, and execute what is a program."""
+    return "0555" if os.access(path, os.X_OK) else "0444"
+
+
+def _files_of(path: str) -> t.Iterator[str]:
+    """Files in a folder, by their paths below it."""
+    for folder, folders, names in os.walk(path, onerror=_unreadable):
+        folders.sort()
+        yield from (os.path.relpath(os.path.join(folder, name), path) for name in sorted(names))
+
+
+def _unreadable(error: OSError) -> None:
+    raise UnfitError(f"{error.filename}: {error.strerror}")
+
+
+def _brought(path: str, target: str) -> list[dict[str, str]]:
+    """Entries of ``files`` for a file or a folder of the controller."""
+    if not os.path.isdir(path):
+        return [_entry(path, target)]
+    entries: list[dict[str, str]] = []
+    for name in _files_of(path):
+        if len(entries) == _FILES_MAX:
+            raise UnfitError(f"{path} has more than {_FILES_MAX} files")
+        entries.append(_entry(os.path.join(path, name), os.path.join(target, name)))
+    return entries
+
+
+def _entry(path: str, target: str) -> dict[str, str]:
+    if not _service_problems.FILE.fullmatch(target):
+        raise UnfitError(f'"{target}" is invalid: file names may contain only letters, digits and _.@+-')
+    return {"path": target, "content": _text(path), "mode": _mode(path)}
+
+
+def _judge_missing(mount: Model, name: str, project: Project, report: Report) -> None:
+    """A path that is not to be made. Only the file says so: in the model ``bind: {}`` means either, by version."""
+    written = [one for one in report.source.entries(name, "volumes") if inner(one, ["target"]) == mount["target"]]
+    asked = [inner(one, ["bind", "create_host_path"]) for one in (*written[-1:], mount)]
+    if "false" not in (str(value).lower() for value in asked):
+        return
+    source, place = str(mount["source"]), f"services.{name}.volumes"
+    if source.startswith("/"):
+        hint = "restrict the service to machines that have it, with deploy.placement.constraints"
+        report.warn(place, f"create_host_path is ignored, so a machine without {source} gets an empty folder: {hint}")
+    elif not os.path.exists(project.path(source)):
+        report.refuse(place, f"{source} does not exist, and create_host_path is false: create it")
+
+
+def _absolute(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """A path of a machine, unless it is that of a file beside the compose file."""
+    source, target, read_only = str(mount["source"]), str(mount["target"]), bool(mount.get("read_only"))
+    bind = mount.get("bind") or {}
+    extra = ",".join(["ro"] * read_only + [bind[key] for key in ("propagation", "selinux") if bind.get(key)])
+    if source.startswith(f"{project.folder}/"):
+        # As with ${PWD}. Only a file that is read is safe to bring: a machine may have data at such a path.
+        if read_only and os.path.isfile(source):
+            # a file that cannot be brought is reported below
+            with contextlib.suppress(UnfitError):
+                mounts.files += _brought(source, target)
+                return
+        hint = f"write .{source.removeprefix(project.folder)} to use the path on the controller"
+        report.warn(place, f"{source} is a path on the machine that runs the service: {hint}")
+    mounts.volumes.append(f"{source}:{target}{':' if extra else ''}{extra}")
+    if not read_only and not re.fullmatch(SYSTEM_FOLDERS, os.path.normpath(source)):
+        mounts.data.add(source)
+
+
+def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """A path beside the compose file, which is on the controller."""
+    source, target, read_only = str(mount["source"]), str(mount["target"]), bool(mount.get("read_only"))
+    path, problem = project.path(source), ""
+    try:
+        files = _brought(path, target) if os.path.exists(path) else []
+    except UnfitError as error:
+        files, problem = [], str(error)
+    # Files are mounted read-only. A binary one in a writable place is mostly a database, which would break so.
+    if not read_only and (binary := [file["path"] for file in files if re.search("[\udc80-\udcff]", file["content"])]):
+        files, problem = [], f"{binary[0]} is not a text file, and only those are copied without :ro"
+    if read_only or os.path.isfile(path):
+        if not problem and not files:
+            # docker compose creates a folder that is missing
+            mounts.arguments.append(f"--tmpfs={target}:ro,mode=755")
+        elif problem:
+            hint = "copy it into the service's image with build"
+            report.refuse(place, f"{source} cannot be copied to the machines: {problem}; {hint}")
+        elif not read_only:
+            report.warn(place, f"{source} is mounted read-only: add :ro if that is intended")
+        mounts.files += files
+        return
+    volume = f"{project.model['name']}_{_word(source)}"
+    mounts.keep(volume, target, path)
+    files = [file for file in files if os.path.relpath(file["path"], target) not in _PLACEHOLDERS]
+    mounts.files += files
+    if problem:
+        report.warn(place, f"{source} is not copied, so the service starts with an empty volume {volume}: {problem}")
+    elif files:
+        report.warn(
+            place,
+            f"the files from {source} are read-only. New files go to the volume {volume}, which pins the service to"
+            " one machine: add :ro if it writes nothing there",
+        )
+
+
+def _nameless(target: str, name: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """A volume without a name. docker compose hands it on to the next container, and here it goes with its own."""
+    service, place = project.model["services"][name], f"services.{name}.volumes"
+    if _SCRATCH.fullmatch(target):
+        mounts.arguments.append(f"--volume={target}")
+    elif (service.get("scale") or (service.get("deploy") or {}).get("replicas") or 1) > 1:
+        # with a name, replicas on one machine would write to the same
+        mounts.arguments.append(f"--volume={target}")
+        report.warn(place, f"data in {target} is lost when a container is replaced: name the volume to keep it")
+    else:
+        volume = f"{project.model['name']}_{name}_{_word(target)}"
+        mounts.keep(volume, target, f"{target} of service {name}")
+        report.warn(
+            place,
+            f"{target} is stored in the volume {volume}, which starts without docker compose's data and pins the"
+            " service to one machine: name the volume yourself, or remove it if it holds no data",
+        )
+
+
+def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """A volume of docker, by its name or without one."""
+    source, target, extra = mount.get("source"), str(mount["target"]), mount.get("volume") or {}
+    if not source and (drive := _DRIVE.fullmatch(target)):
+        source, target = drive[1], drive[2]
+        report.warn(
+            f"services.{service}.volumes",
+            f'docker compose reads "{source}:" as a drive letter and uses an anonymous volume. Here it is a volume'
+            " name: use a longer name",
+        )
+    if not source:
+        _nameless(target, service, project, mounts, report)
+        return
+    definition = (project.model.get("volumes") or {}).get(source) or {}
+    name, driver, driver_opts = (
+        definition.get("name") or f"{project.model['name']}_{source}",
+        definition.get("driver"),
+        definition.get("driver_opts"),
+    )
+    mounts.origins.append((name, "the volume of that name"))
+    flags = ["ro"] * bool(mount.get("read_only")) + ["nocopy"] * bool(extra.get("nocopy"))
+    if driver or driver_opts:
+        texts = ["type=volume", f"source={name}", f"target={target}", f"volume-driver={driver or 'local'}"]
+        texts += [f"volume-opt={key}={value}" for key, value in (driver_opts or {}).items()]
+        texts += [{"ro": "readonly", "nocopy": "volume-nocopy"}[flag] for flag in flags]
+        mounts.arguments.append(f"--mount={options.fields(*texts)}")
+    else:
+        mounts.volumes.append(":".join([name, target, *([",".join(flags)] if flags else [])]))
+    is_local = driver in (None, "local") and (driver_opts or {}).get("type") not in ("nfs", "nfs4", "cifs")
+    if is_local:
+        mounts.data.add(name)
+
+
+def _memory(mount: Model) -> str:
+    """A file system in memory."""
+    tmpfs = mount.get("tmpfs") or {}
+    texts = [f"size={tmpfs['size']}"] if tmpfs.get("size") else []
+    texts += [f"mode={tmpfs['mode']:o}"] if tmpfs.get("mode") else []
+    return f"--tmpfs={mount['target']}{':' if texts else ''}{','.join(texts)}"
+
+
+def _content(kind: str, name: str, project: Project) -> str:
+    """The text of a config or a secret. Raises UnfitError."""
+    definition = (project.model.get(kind) or {}).get(name) or {}
+    if definition.get("file"):
+        return _text(project.path(definition["file"]))
+    if definition.get("environment"):
+        variable = definition["environment"]
+        if variable not in project.variables:
+            raise UnfitError(f"variable {variable} has no value: set it in the environment or in .env")
+        text = str(project.variables[variable])
+    else:
+        text = str(definition.get("content") or "")
+    if len(text.encode()) > FILE_MAX:
+        raise UnfitError(f"the content is {len(text.encode())} bytes, over the limit of {FILE_MAX}")
+    return text
+
+
+def _given(service: Model, project: Project, mounts: Mounts, report: Report) -> None:
+    """Configs and secrets."""
+    for kind, folder in (("configs", "/"), ("secrets", "/run/secrets/")):
+        for entry in service.get(kind) or []:
+            name, mode = entry["source"], entry.get("mode") or 0o444
+            mode = mode if isinstance(mode, int) else int(mode, 8)  # docker compose 2.26 gives a number
+            if entry.get("uid") or entry.get("gid"):
+                mode |= mode >> 6 & 4  # the file is root's, and only this container sees it
+            try:
+                text = _content(kind, name, project)
+            except UnfitError as error:
+                report.refuse(f"{kind}.{name}", str(error))
+                continue
+            path = os.path.join(folder, entry.get("target") or name)
+            mounts.files.append({"path": path, "content": text, "mode": f"{mode:04o}"})
+
+
+def read(name: str, project: Project, report: Report) -> Mounts:
+    """All that a service mounts."""
+    service: Model = project.model["services"][name]
+    mounts, place = Mounts(), f"services.{name}.volumes"
+    for mount in service.get("volumes") or []:
+        if mount["type"] == "bind" and not mount.get("source"):
+            report.refuse(place, f"{mount['target']} has no source: specify the file or folder to mount")
+        elif mount["type"] == "bind":
+            _judge_missing(mount, name, project, report)
+            (_absolute if mount["source"].startswith("/") else _bind)(mount, place, project, mounts, report)
+        elif mount["type"] == "volume":
+            _volume(mount, name, project, mounts, report)
+        elif mount["type"] == "tmpfs":
+            mounts.arguments.append(_memory(mount))
+        else:
+            report.refuse(place, f"type {mount['type']} is unsupported: use volume, bind or tmpfs")
+    _given(service, project, mounts, report)
+    return mounts
+
+
+def external(model: Model, used: t.Collection[str]) -> dict[str, str]:
+    """Volumes that somebody else has made: their names on machines, by their keys.
+
+    :param used: names of those that count
+    """
+    volumes = {
+        key: one.get("name") or key for key, one in (model.get("volumes") or {}).items() if inner(one, ["external"])
+    }
+    return {key: name for key, name in volumes.items() if name in used}
+
+
+def refuse_clashes(mounted: t.Mapping[str, Mounts], report: Report) -> None:
+    """Refuse what is apart in the file and would be one volume, such as the folder ./data and the volume data."""
+    first: dict[str, str] = {}
+    for name, mounts in mounted.items():
+        for volume, origin in mounts.origins:
+            if first.setdefault(volume, origin) != origin:
+                sentence = f"{first[volume]} and {origin} would both be the volume {volume}: rename one of them"
+                report.refuse(f"services.{name}.volumes", sentence)

@@ -1,0 +1,163 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Has docker compose read compose files: it knows variables, merges and short forms best."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import subprocess
+import typing as t
+
+import yaml
+
+from .install import ComposeError, find_compose
+
+#: Names of a folder's files, each with those that add to it.
+_NAMES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+_MORE = ("compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml")
+_SECONDS = 120
+
+#: What docker compose says, and what to do then.
+_HINTS = {
+    "invalid jsonType time.Time": "put the date in quotes",
+    "can't set distinct values": "set either all limits or none under deploy.resources.limits",
+    "depends on undefined service": "if that service has a profile, add the profile to COMPOSE_PROFILES",
+    "is missing a value": "set the variable in the environment or in .env",
+    "dependency cycle detected": "remove one of these from depends_on or links",
+    "additional propert": "correct or remove the key; keys that start with x- are ignored",
+}
+
+
+def _named_files(folder: str, variables: t.Mapping[str, str]) -> list[str]:
+    """Return the files that COMPOSE_FILE names, in the environment or in the folder's .env."""
+    known = {**os.environ, **variables}
+    # a .env that is missing names none, and docker compose reports one that cannot be read
+    with contextlib.suppress(OSError), open(os.path.join(folder, ".env"), "rb") as file:
+        if b"COMPOSE_FILE" in file.read():
+            # docker compose knows the syntax of that file best
+            reader = Compose([os.path.join(folder, _NAMES[0])], "", variables)
+            known = reader.variables(["COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR"], "unnamed")
+    return list(filter(None, known.get("COMPOSE_FILE", "").split(known.get("COMPOSE_PATH_SEPARATOR") or os.pathsep)))
+
+
+def files_of(path: str, variables: t.Mapping[str, str]) -> list[str]:
+    """Return the files that docker compose reads in a folder; for any other path, that path. Raises ComposeError.
+
+    :param variables: environment variables beside those of this process
+    """
+    if not os.path.isdir(path):
+        return [path]
+    if named := _named_files(path, variables):
+        return [os.path.normpath(os.path.join(path, name)) for name in named]
+    present = [[name for name in names if os.path.exists(os.path.join(path, name))][:1] for names in (_NAMES, _MORE)]
+    if not present[0]:
+        raise ComposeError(f"{path} has no {_NAMES[0]}: give the path of the file")
+    return [os.path.join(path, name) for names in present for name in names]
+
+
+class Compose:
+    """docker compose for some files.
+
+    :param files: absolute paths, later ones adding to the first, in whose folder relative paths begin
+    :param name: of the deployment, "" for what docker compose makes of the files
+    :param variables: environment variables beside those of this process
+    """
+
+    def __init__(self, files: t.Sequence[str], name: str, variables: t.Mapping[str, str]) -> None:
+        self.folder = os.path.dirname(files[0])
+        self._files = files
+        if not os.path.isdir(self.folder):
+            raise ComposeError(f"{files[0]} does not exist: correct the path")
+        self._program = find_compose()
+        self._words = [
+            *(f"--file={path}" for path in files),
+            *([f"--project-name={name}"] if name else []),
+        ]
+        # podman's "compose" says in colour that it calls this one; no shell is there to set PWD
+        self._environment = {**os.environ, "PODMAN_COMPOSE_WARNING_LOGS": "false", "PWD": self.folder, **variables}
+
+    def _config(self, words: t.Sequence[str], text: str = "") -> tuple[dict[str, t.Any], list[str]]:
+        """What ``config`` says, and its warnings.
+
+        :param words: options that name the files
+        :param text: of the file ``-``
+        """
+        process = subprocess.run(
+            [*self._program, *words, "config", "--format=json", "--no-path-resolution"],
+            input=text,
+            cwd=self.folder,
+            env=self._environment,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=_SECONDS,
+        )
+        lines = re.sub(r"\x1b\[[0-9;]*m", "", process.stderr).strip().splitlines()
+        logged = [match for line in lines if (match := re.match(r'time=\S+ level=\w+ msg=(".*"|\S+)$', line))]
+        if process.returncode:
+            reason = " ".join(line for line in lines if not line.startswith("time="))
+            place = _no_yaml(self._files) if re.search(r"(^|\s)(yaml: |go-yaml load error)", reason) else ""
+            reason = f"{place} ({reason})" if place else reason
+            hint = next((hint for words, hint in _HINTS.items() if words.lower() in reason.lower()), "correct the file")
+            raise ComposeError(f"docker compose rejects the file: {reason}: {hint}")
+        warnings = [str(json.loads(match[1])) if match[1][0] == '"' else match[1] for match in logged]
+        return _single(json.loads(process.stdout)), warnings
+
+    def model(self) -> tuple[dict[str, t.Any], list[str]]:
+        """The canonical model, with relative paths as they are written, and warnings. Raises ComposeError."""
+        return self._config(self._words)
+
+    def variables(self, names: t.Iterable[str], project: str) -> dict[str, str]:
+        """Those of these variables that the environment or .env has. Raises ComposeError."""
+        # docker compose 2.26 has no "config --environment"
+        values = self._environment_of(sorted(names), project)
+        return {name: value for name, value in values.items() if value is not None}
+
+    def filled(self, texts: t.Iterable[str], project: str, env_files: t.Iterable[str]) -> dict[str, str]:
+        """Those of these texts that have variables, each with what becomes of it.
+
+        :param env_files: with further variables, which count less than all others
+        """
+        asked = {f"T{number}": text for number, text in enumerate(texts) if "$" in text}
+        more = [path for path in env_files if os.path.isfile(path)]
+        more += [path for path in [os.path.join(self.folder, ".env")] if more and os.path.isfile(path)]
+        try:
+            values = self._environment_of(asked, project, *(f"--env-file={path}" for path in more)) if asked else {}
+        except ComposeError:  # it has taken the files themselves, and only a warning depends on this
+            return {}
+        return {text: values[key] for key, text in asked.items()}
+
+    def _environment_of(self, environment: t.Collection[str], project: str, *words: str) -> dict[str, t.Any]:
+        """What a service that is made up gets of its ``environment``."""
+        text = json.dumps({"services": {"a": {"image": "a", "environment": environment}}}, ensure_ascii=False)
+        words = ("--file=-", f"--project-directory={self.folder}", f"--project-name={project}", *words)
+        return dict(self._config(words, text)[0]["services"]["a"]["environment"])
+
+
+def _no_yaml(paths: t.Iterable[str]) -> str:
+    """Where a file is no YAML, "" when all are. docker compose names no file, and often another line."""
+    for path in paths:
+        try:
+            with open(path, "rb") as stream:
+                for _event in yaml.parse(stream, yaml.SafeLoader):
+                    pass
+        except yaml.MarkedYAMLError as error:
+            line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
+            return f"{path}{line}: {error.problem}"
+        except yaml.YAMLError:
+            return f"{path}: not valid UTF-8 text"
+    return ""
+
+
+def _single(value: t.Any) -> t.Any:
+    """Texts as they are meant: docker compose doubles each dollar sign."""
+    if isinstance(value, dict):
+        return {key: _single(inner) for key, inner in value.items()}
+    if isinstance(value, list):
+        return [_single(inner) for inner in value]
+    return value.replace("$$", "$") if isinstance(value, str) else value

@@ -1,0 +1,78 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What compose files are read from, and what is wrong with them."""
+
+from __future__ import annotations
+
+import dataclasses
+import hashlib
+import os
+import typing as t
+
+from .source import Source
+
+#: What docker compose has made of the files, or a part of it.
+Model = t.Mapping[str, t.Any]
+
+
+_NAME_MAX = 48
+
+
+def service_name(application: str, service: str) -> str:
+    """Return what a compose service is called in the cluster; a name that is too long ends with a hash of it."""
+    name = f"{application}-{service}".lower()
+    return (
+        name if len(name) <= _NAME_MAX else f"{name[: _NAME_MAX - 7]}-{hashlib.sha256(name.encode()).hexdigest()[:6]}"
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class Project:
+    """What docker compose has made of the files.
+
+    :ivar model: its canonical model, with relative paths
+    :ivar folder: where these begin, on the controller
+    :ivar variables: environment variables, for configs and secrets that are made of them
+    :ivar filled: commands with the values of their variables, by how they are written
+    :ivar digests: hashes of build contexts by service, filled as they are needed: a context may be large
+    """
+
+    model: Model
+    folder: str
+    variables: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
+    filled: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
+    digests: dict[str, str] = dataclasses.field(default_factory=dict)
+
+    def path(self, text: str) -> str:
+        """A path of the controller."""
+        return os.path.normpath(os.path.join(self.folder, os.path.expanduser(text)))
+
+    def named(self, service: str) -> str:
+        """What a service is called in the cluster, where those of other deployments are as well."""
+        return service_name(self.model["name"], service)
+
+
+@dataclasses.dataclass
+class Report:
+    """Sentences, each with the file and the key that it is about."""
+
+    source: Source
+    problems: list[str] = dataclasses.field(default_factory=list)
+    warnings: list[str] = dataclasses.field(default_factory=list)
+
+    def refuse(self, path: str, text: str) -> None:
+        """Note what has to be put right first."""
+        self._note(self.problems, path, text)
+
+    def warn(self, path: str, text: str) -> None:
+        """Note what is done in another way than it looks like; once, where services have it from a common anchor."""
+        key = "".join(path.split(".", 2)[2:])
+        if not any(known.endswith(f"{key}: {text}") for known in self.warnings):
+            self._note(self.warnings, path, text)
+
+    def _note(self, sentences: list[str], path: str, text: str) -> None:
+        sentence = f"{self.source.file_of(path)}: {path}: {text}"
+        if sentence not in sentences:
+            sentences.append(sentence)

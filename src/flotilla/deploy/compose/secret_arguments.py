@@ -1,0 +1,105 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Keeps values that come from variables out of units, because any of them may be a password. Pure.
+
+Each such value moves into the service's ``secret_environment``, as a JSON string. The unit has a placeholder in its
+place, which the program "container" (src/flotilla/node/container/arguments.py) replaces when it calls the engine.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import typing as t
+
+from .container import Description
+from .report import Project, Report
+from .source import Source, inner
+
+#: Tells "container" to replace placeholders. An older one passes it to the engine, which refuses to start the container
+#: with a placeholder for its password.
+OPTION = "--secret-arguments"
+_VARIABLE = "FLOTILLA_ARGUMENT_"
+# Options of docker run for the keys of a service that are mappings.
+_MAPPINGS = {
+    "labels": "--label",
+    "deploy.labels": "--label",
+    "annotations": "--annotation",
+    "logging.options": "--log-opt",
+}
+# Keys of x-flotilla that go into the unit as they are, with systemd's specifiers.
+_UNIT_KEYS = ("arguments", "command", "environment", "health.command")
+
+
+def _strings(value: t.Any) -> list[str]:
+    """The texts of a value, of a list, or of a mapping's values."""
+    if isinstance(value, (dict, list)):
+        return [text for one in (value.values() if isinstance(value, dict) else value) for text in _strings(one)]
+    return [] if value is None else [str(value)]
+
+
+def _has_variable(source: Source, *path: str) -> bool:
+    return any(re.search(r"\$[{\w]", text.replace("$$", "")) for text in _strings(source.values(*path)))
+
+
+def _from_variables(project: Project, source: Source, *path: str) -> set[str]:
+    """The texts at a path of the model that variables have changed, with "%" doubled as in descriptions."""
+    if not _has_variable(source, *path):
+        return set()
+    # What stands in the files as a whole word or value has no variable in it.
+    written = "\0".join(_strings(source.values(*path))).replace("$$", "$")
+    return {
+        text.replace("%", "%%")
+        for text in _strings(inner(project.model, path))
+        if text and not re.search(rf"""(?<![^\s\0"'=]){re.escape(text)}(?![^\s\0"'])""", written)
+    }
+
+
+def hide(name: str, draft: Description, project: Project, source: Source) -> None:
+    """Replace, in the description of a service, what variables have filled in and variables of several lines."""
+    secrets: dict[str, str] = {}
+
+    def changed(key: str) -> set[str]:
+        return _from_variables(project, source, "services", name, *key.split("."))
+
+    def placeholder(text: str) -> str:
+        variable = f"{_VARIABLE}{len(secrets) + 1}"
+        secrets[variable] = json.dumps(text.replace("%%", "%"), ensure_ascii=False)
+        return f"@{variable}@"
+
+    def words(texts: t.Iterable[str], secret: t.Collection[str]) -> list[str]:
+        return [placeholder(text) if text in secret else text for text in texts]
+
+    draft["command"] = words(draft["command"], changed("command") | changed("entrypoint"))
+    if check := draft["health"].get("command"):
+        hidden = words(check if isinstance(check, list) else [check], changed("healthcheck.test"))
+        draft["health"]["command"] = hidden if isinstance(check, list) else hidden[0]
+    draft["environment"] = {key: placeholder(value) for key, value in draft["environment"].items()}
+    # patterns for options of docker run: the first group stays, the second is the secret
+    patterns = [rf"(^--entrypoint=)({re.escape(text)})\Z" for text in sorted(changed("entrypoint"))]
+    for key, option in _MAPPINGS.items():
+        patterns += [rf"(^{option}=[^=]*=)({re.escape(text)})\Z" for text in sorted(changed(key))]
+    for volume in project.model.get("volumes") or {}:
+        texts = sorted(_from_variables(project, source, "volumes", volume, "driver_opts"))
+        # its type stays readable, as it tells whether the data are on the machine
+        patterns += [rf'(,"?volume-opt=(?!type=)[^=]*=)({re.escape(text)})(?=[",]|\Z)' for text in texts]
+    for pattern in patterns:
+        draft["arguments"] = [
+            re.sub(pattern, lambda match: match[1] + placeholder(match[2]), word) for word in draft["arguments"]
+        ]
+    if secrets:
+        draft["secret_environment"] = {**draft["secret_environment"], **secrets}
+        draft["arguments"] = [*draft["arguments"], OPTION]
+
+
+def warn_of_unit_keys(section: str, names: t.Iterable[str], report: Report) -> None:
+    """Warn of variables in those keys of the section x-flotilla whose values stand in units."""
+    for name in names:
+        for key in _UNIT_KEYS:
+            if _has_variable(report.source, section, name, *key.split(".")):
+                hint = "if one is a password, use the service's own key, or secret_environment"
+                report.warn(
+                    f"{section}.{name}.{key}", f"its variables are visible to anyone who can read units: {hint}"
+                )

@@ -1,0 +1,300 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""From the canonical model of docker compose to ``service_list`` of role ``service``."""
+
+from __future__ import annotations
+
+import dataclasses
+import itertools
+import re
+import typing as t
+
+from ...common.machine_requests import Image
+from ..spec import order as _service_order
+from ..spec.deployment import Build
+from . import builds, container, jobs, keys, mounts, names, published, secret_arguments
+from .container import Description
+from .report import Model, Project, Report
+from .source import Source
+
+#: Key of a compose file for what it cannot say: keys of ``service_list``, by the names of services.
+OURS = "x-flotilla"
+# its keys for numbers, which are texts when they come from variables
+_NUMBERS = ("replicas", "parallel", "start_timeout", "stop_timeout", "monitor")
+
+
+@dataclasses.dataclass(frozen=True)
+class Known:
+    """What is known of the cluster.
+
+    :ivar images: those that machines have, by name
+    :ivar settled: services that run already, and not where another one is
+    :ivar taken: ports at which other proxies of the deployment listen, in place of its own
+    :ivar published: ports that somebody else has, with where and who that is
+    :ivar served: names of the services for which other proxies of the deployment listen
+    :ivar mounted: names of volumes that units have already
+    :ivar volumes: those that machines have; None unless all of them have said so
+    """
+
+    images: t.Mapping[str, Image] = dataclasses.field(default_factory=dict)
+    settled: t.Collection[str] = ()
+    taken: t.Collection[int] = ()
+    published: t.Mapping[int, str] = dataclasses.field(default_factory=dict)
+    served: t.Collection[str] = ()
+    mounted: t.Collection[str] = ()
+    volumes: t.Collection[str] | None = None
+
+
+@dataclasses.dataclass(frozen=True)
+class Imported:
+    """What compose files ask for.
+
+    :ivar services: as ``service_list`` takes them
+    :ivar proxies: as ``service_proxies`` takes them
+    :ivar external: names of the volumes that somebody else has made
+    """
+
+    services: list[Description]
+    proxies: list[Description]
+    builds: list[Build]
+    external: list[str]
+    problems: list[str]
+    warnings: list[str]
+
+
+def read(project: Project, source: Source, known: Known) -> Imported:
+    """Turn a deployment into services."""
+    report = Report(source)
+    project = dataclasses.replace(project, model=jobs.with_services(project.model, report))
+    services = project.model["services"]
+    _judge(project, report)
+    awaited = {
+        other
+        for service in services.values()
+        for other, need in (service.get("depends_on") or {}).items()
+        if need.get("condition") == "service_completed_successfully"
+    }
+    mounted = {name: mounts.read(name, project, report) for name in services}
+    mounts.refuse_clashes(mounted, report)
+    used = {volume for mount in mounted.values() for volume, _origin in mount.origins}
+    _refuse_missing(mounts.external(project.model, used.difference(known.mounted)), known, report)
+    drafts = {name: container.describe(name, project, mounted[name], name in awaited, report) for name in services}
+    built: dict[str, Build] = {}
+    for name in services:
+        if build := builds.read(name, project, report):
+            # what is made of the same, and has no name of its own, is one image
+            known_as = build.name if services[name].get("image") else build.name.rpartition(":")[2]
+            drafts[name]["image"] = built.setdefault(known_as, build).name
+    ours = _ours(project.model, report)
+    # who says what is announced has the last word
+    served = {name: _served(drafts[name], known.served) for name in services if "announce" not in ours.get(name, {})}
+    _connect(services, drafts, known.images, served, report)
+    listen = published.listen(drafts, known.taken, known.published, report)
+    _keep_together(drafts, {name: mount.data for name, mount in mounted.items()}, known.settled)
+    for name, draft in drafts.items():
+        secret_arguments.hide(name, draft, project, source)
+        if draft["health"] or {*draft["announce"]} <= {*draft["wait_for_ports"]}:
+            del draft["wait_for_ports"]  # the default does no harm
+    secret_arguments.warn_of_unit_keys(OURS, ours, report)
+    _add_ours(ours, drafts)
+    for name, draft in drafts.items():
+        _tell_split_data(name, draft, mounted[name].data, report)
+    _let_move(drafts)
+    _keep_to_images(drafts, {build.name: build.key for build in built.values()})
+    described = [
+        {
+            key: value
+            for key, value in draft.items()
+            if (value not in (None, "", [], {}) and value is not False) or key == "wait_for_ports"
+        }
+        for draft in drafts.values()
+    ]
+    proxies = [{"name": project.named("ports"), "listen": listen}] if listen else []
+    external = sorted(mounts.external(project.model, used).values())
+    return Imported(described, proxies, list(built.values()), external, report.problems, report.warnings)
+
+
+def unknown_keys(source: Source, said: str) -> list[str]:
+    """Sentences about further keys like the one that docker compose has refused with these words: it tells only one."""
+    report, reported = Report(source), set(re.findall(r"[\w-]+", said))
+    for content in source.contents():
+        for place in keys.places(content):
+            if not place.key and not reported.issuperset(place.path.split(".")):
+                report.refuse(place.path, "this key is also unknown: correct or remove it")
+    return report.problems
+
+
+def _judge(project: Project, report: Report) -> None:
+    """Refuse what has no counterpart, and tell what has another meaning than it looks like."""
+    model = project.model
+    for place in keys.places(model):
+        if not place.key:
+            report.refuse(place.path, "unknown key: remove it, or update the collection")
+        elif keys.KEYS[place.key].refused:
+            hint = keys.KEYS[place.key].text.replace("`", "")
+            report.refuse(place.path, f"unsupported in a cluster: {hint}")
+        elif place.key == "networks.*.internal" and place.value:
+            report.warn(place.path, "ignored, so its services can reach other networks: isolate them with a firewall")
+        elif place.key == "networks.*.external" and place.value:
+            hint = f"list the ones a service needs in uses under {OURS}"
+            report.warn(place.path, f"other deployments' containers on this network cannot be reached by name: {hint}")
+    for name, service in model["services"].items():
+        for key, sentence in report.source.changes(name, service, project.filled):
+            report.warn(f"services.{name}.{key}", sentence)
+        ports = [("ports", port["published"]) for port in service.get("ports") or [] if port.get("published")]
+        for key, text in [*ports, *(("expose", text) for text in service.get("expose") or [])]:
+            if not names.PORTS.fullmatch(str(text)):
+                report.refuse(f"services.{name}.{key}", f'"{text}" is not a port: use a number or a range like 80-82')
+
+
+def _refuse_missing(external: t.Mapping[str, str], known: Known, report: Report) -> None:
+    """Refuse external volumes that no machine has, as docker would make them anew."""
+    for key, volume in external.items():
+        if known.volumes is not None and volume not in known.volumes:
+            hint = "correct its name, create it on a machine with docker volume create, or remove external"
+            report.refuse(f"volumes.{key}.external", f"no machine has the volume {volume}: {hint}")
+
+
+def _served(draft: Model, titles: t.Iterable[str]) -> set[int]:
+    """Ports at which proxies ask for a service, 0 for its first one."""
+    matches = [re.fullmatch(rf"{re.escape(draft['name'])}(?:\.([0-9]+))?", title) for title in titles]
+    ports = {int(match[1] or 0) for match in matches if match}
+    # the first one that it publishes stays the first one
+    return ports - {0} if draft["everywhere"] or not ports else ports | {0}
+
+
+def _connect(
+    services: Model, drafts: Model, images: t.Mapping[str, Image], served: t.Mapping[str, set[int]], report: Report
+) -> None:
+    """Fill in ``uses``, ``announce`` and ``restart`` of the drafts: who reaches whom, and at which ports.
+
+    :param served: ports of services at which proxies ask
+    """
+    asked: dict[str, set[int]] = {}
+    used: dict[str, list[names.Use]] = {}
+    for name in services:
+        files = [entry["content"] for entry in drafts[name]["files"]]
+        drafts[name]["arguments"] += names.of_itself(name, services, files)
+        uses = names.uses(name, services, files)
+        used[name] = [use for use in uses if not container.outline(drafts[use.service]).ends]
+    running = {name: service for name, service in services.items() if not container.outline(drafts[name]).ends}
+    names.add_unnamed(running, {name: draft["image"] for name, draft in drafts.items()}, used)
+    for use in itertools.chain.from_iterable(used.values()):
+        asked.setdefault(use.service, set()).add(use.port)
+    for name, numbers in asked.items():
+        for key, port in names.over_udp(services[name], numbers):
+            hint = "publish it in ports, and give its clients the machine's address"
+            report.warn(f"services.{name}.{key}", f"{name}:{port} is UDP, which cannot be reached by name: {hint}")
+    for name in running:
+        ports = {*asked.get(name, ()), *served.get(name, ())}
+        if name in asked and 0 not in asked[name] and not services[name].get("expose"):
+            ports.discard(0)  # its port stands beside its name, which counts more than those of the image
+        image = images.get(drafts[name]["image"]) or Image("")
+        announced = drafts[name]["announce"] = sorted(names.ports(services[name], ports, image.ports))
+        if served.get(name) == {0} and len(announced) > 1:
+            own, listed = drafts[name]["name"], ", ".join(map(str, announced))
+            sentence = f"a proxy reaches {own} at {announced[0]}, the first of its ports {listed}"
+            report.warn(f"services.{name}.expose", f"{sentence}: write {own}.PORT in listen to choose another")
+        _tell_lost_data(name, services[name], image.volumes, report)
+    for name, draft in drafts.items():
+        # what has no port cannot be reached, as a worker that others only wait for
+        reached = {f"{use.name}={drafts[use.service]['name']}" for use in used[name] if drafts[use.service]["announce"]}
+        draft["uses"] = sorted(reached)
+        answers = services[name].get("ports") or draft["health"] or draft.get("announce")
+        runs_on = "always" if answers else "on-failure"
+        draft["restart"] = draft["restart"] or ("no" if draft["once"] else runs_on)
+
+
+def _tell_lost_data(name: str, service: Model, folders: t.Iterable[str], report: Report) -> None:
+    """Warn of data for which docker makes a volume without a name, which docker compose takes along."""
+    mounted = {str(mount["target"]).rstrip("/") for mount in service.get("volumes") or []}
+    mounted |= {text.partition(":")[0].rstrip("/") for text in service.get("tmpfs") or []}
+    for folder in folders:
+        if folder.rstrip("/") not in mounted:
+            sentence = f"the image's data in {folder} is lost when a container is replaced: mount a volume there"
+            report.warn(f"services.{name}.volumes", sentence)
+
+
+def _tell_split_data(name: str, draft: Model, data: t.Collection[str], report: Report) -> None:
+    """Warn of replicas that have one volume with docker compose, and one on each machine here."""
+    replicas, constraints = draft["replicas"], draft["constraints"]
+    is_tied = isinstance(constraints, dict) and (constraints.get("machine_id") or constraints.get("machine_of"))
+    if data and isinstance(replicas, int) and replicas > 1 and not is_tied:
+        sentence = f"its {replicas} replicas have separate data in {', '.join(sorted(data))} on each machine"
+        report.warn(f"services.{name}.volumes", f"{sentence}: run one replica, or use an nfs volume to share data")
+
+
+def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Collection[str]) -> None:
+    """Keep services where their data are, and those that share data on one machine.
+
+    Of these one chooses the machine: the one that did so before, or that is started first.
+    """
+    level_of = _service_order.levels([container.outline(draft) for draft in drafts.values()])
+    groups: list[tuple[set[str], set[str]]] = []
+    for name, volumes in data.items():
+        if volumes and not drafts[name]["global"]:
+            shared = [group for group in groups if group[1] & volumes]
+            groups = [group for group in groups if group not in shared]
+            members, all_volumes = (set().union(*parts) for parts in zip(({name}, volumes), *shared, strict=True))
+            groups.append((members, all_volumes))
+    for members, _volumes in groups:
+
+        def rank(name: str) -> tuple[bool, int, str]:
+            own = drafts[name]["name"]
+            return own not in settled, level_of[own], name
+
+        first = min(members, key=rank)
+        drafts[first]["constraints"]["sticky"] = True
+        for name in members - {first}:
+            drafts[name]["constraints"]["machine_of"] = container.outline(drafts[first]).unit("1")
+
+
+def _ours(model: Model, report: Report) -> Model:
+    """What the compose file says in this collection's own words, by the names of services."""
+    ours = model.get(OURS) or {}
+    if not isinstance(ours, dict):
+        report.refuse(OURS, "must map service names to service_list keys, such as web: {replicas: 2}")
+        return {}
+    invalid = [name for name, more in ours.items() if name not in model["services"] or not isinstance(more, dict)]
+    for name in invalid:
+        report.refuse(f"{OURS}.{name}", "must be the name of a service, with service_list keys under it")
+    return {name: more for name, more in ours.items() if name not in invalid}
+
+
+def _add_ours(ours: Model, drafts: Model) -> None:
+    """Merge the keys of x-flotilla into the drafts: lists and dictionaries are extended, other values replaced."""
+    for name, more in ours.items():
+        for key, value in more.items():
+            current = drafts[name].get(key)
+            if key in _NUMBERS and str(value).isdecimal():
+                drafts[name][key] = int(value)
+            elif key == "wait_for_ports":
+                drafts[name][key] = value
+            elif isinstance(current, dict) and isinstance(value, dict):
+                drafts[name][key] = {**current, **value}
+            else:
+                drafts[name][key] = (
+                    [*current, *value] if isinstance(current, list) and isinstance(value, list) else value
+                )
+
+
+def _let_move(drafts: Model) -> None:
+    """What restores its data elsewhere is tied to no machine."""
+    for draft in drafts.values():
+        backup, constraints = draft.get("backup"), draft["constraints"]
+        # what has another type is refused later
+        if isinstance(backup, dict) and backup.get("restore") and isinstance(constraints, dict):
+            constraints.pop("sticky", None)
+
+
+def _keep_to_images(drafts: Model, key_of: t.Mapping[str, str]) -> None:
+    """What is built runs only on machines to which it was brought: no other could pull it."""
+    for draft in drafts.values():
+        constraints = draft["constraints"] = draft["constraints"] or {}
+        # what has another type is refused later
+        if str(draft["image"]) in key_of and isinstance(constraints, dict):
+            metadata = constraints.get("metadata") or []
+            metadata = metadata if isinstance(metadata, list) else [metadata]
+            constraints["metadata"] = [*metadata, f"{key_of[draft['image']]}=yes"]

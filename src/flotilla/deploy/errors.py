@@ -1,0 +1,42 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Why a deployment has not succeeded."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from ..client.errors import CtlError
+from ..common.releases import FAILED, ReleaseStatus
+from .spec.deployment import Build
+
+
+class RefusedError(CtlError):
+    """The preflight has found ``errors``, a sentence each, and the running release is untouched."""
+
+    def __init__(self, errors: Iterable[str]) -> None:
+        self.errors = list(dict.fromkeys(errors))
+        super().__init__("\n- ".join(["Nothing was changed. Preflight failed:", *self.errors]))
+
+
+class BuildsNeededError(RefusedError):
+    """Images have to be built or copied first, and the caller cannot do that."""
+
+    def __init__(self, builds: Sequence[Build]) -> None:
+        names = ", ".join(sorted({build.name.rpartition(":")[0] for build in builds}))
+        hint = "push the image to a registry, and give image with its name there in place of build"
+        super().__init__([f"{names} would be built, and reach one machine only: {hint}"])
+        self.builds = builds
+
+
+class ReleaseFailedError(CtlError):
+    """A release did not come up, or did not stay up. ``summary`` is the message without the unit's last lines."""
+
+    def __init__(self, application: str, status: ReleaseStatus) -> None:
+        what = "failed, and was not rolled back" if status.state == FAILED else "was rolled back"
+        self.summary = f"Release {status.number} of {application} {what}: {status.message}{status.migrations_note}"
+        super().__init__(
+            "\n  ".join([f"{self.summary}; its journal ends with:", *status.logs]) if status.logs else self.summary
+        )
+        self.status = status

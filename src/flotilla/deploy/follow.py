@@ -1,0 +1,109 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Submits a planned release, and follows it until it is up or has failed. The cluster does the work."""
+
+from __future__ import annotations
+
+import contextlib
+import getpass
+import os
+import socket
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+
+from ..client.applications import Cluster
+from ..client.errors import CtlError, UnreachableError
+from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
+from .errors import RefusedError, ReleaseFailedError
+from .plan import ReleasePlan
+from .render.files import ClusterFile
+
+#: Seconds for which the cluster may be unreachable while a release is followed, as when a leader has died.
+PATIENCE = 60.0
+
+
+class Observer:
+    """Is told what a deployment does, to show it to a person. This one shows nothing."""
+
+    wants_progress = False
+    """Whether to call :meth:`progress` for each replica that comes up, and not only for each state of the release."""
+
+    def note(self, text: str) -> None:
+        """Something is begun that may take long, such as a pull."""
+
+    def planned(self, plan: ReleasePlan) -> None:
+        """The preflight has passed, and these changes are about to be made."""
+
+    def progress(self, status: ReleaseStatus) -> None:
+        """The release has come further."""
+
+
+def local_author() -> str:
+    """Return ``USER@HOST`` of this process, for the history."""
+    try:
+        user = os.environ.get("SUDO_USER") or getpass.getuser()
+    except (KeyError, OSError):  # a container may run with an id that has no name
+        user = str(os.getuid())
+    return f"{user}@{socket.gethostname()}"
+
+
+def check_unlocked(application: Application) -> None:
+    """Raise RefusedError if a release is changing the application's units now."""
+    if holder := application.lock_holder:
+        raise RefusedError([holder.in_progress(application.name)])
+
+
+def submit(
+    cluster: Cluster, state: ClusterState, plan: ReleasePlan, origin: ReleaseStatus, files: Sequence[ClusterFile] = ()
+) -> tuple[Application, int]:
+    """Store files and a release. Returns the history and the release's number.
+
+    :param origin: has the author, the commit and ``rollback_to``
+    """
+    status = replace(origin, token=os.urandom(8).hex(), changes=plan.changes)
+    history = cluster.submit(state.application.name, Submission(plan.release, status, state.application.base), files)
+    return history, next(one.number for one in history.releases if one.token == status.token)
+
+
+def _news(cluster: Cluster, history: Application, status: ReleaseStatus, observer: Observer) -> Application:
+    end = time.monotonic() + PATIENCE
+    while True:
+        try:
+            return cluster.news(history, status, observer.wants_progress)
+        except UnreachableError as error:
+            if time.monotonic() > end:
+                raise UnreachableError(
+                    f"{error}. The cluster finishes release {status.number} or rolls it back by itself: see"
+                    f" 'flotilla -p {history.name} history'"
+                ) from None
+        time.sleep(1)
+
+
+def until_ended(
+    cluster: Cluster, history: Application, number: int, observer: Observer, wait: bool
+) -> ReleaseStatus | None:
+    """Return a release's status once it is up or has failed; None if the application is gone.
+
+    :param wait: whether "up" means that its monitoring is over too
+    """
+    while status := history.release(number):
+        observer.progress(status)
+        if status.has_failed or status.state == DEPLOYED or (status.state == MONITORING and not wait):
+            return status
+        history = _news(cluster, history, status, observer)
+    if history.releases:
+        raise CtlError(f"release {number} of {history.name} was replaced by a newer one: see 'flotilla history'")
+    return None
+
+
+def follow(cluster: Cluster, history: Application, number: int, observer: Observer, wait: bool) -> ReleaseStatus | None:
+    """As :func:`until_ended`, but a release that has failed raises ReleaseFailedError."""
+    status = until_ended(cluster, history, number, observer, wait)
+    if status and status.has_failed:
+        # at worst the cluster keeps a notice about what the user is told now
+        with contextlib.suppress(CtlError):
+            cluster.acknowledge(history.name, number)
+        raise ReleaseFailedError(history.name, status)
+    return status

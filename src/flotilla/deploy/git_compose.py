@@ -1,0 +1,87 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Deploys the compose files of a checked-out commit, with the variables of role ``service`` that the job was given."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from ..client.applications import Cluster
+from ..client.session import tell
+from .application import Application, Sources
+from .apply import Options, apply
+from .errors import RefusedError
+from .follow import Observer
+from .plan import Policy, ReleasePlan
+from .spec import keys
+from .spec.keys import key
+
+_VARIABLES_HINT = (
+    "in the repository's .env, or in service_compose_variables of git_variables and run from_git.yml again"
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Variables:
+    """The role's specification describes them."""
+
+    compose: str = key("")
+    service_group: str = key("")
+    service_compose_variables: Mapping[str, object] = key("", default_factory=dict)
+    service_list: object = key("", default=())
+    service_proxies: object = key("", default=())
+    service_timeout: int = key("", default=Policy.timeout)
+    service_monitor: int = key("", default=Policy.monitor)
+    service_rollback: bool = key("", default=Policy.rollback)
+    service_new_volumes: bool = key("", default=Policy.new_volumes)
+    service_pull: str = key("", default="", choices=("", "missing", "always", "never"))
+    service_allow_downtime: bool = key("", default=True)
+    firewall_enabled: bool = key("", default=False)
+
+
+class _Journal(Observer):
+    def note(self, text: str) -> None:
+        tell(text)
+
+    def planned(self, plan: ReleasePlan) -> None:
+        for line in (
+            *(f"warning: {text}" for text in plan.warnings),
+            *(f"{one.action} {one.service}" for one in plan.changes),
+        ):
+            tell(line)
+
+
+def _listed(value: object) -> Sequence[object]:
+    return value if isinstance(value, (list, tuple)) else [value]
+
+
+def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Path, commit: str) -> None:
+    """Deploy, and return when the release's monitoring is over. Raises CtlError."""
+    errors: list[str] = []
+    given = keys.read(
+        _Variables, {name: variables[name] for name in keys.keys_of(_Variables) if name in variables}, errors
+    )
+    if given is None:
+        raise RefusedError(f"git_variables: {error}" for error in errors)
+    sources = Sources(
+        given.service_group,
+        given.compose.split(","),
+        str(folder),
+        given.service_compose_variables,
+        _listed(given.service_list),
+        _listed(given.service_proxies),
+        _VARIABLES_HINT,
+    )
+    options = Options(
+        Policy(given.service_timeout, given.service_monitor, given.service_rollback, given.service_new_volumes),
+        pull=given.service_pull,
+        allow_downtime=given.service_allow_downtime,
+        firewall=given.firewall_enabled,
+        author=f"git job on {socket.gethostname()}",
+        commit=commit,
+    )
+    apply(Application(sources), cluster, options, _Journal())

@@ -1,0 +1,58 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Orders the units that come and those that go. Pure.
+
+A service under a new name is up before the old one goes, unless their claims collide.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from ..common.releases import ReleaseUnit
+from ..common.unit.glob import glob_match
+from ..common.unit.name import template_of
+from .stored import claims_of, placement_of
+
+
+def _matches(patterns: Iterable[tuple[str, ...]], names: Iterable[str]) -> set[tuple[str, str]]:
+    """Return each pattern with the names that it matches; most units have the same few patterns."""
+    return {(glob, name) for glob in set[str]().union(*patterns) for name in names if glob_match(glob, name)}
+
+
+def _in_the_way(coming: Sequence[ReleaseUnit], going: Sequence[ReleaseUnit], before: Mapping[str, str]) -> set[str]:
+    """Return the names of the units that have to go before the others can come."""
+    # A replica that is not well would hold up the update of the others of its service.
+    templates = {template_of(unit.name) for unit in coming} - {""}
+    changes = {(unit.content, before.get(unit.name, "")) for unit in coming}
+    needed = [claims_of(content).without(claims_of(old)) for content, old in changes]
+    new = [unit for unit in coming if unit.name not in before]
+    conflicts = {unit.name: placement_of(unit.name, unit.content).conflicts for unit in (*new, *going)}
+    refused = {name for _glob, name in _matches((conflicts[one.name] for one in new), [one.name for one in going])}
+    refusing = {glob for glob, _name in _matches((conflicts[one.name] for one in going), [one.name for one in new])}
+    return {
+        unit.name
+        for unit in going
+        if template_of(unit.name) in templates
+        or any(held.collides_with(claims_of(unit.content)) for held in needed)
+        or unit.name in refused
+        or refusing.intersection(conflicts[unit.name])
+    }
+
+
+def in_order(
+    coming: Sequence[ReleaseUnit], going: Sequence[ReleaseUnit], before: Mapping[str, str]
+) -> tuple[ReleaseUnit, ...]:
+    """Return the units that come, between those that go first and those that go last, which have the state absent.
+
+    The rollout waits wherever units that go meet others.
+
+    :param going: with the contents that they have until then
+    :param before: the contents of all units until then, by name
+    """
+    first = _in_the_way(coming, going, before) if coming and going else set()
+    absent = [
+        ReleaseUnit(unit.name, "absent", service=unit.service) for unit in sorted(going, key=lambda one: one.name)
+    ]
+    return (*(one for one in absent if one.name in first), *coming, *(one for one in absent if one.name not in first))

@@ -1,0 +1,323 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Plans a release: from a deployment and what is known of the cluster to the units, in order, and their rollback.
+
+It does no I/O and reads no clock; the same input gives the same plan.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from ..common.machine_requests import MachineReport
+from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
+from ..common.unit.file import runs_once
+from . import ordering, ports, volumes
+from .render import files, names, proxy, replica, units
+from .spec.deployment import Deployment
+from .spec.service import Service
+from .stored import all_claims, claims_of, command_of, options_of, placement_of
+
+# Fields of a service whose change is told by another word, or not at all.
+_SHOWN_AS = {
+    "pinned_image": "image",
+    "environment_files": "environment",
+    "backup_file": "backup",
+    "is_global": "global",
+    "hosts": "uses",
+    "adopted": "",
+    "begins_anew": "",
+    "data_on": "",
+}
+
+
+@dataclass(frozen=True)
+class Policy:
+    """How a release is rolled out, as the user has asked.
+
+    :ivar timeout: seconds that may pass until the next replica is up, unless a service needs more
+    :ivar monitor: seconds for which new replicas are watched, unless their service says otherwise
+    :ivar rollback: whether a release that fails is rolled back
+    :ivar new_volumes: whether services may begin without data while machines that may have them are away
+    """
+
+    timeout: int = 300
+    monitor: int = 30
+    rollback: bool = True
+    new_volumes: bool = False
+
+
+@dataclass(frozen=True)
+class Known:
+    """What has been read from the cluster for a plan.
+
+    :ivar versions: the name of each file with its version, by its name without
+    :ivar pins: by the names of images
+    :ivar reports: what machines have said of their resources; None before they were asked
+    """
+
+    state: ClusterState
+    versions: Mapping[str, str] = field(default_factory=dict)
+    pins: Mapping[str, ImagePin] = field(default_factory=dict)
+    reports: Sequence[MachineReport] | None = None
+
+
+@dataclass(frozen=True)
+class ReleasePlan:
+    """A release with what it changes, and why it must not be submitted if there are ``errors``."""
+
+    release: Release = field(default_factory=Release)
+    changes: tuple[Change, ...] = ()
+    errors: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+def differs(unit: ReleaseUnit, stored: StoredUnit | None) -> bool:
+    """Whether storing or removing a unit changes what the cluster has."""
+    if stored is None:
+        return unit.state != "absent"
+    return unit.state != stored.state or options_of(unit.content) != options_of(stored.content)
+
+
+def _is_migration(unit: ReleaseUnit) -> bool:
+    return unit.state == "launched" and runs_once(options_of(unit.content))
+
+
+def _restored(unit: StoredUnit | ReleaseUnit) -> ReleaseUnit:
+    """Return a unit as a rollback brings it back. A migration does not run for that."""
+    restored = ReleaseUnit(unit.name, unit.state, unit.content, service=unit.service)
+    return replace(restored, state="loaded") if _is_migration(restored) else restored
+
+
+def _changes(release: Release, state: ClusterState) -> tuple[Change, ...]:
+    """Return what a release does to each service, with the keys that change where both descriptions are known."""
+    stored = {unit.name: unit for unit in state.own_units}
+    before, after = (
+        {unit.service for unit in some if unit.state != "absent"} for some in (stored.values(), release.units)
+    )
+    old, new = Deployment.from_json(state.release.description), Deployment.from_json(release.description)
+    changes = []
+    for name in dict.fromkeys(unit.service for unit in release.units if differs(unit, stored.get(unit.name))):
+        action = CREATE if name not in before else UPDATE if name in after else REMOVE
+        pair = (old.service(name), new.service(name)) if old and new else (None, None)
+        changes.append(Change(name, action, _changed_keys(*pair)))
+    return tuple(changes)
+
+
+def _changed_keys(old: Service | None, new: Service | None) -> str:
+    if old is None or new is None:
+        return ""
+    changed = (one.name for one in dataclasses.fields(Service) if getattr(old, one.name) != getattr(new, one.name))
+    return ", ".join(filter(None, dict.fromkeys(_SHOWN_AS.get(name, name) for name in changed)))
+
+
+def _foreign(wanted: Iterable[ReleaseUnit], state: ClusterState) -> list[str]:
+    owners = {unit.name: unit.application for unit in state.other_units}
+    return [
+        f"unit {name} is there already and belongs to {f'the deployment {owners[name]}' if owners[name] else 'nobody'}"
+        ": give the service another name, or destroy the unit first"
+        for name in sorted(owners.keys() & {unit.name for unit in wanted})
+    ]
+
+
+def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePlan:
+    """Plan the way from the stored units of an application to those of ``base``, and back.
+
+    The other fields of ``base`` are kept, but for those that depend on what is stored now.
+    """
+    stored, wanted = {unit.name: unit for unit in state.own_units}, {unit.name: unit for unit in base.units}
+    changed = [unit for unit in base.units if differs(unit, stored.get(unit.name))]
+    new = [unit for unit in changed if unit.name not in stored]
+    gone = [_restored(unit) for name, unit in sorted(stored.items()) if name not in wanted]
+    # The first replica is the one that has failed. Were it well again first, fleet would go on with the others.
+    back = [*(_restored(stored[unit.name]) for unit in reversed(changed) if unit.name in stored), *gone]
+    replicas = [
+        one
+        for one in changed
+        if one.state == "launched" and claims_of(one.content).container and not _is_migration(one)
+    ]
+    running = {name: unit for name, unit in stored.items() if unit.state == "launched"}
+    release = replace(
+        base,
+        units=ordering.in_order(base.units, gone, {name: unit.content for name, unit in stored.items()}),
+        undo=ordering.in_order(back, new, {name: unit.content for name, unit in wanted.items()}) if rollback else (),
+        replaced=tuple(
+            one.name
+            for one in replicas
+            if one.name in running and command_of(one.content) != command_of(running[one.name].content)
+        ),
+        created=tuple(one.name for one in replicas if one.name not in running),
+        unplaced=tuple(name for name, unit in stored.items() if unit.unplaced and name in wanted),
+        migrations=tuple(unit.name for unit in changed if _is_migration(unit)),
+        remove_files=(),
+        remove_files_on_undo=(),
+    )
+    return ReleasePlan(release, _changes(release, state), tuple(_foreign(base.units, state)))
+
+
+def _with_image(service: Service, known: Known, application: str) -> Service:
+    """Return the service with its pinned image, or as adopted if that would be its only change."""
+    pin = known.pins.get(service.image) or ImagePin(service.image)
+    previous = next((one for one in known.state.release.images if one.reference == service.image), None)
+    has_moved = pin.pinned != previous.pinned if previous else bool(pin.stale)
+    before = volumes.stored_content(service, {unit.name: unit.content for unit in known.state.own_units})
+    adopted = replace(service, adopted=True)
+    # with a health check and a built image, a new service has the same command line as an adopted one
+    described = Deployment.from_json(known.state.release.description)
+    was_adopted = described is None or getattr(described.service(service.name), "adopted", False)
+    if (
+        before
+        and was_adopted
+        and not has_moved
+        and command_of(before) == command_of(replica.render(adopted, application))
+    ):
+        return adopted
+    return replace(service, pinned_image="" if "@" in service.image else pin.pinned)
+
+
+def _keep_finished(
+    wanted: Iterable[ReleaseUnit], deployment: Deployment, state: ClusterState
+) -> tuple[ReleaseUnit, ...]:
+    """Leave the unit of an adopted migration as it is stored: with any other text it would run again."""
+    kept = {service.unit("") for service in deployment.services if service.adopted and service.once}
+    stored = {unit.name: unit.content for unit in state.own_units if unit.name in kept}
+    return tuple(replace(unit, content=stored.get(unit.name, unit.content)) for unit in wanted)
+
+
+def _address_block(state: ClusterState) -> str:
+    own = [held.address_block for held in all_claims(state.own_units) if held.address_block]
+    taken = {held.address_block for held in all_claims(state.other_units)}
+    return own[0] if own else names.free_block(state.application.name, taken)
+
+
+def https_hosts(stored: Iterable[StoredUnit | ReleaseUnit]) -> set[str]:
+    """Return the host names that these units serve with a certificate."""
+    return {host for unit in stored for host in claims_of(unit.content).https_hosts}
+
+
+def _with_certificates(release: Release, deployment: Deployment, state: ClusterState) -> Release:
+    """Return the release with the certificates to remove after it.
+
+    What an authority has issued for a new host is kept for the next try, as it issues few.
+    """
+    before, after = (
+        {files.certificate_name(deployment.name, host) for host in https_hosts(some)}
+        for some in (state.own_units, release.units)
+    )
+    has_template = any(one.template for one in deployment.proxies)  # which may serve any host
+    return replace(
+        release,
+        remove_files=() if has_template else tuple(sorted(before - after)),
+        remove_files_on_undo=tuple(sorted((after - before).intersection(release.files))),
+    )
+
+
+def plan_release(deployment: Deployment, known: Known, policy: Policy) -> ReleasePlan:
+    """Plan the release of a deployment that :func:`.validation.validate` has accepted."""
+    state, name, block = known.state, deployment.name, _address_block(known.state)
+    services, errors = volumes.pin_to_data(deployment.services, state, known.reports, policy.new_volumes)
+    resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), block, known.versions)
+    resolved = replace(resolved, services=[_with_image(service, known, name) for service in resolved.services])
+    machine = next((one.address for one in state.machines if one.address and not one.draining), "")
+    base = Release(
+        units=_keep_finished(units.units_of(resolved, block), resolved, state),
+        description=resolved.to_json(),
+        images=tuple(known.pins[image] for image in sorted({one.image for one in services}.intersection(known.pins))),
+        files=tuple(known.versions.get(file.name, file.name) for file in files.files_of(deployment)),
+        labels=tuple(build.key for build in deployment.builds),
+        volumes=tuple(sorted(_own_volumes(deployment))),
+        addresses=tuple(proxy.addresses(deployment.proxies, machine)),
+        timeout=max(
+            [
+                policy.timeout,
+                *(
+                    replica.start_timeout(one)
+                    for one in services
+                    if one.start_timeout or (one.health and one.health.start_period)
+                ),
+            ]
+        ),
+    )
+    plan = plan_units(base, state, policy.rollback)
+    changed = {change.service for change in plan.changes}
+    monitor = max(
+        (policy.monitor if one.monitor is None else one.monitor for one in services if one.name in changed), default=0
+    )
+    announced = [*state.announced, *(title for held in all_claims(state.other_units) for title in held.announces)]
+    own = {title for held in all_claims(state.own_units) for title in held.announces}
+    unresolved, warnings = names.unresolved_backends(services, deployment.proxies, set(announced) - own)
+    return replace(
+        plan,
+        release=_with_certificates(replace(plan.release, monitor=monitor), deployment, state),
+        errors=(*plan.errors, *errors, *unresolved, *ports.clashes_with_others(deployment, state)),
+        warnings=(*volumes.unprotected(services, {unit.name: unit.content for unit in state.own_units}), *warnings),
+    )
+
+
+def _own_volumes(deployment: Deployment) -> set[str]:
+    names_of_volumes = set[str]()
+    for service in deployment.services:
+        held = replica.claims_of(service)
+        numbers = range(1, (service.replicas or 1) + 1)
+        names_of_volumes |= {
+            name.replace("%i", str(number)) for name in (*held.volumes, *held.read_volumes) for number in numbers
+        }
+    return {name for name in names_of_volumes if "/" not in name}.difference(deployment.external_volumes)
+
+
+def plan_removal(state: ClusterState, policy: Policy) -> ReleasePlan:
+    """Plan the end of an application. Its volumes stay."""
+    return plan_units(Release(timeout=policy.timeout, removes=True), state, rollback=False)
+
+
+def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
+    """Plan the return to an earlier release: to its units as they were, with their digests and files."""
+    stored = {unit.name: unit for unit in state.own_units}
+    wanted = [
+        replace(_restored(unit), after=unit.after) if differs(unit, stored.get(unit.name)) else unit
+        for unit in target.units
+        if unit.state != "absent"
+    ]
+    plan = plan_units(
+        replace(target, units=tuple(wanted), monitor=target.monitor or state.release.monitor), state, True
+    )
+    described = Deployment.from_json(target.description)
+    clashes = ports.clashes_with_others(described, state) if described else []
+    return replace(plan, errors=(*plan.errors, *clashes))
+
+
+def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: ClusterState) -> ReleasePlan:
+    """Plan other numbers of replicas for services of the current release, whose description is ``deployment``."""
+    scaled = [replace(one, replicas=counts[one.name]) for one in deployment.services if one.name in counts]
+    errors = [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
+    errors += [
+        f"service {one.name} writes to {', '.join(held.volumes)}, which replicas on one machine would share and those"
+        " on others would not: set its replicas in its description, if that is meant"
+        for one in scaled
+        if (one.replicas or 0) > 1 and not one.alone and (held := replica.claims_of(one)).volumes
+        if not all("%i" in name for name in held.volumes)
+    ]
+    wanted = [
+        ReleaseUnit(unit.name, unit.state, unit.content, service=unit.service)
+        for unit in state.own_units
+        if unit.service not in counts
+    ]
+    wanted += [unit for one in scaled for unit in units.service_units(one, deployment.name)]
+    services = [next((one for one in scaled if one.name == old.name), old) for old in deployment.services]
+    base = replace(
+        state.release, units=tuple(wanted), description=replace(deployment, services=services).to_json(), monitor=0
+    )
+    plan = plan_units(base, state, rollback=True)
+    return replace(plan, errors=(*errors, *plan.errors))
+
+
+def settled_services(state: ClusterState) -> set[str]:
+    """Return the application's services that run already, and whose machine does not follow from another's."""
+    return {
+        unit.service
+        for unit in state.own_units
+        if claims_of(unit.content).container and not placement_of(unit.name, unit.content).peers
+    }

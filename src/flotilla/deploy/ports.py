@@ -1,0 +1,176 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Finds services and proxies that want the same port of a machine, and keeps those apart that can move. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+import itertools
+import re
+import typing as t
+from collections.abc import Iterable, Sequence
+
+from ..common.machine_requests import Listener, MachineReport
+from ..common.releases import ClusterState, StoredUnit
+from ..common.unit.claim import Claim, collision
+from .claims import host_port
+from .render import proxy as proxies
+from .spec.deployment import Deployment
+from .spec.proxy import Proxy
+from .spec.service import Service
+from .stored import all_claims, claims_of, placement_of
+
+
+class PortUser(t.NamedTuple):
+    """A service or proxy with the ports that it takes, and the machines that it may run on.
+
+    :ivar who: how messages call it
+    :ivar everywhere: whether it runs on all machines that fit
+    """
+
+    who: str
+    ports: tuple[Claim, ...]
+    metadata: dict[str, set[str]]
+    machine_id: str = ""
+    everywhere: bool = True
+
+    def may_meet(self, other: PortUser) -> bool:
+        """Whether both may be on one machine, which has one value for each key of metadata."""
+        ids = sorted((self.machine_id, other.machine_id), key=len)
+        return ids[1].startswith(ids[0]) and not any(
+            self.metadata[key].isdisjoint(other.metadata[key]) for key in self.metadata.keys() & other.metadata.keys()
+        )
+
+
+def metadata_of(texts: Iterable[str]) -> dict[str, set[str]]:
+    """Map each key of ``KEY=VALUE`` constraints to its allowed values."""
+    values: dict[str, set[str]] = {}
+    for text in texts:
+        key, _equals, value = text.partition("=")
+        values.setdefault(key, set()).add(value)
+    return values
+
+
+def _of_service(service: Service) -> PortUser:
+    ports = tuple(
+        host_port(address.strip("[]"), int(port), 0, kind) for address, port, kind in sorted(service.host_ports)
+    )
+    limits = service.constraints
+    return PortUser(
+        f"service {service.name}", ports, metadata_of(limits.metadata), limits.machine_id, service.is_global
+    )
+
+
+def _of_proxy(proxy: Proxy) -> PortUser:
+    return PortUser(f"proxy {proxy.name}", proxies.claims_of(proxy).ports, metadata_of(proxy.metadata))
+
+
+def _of_deployment(deployment: Deployment) -> list[PortUser]:
+    return [*map(_of_service, deployment.services), *map(_of_proxy, deployment.proxies)]
+
+
+def _other_proxies(state: ClusterState) -> list[StoredUnit]:
+    return [unit for unit in state.other_units if (held := claims_of(unit.content)).ports and not held.container]
+
+
+def _clashes(pairs: Iterable[tuple[PortUser, PortUser]]) -> list[str]:
+    return [
+        f"port {port.first} of the machines is wanted by {one.who} and by {other.who}, which may have to share a"
+        " machine: give one of them another port, or machines of its own (metadata)"
+        for one, other in pairs
+        if (one.everywhere or other.everywhere or (one.machine_id and other.machine_id))
+        and (port := collision(one.ports, other.ports))
+        and one.may_meet(other)
+    ]
+
+
+def clashes_within(deployment: Deployment) -> list[str]:
+    """Return errors for ports that two want of which neither can move. :func:`keep_apart` handles the others."""
+    return _clashes(itertools.combinations(_of_deployment(deployment), 2))
+
+
+def clashes_with_others(deployment: Deployment, state: ClusterState) -> list[str]:
+    """Return errors for ports that proxies of other applications have.
+
+    Nothing else would show it: two HAProxy take one port without an error, and each connection gets to either.
+    """
+    others = [
+        PortUser(
+            f"{unit.name} of the deployment {unit.application}",
+            claims_of(unit.content).ports,
+            {key: set(values) for key, values in placement_of(unit.name, unit.content).metadata},
+        )
+        for unit in _other_proxies(state)
+    ]
+    return _clashes(itertools.product(_of_deployment(deployment), others))
+
+
+def published_by_others(state: ClusterState) -> dict[int, str]:
+    """Map each port that a proxy of another application has to words such as "on all machines by service ..."."""
+    owners = {}
+    for unit in _other_proxies(state):
+        held = claims_of(unit.content)
+        for port in held.ports:
+            backend = held.backends.get(port.first)
+            who = f"service {re.sub(r'[.][0-9]+$', '', backend)}" if backend else unit.name
+            owners[port.first] = f"on all machines by {who} of the deployment {unit.application}"
+    return owners
+
+
+def foreign_listeners(state: ClusterState, reports: Iterable[MachineReport]) -> dict[int, dict[str, Listener]]:
+    """Map each TCP port that something else than the application listens at to those listeners, by host name."""
+    own = all_claims(state.own_units)
+    ports = tuple(port for held in own for port in held.ports)
+    # a container in the network of its machine looks like any program there
+    in_host_network = any(held.host_network for held in own)
+    listeners: dict[int, dict[str, Listener]] = {}
+    for report in reports:
+        for one in report.listeners:
+            if not collision((host_port("", one.port),), ports) and (one.container or not in_host_network):
+                listeners.setdefault(one.port, {})[report.name] = one
+    return listeners
+
+
+def holder(listeners: t.Mapping[str, Listener]) -> str:
+    """Return words that say on which host and by what a port is taken, for the first of several hosts."""
+    host, listener = min(listeners.items(), key=lambda item: item[0])
+    if listener.container:
+        hint = 'which "docker compose down" removes if docker compose has made it'
+        return f"on {host} by container {listener.container}, {hint}"
+    return f"on {host} by {listener.program or 'a program'}"
+
+
+def in_use(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport]) -> list[str]:
+    """Return errors for ports that a program has where a unit may run; the scheduler does not know of those."""
+    listeners, of_proxies = foreign_listeners(state, reports), published_by_others(state)
+    avoiding = {f"service {one.name}" for one in deployment.services if one.constraints.conflicts}
+    hosts = {*(report.name for report in reports), *state.missing}
+    return [
+        f"{user.who} needs port {port.first}, which is taken {holder(listeners[port.first])}: free it, use another"
+        " port, or keep it off that machine (metadata)"
+        for user in _of_deployment(deployment)
+        for port in user.ports
+        if port.kind == "tcp" and not port.value and port.first in listeners and port.first not in of_proxies
+        if not (user.metadata or user.machine_id or user.who in avoiding) or hosts <= listeners[port.first].keys()
+    ]
+
+
+def keep_apart(services: Sequence[Service]) -> list[Service]:
+    """Return the services with ``conflicts`` that keep those off one machine which want the same port.
+
+    Of two services one names the other, which fleet takes for both: not one that is tied to a machine, as a unit cannot
+    ask for both.
+    """
+    conflicts: dict[str, list[str]] = {}
+    users = sorted(((_of_service(one), one) for one in services if one.host_ports), key=lambda pair: pair[0].who)
+    for (user, service), (other_user, other) in itertools.combinations(users, 2):
+        if collision(user.ports, other_user.ports) and user.may_meet(other_user):
+            naming, named = (service, other) if other_user.machine_id else (other, service)
+            conflicts.setdefault(naming.name, []).append(named.unit("*"))
+
+    def apart(service: Service) -> Service:
+        patterns = [*service.constraints.conflicts, *conflicts.get(service.name, ())]
+        return dataclasses.replace(service, constraints=dataclasses.replace(service.constraints, conflicts=patterns))
+
+    return [apart(service) for service in services]

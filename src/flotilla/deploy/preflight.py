@@ -1,0 +1,120 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What machines are asked before a release is submitted, and the errors that their answers show. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ..common.machine_requests import MachineReport, MachineRequest
+from ..common.releases import ClusterState, Release
+from ..common.reserved_ports import NAMES_PORT
+from ..common.unit.name import expand
+from . import ports
+from .plan import https_hosts
+from .spec import proxy
+from .spec.deployment import Deployment
+from .stored import claims_of
+
+
+def _new_sites(deployment: Deployment, state: ClusterState) -> list[str]:
+    """Return the host names that are to get a certificate from an authority for the first time."""
+    return sorted({host for one in deployment.proxies for host in proxy.obtained(one)} - https_hosts(state.own_units))
+
+
+def request_for(
+    deployment: Deployment, release: Release, state: ClusterState, probe_image: str
+) -> MachineRequest | None:
+    """Return what to ask machines before this release; None if it claims nothing that the application has not.
+
+    :param probe_image: an image with ``nc`` that machines have, to test that containers reach their machine
+    """
+    stored = {unit.name: claims_of(unit.content) for unit in state.own_units}
+    wanted = {unit.name: claims_of(unit.content) for unit in release.units if unit.state != "absent"}
+    sites = _new_sites(deployment, state)
+    grown = (
+        name not in stored
+        or held.without(stored[name]).is_exclusive
+        or {*held.read_volumes} - {*stored[name].read_volumes}
+        for name, held in wanted.items()
+    )
+    if not sites and not any(grown):
+        return None
+    first_names = any(held.address_block for held in wanted.values()) > any(
+        held.address_block for held in stored.values()
+    )
+    return MachineRequest(resources=True, hosts=tuple(sites), probe_image=probe_image if first_names else "")
+
+
+def _packages(deployment: Deployment) -> set[str]:
+    """Return the Debian packages whose programs the deployment's units run."""
+    packages = {"restic"} if any(service.backup for service in deployment.services) else set()
+    packages |= {"haproxy"} if deployment.proxies else set()
+    packages |= {"lego"} if any(map(proxy.obtained, deployment.proxies)) else set()
+    return packages | ({"haproxy", "iproute2", "nftables"} if any(one.uses for one in deployment.services) else set())
+
+
+def _needed_alone(release: Release, state: ClusterState) -> set[str]:
+    """Return the names of new containers, and of the named volumes that they write to."""
+    stored, needed = {unit.name for unit in state.own_units}, set[str]()
+    for unit in release.units:
+        held = claims_of(unit.content)
+        if held.container and unit.state != "inactive" and unit.name not in stored:
+            needed |= {expand(name, unit.name) for name in (held.container, *held.volumes) if "/" not in name}
+    return needed
+
+
+def _of_machine(report: MachineReport, packages: set[str], needed: set[str]) -> Iterator[str]:
+    if missing := sorted(packages.intersection(report.missing_programs)):
+        yield f"{report.name} lacks {' and '.join(missing)}: run site.yml, which installs fleet_service_packages"
+    for container in report.containers:
+        if taken := [name for name in (container.name, *container.volumes) if name in needed]:
+            yield (
+                f"{report.name} has the container {container.name}, which the cluster did not make, and services need"
+                f" its name or volume ({', '.join(taken)}): choose other names, or stop and remove it first;"
+                ' "docker compose down" does so for a project of docker compose, and keeps volumes that have names'
+            )
+    if report.blocks_containers:
+        yield (
+            f"a firewall on {report.name} drops traffic from containers to their host, which they need to reach other"
+            f" services by name: allow traffic to 198.18.0.0/15, TCP port {NAMES_PORT}"
+        )
+
+
+def errors(
+    deployment: Deployment, release: Release, state: ClusterState, reports: Sequence[MachineReport]
+) -> list[str]:
+    """Return why the machines could not run the release, a sentence each."""
+    answers = [report for report in reports if not report.unreachable]
+    packages, needed = _packages(deployment), _needed_alone(release, state)
+    return [
+        *(error for report in answers for error in _of_machine(report, packages, needed)),
+        *ports.in_use(deployment, state, reports),
+        *(
+            f"{site} has no address in DNS: point its DNS records at the machines of the proxy"
+            for site in _new_sites(deployment, state)
+            if answers and all(site in report.unknown_hosts for report in answers)
+        ),
+    ]
+
+
+def firewall(deployment: Deployment, reports: Sequence[MachineReport], expected: bool) -> tuple[list[str], list[str]]:
+    """Return errors and warnings about services that are not published, and that no firewall would protect.
+
+    :param expected: whether the user's inventory has the firewall switched on, so that its absence is a mistake
+    """
+    names = ", ".join(deployment.private)
+    down = [one.name for one in reports if one.firewall == "inactive" or (expected and one.firewall == "absent")]
+    if names and down:
+        return [
+            f"{names} would be open to the network, as flotilla-firewall.service does not run on {', '.join(down)}:"
+            " run site.yml first, with firewall_enabled: false if the machines' network is closed"
+        ], []
+    if names and any(report.firewall == "absent" for report in reports):
+        return [], [
+            f"{names} can be reached by anyone who reaches the machines, also without ports or with ports at 127.0.0.1:"
+            " docker publishes each at a port of its choice, for the other machines. Unless their network is closed,"
+            " remove firewall_enabled from the inventory and run site.yml"
+        ]
+    return [], []

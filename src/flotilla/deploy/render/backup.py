@@ -1,0 +1,96 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Backups of a service's volumes: their settings, and the units that save them beside each replica.
+
+Pure. ``fleetctl volumes`` does the work on machines. What it has to know lies in a file of the service, as that has the
+password: the unit only names it, where a change restarts nothing.
+"""
+
+from __future__ import annotations
+
+import re
+
+from ...common.machine_requests import BackupCheck
+from ..spec.service import Service
+from .replica import FINAL_BACKUP_SECONDS, volumes_command
+from .unit_file import Sections
+
+# systemd's own grammar is wider; it has the last word when it loads the unit
+CALENDAR = re.compile(r"[A-Za-z0-9*:,./~ _+-]+")
+FIRST = "1min"
+
+
+def checks(service: Service, file: str) -> list[BackupCheck]:
+    """Return what machines have to try for each replica before the settings in this file are deployed."""
+    limits = service.constraints
+    anywhere = not (limits.metadata or limits.machine_id or limits.machine_of)
+    count = 1 if service.alone or service.replicas is None else service.replicas
+    return [
+        BackupCheck(service.unit(str(number)), service.container.replace("%i", str(number)), file, anywhere)
+        for number in range(1, count + 1)
+    ]
+
+
+def sidekicks(service: Service) -> dict[str, Sections]:
+    """What saves the volumes of each replica, and its timer, by names with ``%i`` for its number."""
+    if not service.backup:
+        return {}
+    copy = "" if service.is_global else "@%i"
+    name, saver = f"{service.name}{copy}", f"{service.name}-backup{copy}"
+    return {
+        f"{saver}.service": {
+            "Unit": [("Description", f"Backup of {name}"), ("After", "docker.service fleet.service")],
+            "Service": [
+                ("Type", "oneshot"),
+                ("ExecStart", volumes_command("save", service)),
+                ("TimeoutStartSec", "infinity"),
+                # a stop waits for the command "before"
+                ("KillMode", "mixed"),
+                ("TimeoutStopSec", str(FINAL_BACKUP_SECONDS)),
+                # the repository may be away, or locked by a machine that died
+                ("Restart", "on-failure"),
+                ("RestartSec", "300"),
+                ("Nice", "10"),
+                ("IOSchedulingClass", "idle"),
+            ],
+        },
+        f"{saver}.timer": {
+            "Unit": [("Description", f"Times of the backup of {name}")],
+            # the first one soon, as what was restored here exists nowhere else
+            "Timer": [("OnActiveSec", FIRST), ("OnCalendar", service.backup.times or "daily")],
+        },
+    }
+
+
+def problems(service: Service) -> list[str]:
+    """What is wrong with the backup of a service, in sentences."""
+    backup = service.backup
+    if not backup:
+        return []
+    sentences = [
+        f"backup and {key} are mutually exclusive: save the volumes of what runs all the time"
+        for key, value in {"schedule": service.schedule, "once": service.once}.items()
+        if value
+    ]
+    if not service.data_volumes:
+        sentences.append("backup needs volumes in which the service keeps data")
+    if service.constraints.sticky and backup.restore:
+        sentences.append(
+            "backup.restore and constraints.sticky are mutually exclusive: with the first the service moves and takes"
+            " the last backup along, with the second it waits for its machine"
+        )
+    if not CALENDAR.fullmatch(backup.times or "daily"):
+        sentences.append(
+            f'backup.times is "{backup.times}": give a calendar event of systemd, such as hourly or *-*-* 03:30:00'
+        )
+    if backup.keep < 0:
+        sentences.append(f"backup.keep is {backup.keep}: give 1 or more, or 0 to keep all backups")
+    folders = [volume.partition(":")[2].rstrip("/") for volume in service.data_volumes]
+    for folder, copy in backup.copies.items():
+        if folder not in folders:
+            sentences.append(f'backup.copies holds "{folder}", which is no volume: give one of {", ".join(folders)}')
+        if not any(f"{copy}/".startswith(f"{other}/") for other in folders if other != folder):
+            sentences.append(f'backup.copies holds the copy "{copy}", which is in no other volume: add one for it')
+    return sentences

@@ -1,0 +1,58 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Command lines as unit files hold them."""
+
+from __future__ import annotations
+
+import re
+import typing as t
+
+from ...common.unit import file as _unit_file
+
+# what a line has room for, beside the option's name and what continues the line
+_MAX = _unit_file.LINE_MAX - len("ExecStart= \\\n")
+
+
+def word(text: str) -> str:
+    """One word of a command line in a unit file. Specifiers keep their meaning, all else is taken as it is."""
+    text = text.replace("$", "$$")
+    if text and re.fullmatch(r"[A-Za-z0-9%_./:=@,+^{}$*?!~&|()<>-]+", text) and not text.startswith("-/"):
+        return text
+    return '"' + text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n") + '"'
+
+
+def _joined(parts: t.Iterable[str], end: str) -> str:
+    """Parts of a line with blanks between them, continued wherever it would be too long."""
+    lines: list[str] = []
+    for text in parts:
+        if lines and len(f"{lines[-1]} {text}".encode()) <= _MAX:
+            lines[-1] += f" {text}"
+        else:
+            lines.append(text)
+    return end.join(lines)
+
+
+def _folded(text: str) -> str:
+    """A word that may be longer than a line. Of the end of a continued line systemd makes one blank.
+
+    It drops blanks at the beginning of the next one, and all of it behind a "#" or ";".
+    """
+    return text if len(text.encode()) <= _MAX else _joined(re.split(r" (?=[\w$./-])", text), "\\\n")
+
+
+def command(words: t.Iterable[str]) -> str:
+    """The command line of these words."""
+    return _joined((_folded(word(text)) for text in words), " \\\n")
+
+
+def problems(words: t.Iterable[str]) -> list[str]:
+    """What is too long for a line and has no blank where it could be parted, in sentences."""
+    return [
+        f'"{part[:40]}..." would have {len(part.encode())} bytes in the unit file, whose lines hold {_MAX}: put it into'
+        " one of files"
+        for line in command(words).split("\\\n")
+        for part in [line.strip()]
+        if len(part.encode()) > _MAX
+    ]

@@ -1,0 +1,98 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The files that a deployment stores in the cluster: those of services, backup settings, and certificates."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from ...common.releases import certificates_group
+from ..spec.deployment import Deployment
+from ..spec.service import File, Service
+
+#: In place of a path, which never begins so: the file with a service's secret variables.
+ENVIRONMENT = "-environment"
+#: Bytes of a value that docker can read from a file; a line has less than 64 KiB with its name.
+LINE_MAX = 65_000
+_NAME_MAX = 128
+
+
+@dataclass(frozen=True)
+class ClusterFile:
+    """A file as the cluster stores it.
+
+    :ivar name: ``GROUP/NAME``; the cluster adds ``@VERSION`` if it is versioned
+    :ivar content: bytes that are not UTF-8 are surrogates in it, as with Python's ``surrogateescape``
+    """
+
+    name: str
+    content: str = field(repr=False)
+    mode: str = "0444"
+    versioned: bool = True
+
+
+def is_line(value: str) -> bool:
+    """Whether docker can read the value of a variable from a file."""
+    return not re.search("[\\r\\n\\0]", value) and len(value.encode("utf-8", "surrogatepass")) <= LINE_MAX
+
+
+def container_files(service: Service) -> list[File]:
+    """Return the files of a service, and the one from which ``docker run`` reads its secret variables."""
+    text = "".join(f"{key}={value}\n" for key, value in sorted(service.secret_environment.items()))
+    return [*service.files, *([File(path=ENVIRONMENT, content=text, mode="0400")] if text else [])]
+
+
+def file_name(application: str, service: Service, file: File) -> str:
+    """Return the name of a file in the cluster, which says whose it is and where containers see it."""
+    name = f"{service.name}{re.sub('[^A-Za-z0-9_.-]', '.', file.path)}"
+    if len(name) > _NAME_MAX:
+        name = f"{name[: _NAME_MAX - 13]}.{hashlib.sha256(file.path.encode()).hexdigest()[:12]}"
+    return f"{application}/{name}"
+
+
+def backup_file(application: str, service: Service) -> ClusterFile | None:
+    """Return the file with the settings of a service's backup, which has its password; None without a backup."""
+    backup = service.backup
+    if not backup:
+        return None
+    content = {
+        "target": backup.target,
+        "environment": {
+            **{key: str(value) for key, value in backup.environment.items()},
+            "RESTIC_PASSWORD": backup.password,
+        },
+        "before": backup.before,
+        "copies": {key: str(value) for key, value in backup.copies.items()},
+        "keep": backup.keep,
+        "restore": backup.restore,
+        # each machine has data of its own then
+        "global": service.is_global,
+    }
+    return ClusterFile(f"{application}/{service.name}-backup", json.dumps(content, sort_keys=True), "0400")
+
+
+def certificate_name(application: str, host: str) -> str:
+    """Return the name of the file with a host's certificate and key."""
+    return f"{certificates_group(application)}/{host}.pem"
+
+
+def files_of(deployment: Deployment) -> list[ClusterFile]:
+    """Return all files of a deployment. Certificates have no versions: proxies serve a new one at once."""
+    name, services = deployment.name, deployment.services
+    files = [file for service in services if (file := backup_file(name, service))]
+    files += [
+        ClusterFile(file_name(name, service, file), file.content, file.mode)
+        for service in services
+        for file in container_files(service)
+    ]
+    entries = (entry for proxy in deployment.proxies for entry in proxy.listen)
+    for host, tls in {entry.host: entry.tls for entry in entries if isinstance(entry.tls, Mapping)}.items():
+        # by its first line "fleetctl acme" knows that it is not from the authority
+        content = f"# from role service\n{str(tls['certificate']).rstrip()}\n{str(tls['key']).strip()}\n"
+        files.append(ClusterFile(certificate_name(name, host), content, "0400", versioned=False))
+    return files

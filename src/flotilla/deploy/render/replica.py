@@ -1,0 +1,247 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The unit file of a service's replicas."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+
+from .. import claims
+from ..claims import Claims
+from ..spec.service import Health, Service
+from . import command_line as _command_line
+from .unit_file import FLEETCTL, NO_START_LIMIT, Sections, own_section, serialize
+
+PROGRAM = "/usr/lib/flotilla/container"
+FINAL_BACKUP_SECONDS = 3600  # in which a replica that is stopped may save its volumes
+START_SECONDS = 300
+
+
+def volumes_command(action: str, service: Service) -> str:
+    """The command line that saves or restores the volumes of a replica."""
+    words = [FLEETCTL, "volumes", action, service.unit("%i"), service.container, *service.data_volumes]
+    return _command_line.command(words)
+
+
+def _unpublished(service: Service) -> list[int]:
+    """Ports that are announced and not published yet: docker chooses one of the machine for each."""
+    if any(text.startswith(("--network=host", "--net=host")) for text in service.arguments):
+        return []
+    published = {int(match["container"]) for match in service.published}
+    return [port for port in service.announce if port not in published]
+
+
+def _publish(service: Service) -> list[str]:
+    """The values of ``--publish``. A bare number is for the cluster alone: "container" gives it a port that is closed.
+
+    So a number in ``ports`` that is not announced, and can be meant only for others, gets its protocol.
+    """
+    own = [f"{port}/tcp" if port.isdigit() and int(port) not in service.announce else port for port in service.ports]
+    return [*own, *map(str, _unpublished(service))]
+
+
+def _health(health: Health | None) -> list[str]:
+    if not health or not (command := health.command):
+        return []
+    if isinstance(command, list):
+        command = json.dumps([str(word) for word in command], ensure_ascii=False)
+    return [
+        f"--health-cmd={command}",
+        f"--health-interval={health.interval or 5}s",
+        f"--health-timeout={health.timeout or 5}s",
+        f"--health-retries={health.retries or 3}",
+        *([f"--health-start-period={health.start_period}s"] if health.start_period else []),
+    ]
+
+
+def run_arguments(service: Service) -> list[str]:
+    """Return the arguments of ``docker run``: options, image, command."""
+    resources = service.resources
+    arguments = [f"--publish={port}" for port in _publish(service)]
+    arguments += [f"--add-host={host}" for host in service.hosts]
+    arguments += [f"--env={key}={value}" for key, value in sorted(service.environment.items())]
+    arguments += [f"--env-file={path}" for path in service.environment_files]
+    arguments += [f"--volume={volume}" for volume in service.volumes]
+    arguments += [f"--memory={resources.memory}"] if resources.memory else []
+    arguments += [f"--cpus={resources.cpus:g}"] if resources.cpus is not None else []
+    # a digest needs no registry where the machine has it
+    has_policy = service.pull == "never" or (service.pull == "always" and not service.pinned_image)
+    arguments += [f"--pull={service.pull}"] if has_policy else []
+    # by the second one a container is known whose unit runs no more
+    arguments += [*_health(service.health), f"--label=flotilla.service={service.name}", "--label=flotilla.unit=%n"]
+    # "docker ps" shows a pinned image by its digest alone
+    arguments += [f"--label=flotilla.image={service.image}"] if service.pinned_image else []
+    return [*arguments, *service.arguments, service.pinned_image or service.image, *service.command]
+
+
+def one_off_arguments(service: Service) -> list[str]:
+    """Return the arguments of ``docker run`` for a container beside a replica: no ports, and no label of its unit."""
+    bare = dataclasses.replace(service, ports=(), announce=(), health=None)
+    own = ("--publish=", "--label=flotilla.")
+    arguments = run_arguments(bare)
+    options = arguments[: len(arguments) - len(bare.command) - 1]
+    return [
+        "--no-healthcheck",
+        *(word for word in options if not word.startswith((*own, "--health-"))),
+        *arguments[len(options) :],
+    ]
+
+
+def claims_of(service: Service) -> Claims:
+    """Return what each replica of a service holds."""
+    held = claims.of_container(run_arguments(service))
+    return dataclasses.replace(held, container=service.container, image=service.image)
+
+
+def start_timeout(service: Service) -> int:
+    """Return the seconds after which systemd ends a start; never within the start period of the health check."""
+    seconds, period = service.start_timeout or START_SECONDS, service.health.start_period if service.health else 0
+    return seconds if seconds > period else seconds + period
+
+
+def _readiness(service: Service) -> str:
+    """Return the word that tells the program ``container`` when a replica is up."""
+    if service.health:
+        return "image-healthy" if service.health.from_image else "healthy"
+    if service.adopted or service.ends:
+        return "started"
+    ports = service.wait_for_ports
+    if ports is None:
+        ports = [
+            *(int(port["container"]) for port in service.published if port["protocol"] in (None, "tcp")),
+            *service.announce,
+        ]
+    return f"up:{','.join(map(str, sorted(set(ports))))}" if ports else "up"
+
+
+def _metadata(service: Service) -> list[tuple[str, str]]:
+    return [("MachineMetadata", text) for text in service.constraints.metadata]
+
+
+def _moves(service: Service) -> list[tuple[str, str]]:
+    """A replica is up on its new machine before the old one stops it, unless it writes to a volume."""
+    if service.ends or service.constraints.single:
+        return []
+    held = claims_of(service)
+    return [] if held.has_data or held.host_network else [("StartFirst", "true")]
+
+
+def _fleet(service: Service) -> list[tuple[str, str]]:
+    """Return the options of the section [X-Fleet]."""
+    constraints, resources = service.constraints, service.resources
+    if service.is_global:
+        options = [("Global", "true")]
+    else:
+        options = [("MachineID", constraints.machine_id)] if constraints.machine_id else []
+        options += [("MachineOf", constraints.machine_of)] if constraints.machine_of else []
+    options += _metadata(service)
+    conflicts = list(constraints.conflicts)
+    # Two replicas cannot have one port of a machine; one that is tied to a machine is the only one.
+    if service.host_ports and not service.alone and not constraints.machine_id:
+        conflicts.append(service.unit("*"))
+    options += [("Conflicts", pattern) for pattern in dict.fromkeys(conflicts)]
+    if not service.is_global:
+        options += [("SpreadBy", constraints.spread_by)] if constraints.spread_by else []
+        options += [("MaxPerMachine", str(constraints.max_per_machine))] if constraints.max_per_machine else []
+        if service.sticks:
+            options.append(("Sticky", "anew" if service.begins_anew else "true"))
+        options += [("DataOn", service.data_on)] if service.data_on else []
+        options += [("OnPartition", "stop")] if constraints.single else []
+        options += _moves(service)
+    options += [("MemoryReservation", resources.memory.upper().rstrip("B"))] if resources.memory else []
+    options += [("CPUReservation", f"{resources.cpus:g}")] if resources.cpus is not None else []
+    options.append(("RollingUpdate", str(service.parallel or 1)))
+    return options if service.ends else [*options, ("UpdateBy", "reload")]
+
+
+def _life(service: Service) -> list[tuple[str, str]]:
+    """Return the options for the start's timeout, for exit codes that count as success, and for restarts.
+
+    "docker stop" ends most programs with 143, and with 137 those that it has to kill. So ends one, too, that took more
+    memory than it may have: that is no good end of what is not started again.
+    """
+    restart = "no" if service.schedule else service.restart or ("no" if service.ends else "always")
+    if restart == "no":
+        good = [("SuccessExitStatus", "143")]
+    else:
+        good = [("SuccessExitStatus", "143 137"), ("RestartForceExitStatus", "137")]
+    if service.ends:
+        return [*good, ("Restart", restart), ("TimeoutStartSec", "infinity")]
+    # what ends by itself and is not started again has done what it is for
+    stays = [("RemainAfterExit", "yes")] if restart != "always" else []
+    return [
+        *good,
+        *stays,
+        ("Restart", restart),
+        ("RestartSec", "1"),
+        ("TimeoutStartSec", str(start_timeout(service))),
+    ]
+
+
+def render(service: Service, application: str) -> str:
+    """The unit file of each replica of a service."""
+    name, container, grace = service.name, service.container, service.stop_timeout
+    copy = "" if service.alone else ", copy %i"
+    command = _command_line.command([PROGRAM, container, _readiness(service), *run_arguments(service)])
+    sidekicks = [("Wants", sidekick_of(service, port)) for port in service.announce]
+    # the names of other services lead there, from before the container starts until it has stopped
+    proxy = f"{application}-names.service"
+    names = [("Wants", proxy), ("After", proxy)] if service.hosts else []
+    # two containers cannot have one port of the machine, and must not write to one volume
+    held = claims_of(service)
+    alone = held.is_exclusive or service.constraints.single
+    # restores what is missing, or asked for by hand
+    prepares = [("ExecStartPre", volumes_command("prepare", service))] if service.backup else []
+    # The final backup, for the next machine. Unlike ExecStop, this also runs for a container that never became healthy.
+    leaves = [("ExecStopPost", volumes_command("leave", service))] if service.backup and service.backup.restore else []
+    update = ("ExecReload", f"{PROGRAM} --update {'instead' if alone else 'beside'} {grace}")
+    kind = [
+        # a job has no time by which it must have ended
+        ("Type", "oneshot" if service.ends else "notify"),
+        ("NotifyAccess", "all"),
+    ]
+    return serialize(
+        {
+            "Unit": [
+                ("Description", f"Service {name}{copy}"),
+                # who saves its data when it stops needs fleetd for that, also when the machine is switched off
+                ("After", "docker.service fleet.service" if leaves else "docker.service"),
+                ("Wants", "docker.service"),
+                NO_START_LIMIT,
+                *sidekicks,
+                *names,
+            ],
+            "Service": [
+                *kind,
+                *prepares,
+                ("ExecStart", command),
+                *([] if service.ends else [update]),
+                # "-": the container may have ended by itself
+                ("ExecStop", f"-/usr/bin/docker stop --time={grace} {container}"),
+                # "-": the next start removes what is left, and the final backup refuses a container that still runs
+                ("ExecStopPost", f"-{PROGRAM} --remove {container}"),
+                *leaves,
+                *_life(service),
+                # journald would drop what comes after a burst, which is where the reason for a crash stands
+                *([] if service.adopted else [("LogRateLimitIntervalSec", "0")]),
+                ("TimeoutStopSec", str(grace + (FINAL_BACKUP_SECONDS if leaves else 20))),
+            ],
+            "X-Fleet": _fleet(service),
+            **own_section(application, name, held, *([("Backup", service.backup_file)] if service.backup_file else [])),
+        }
+    )
+
+
+def beside(service: Service) -> Sections:
+    """Return the section that places a sidekick on the machine of its replica."""
+    if not service.is_global:
+        return {"X-Fleet": [("MachineOf", service.unit("%i")), *_moves(service)]}
+    return {"X-Fleet": [("Global", "true"), *_metadata(service)]}
+
+
+def sidekick_of(service: Service, port: int) -> str:
+    """The unit that announces a port of a replica."""
+    name = f"{service.name}-announce" + ("" if port == service.announce[0] else f"-{port}")
+    return f"{name}.service" if service.is_global else f"{name}@%i.service"

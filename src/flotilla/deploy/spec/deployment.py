@@ -1,0 +1,103 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""All that is to run of one application."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import TypeVar
+
+from ...common import codec
+from . import keys
+from .proxy import Proxy
+from .service import Service
+
+T = TypeVar("T", Service, Proxy)
+
+_SURROGATE = re.compile("[\ud800-\udfff]")
+
+
+@dataclass(frozen=True)
+class Build:
+    """An image that is made of a folder, as the module ``image_build`` takes it.
+
+    :ivar name: with a tag that is a hash of what it is made of
+    :ivar key: in the metadata of the machines that have it
+    :ivar inline: the text of a Dockerfile that the compose file holds itself, or ""
+    """
+
+    name: str
+    key: str
+    src: str
+    dockerfile: str
+    inline: str
+    options: Sequence[str]
+
+
+@dataclass(frozen=True)
+class Deployment:
+    """The services and proxies of an application.
+
+    :ivar external_volumes: names of volumes that somebody else has made, and that are never removed
+    :ivar private: services that are not published, and rely on the machines' firewall for that
+    """
+
+    name: str
+    services: Sequence[Service] = ()
+    proxies: Sequence[Proxy] = ()
+    builds: Sequence[Build] = ()
+    external_volumes: Sequence[str] = ()
+    private: Sequence[str] = ()
+
+    def service(self, name: str) -> Service | None:
+        return next((service for service in self.services if service.name == name), None)
+
+    def to_json(self) -> str:
+        """Return it as a release stores it: without secrets, contents of files, and arguments of builds."""
+        services = [
+            replace(
+                one,
+                files=(),
+                secret_environment={},
+                backup=one.backup and replace(one.backup, password="", environment={}),
+            )
+            for one in self.services
+        ]
+        proxies = [
+            replace(
+                one,
+                listen=[replace(entry, tls="own") if isinstance(entry.tls, Mapping) else entry for entry in one.listen],
+            )
+            for one in self.proxies
+        ]
+        return json.dumps(codec.encode(replace(self, services=services, proxies=proxies, builds=())), sort_keys=True)
+
+    @classmethod
+    def from_json(cls, text: str) -> Deployment | None:
+        """Return what :meth:`to_json` wrote; None for the empty description of an adopted release."""
+        return codec.decode(cls, json.loads(text)) if text else None
+
+
+def read_descriptions(kind: type[T], descriptions: Iterable[object], errors: list[str]) -> list[T]:
+    """Return the services or proxies that a user's dictionaries describe.
+
+    :param errors: gets a sentence for each key that is misspelt or missing, and for each value of another type
+    """
+    found = []
+    for number, given in enumerate(descriptions, 1):
+        own: list[str] = []
+        one = keys.read(kind, given, own)
+        values = given if isinstance(given, Mapping) else {}
+        own += [
+            f"{name} holds bytes that are not UTF-8, which only files may: give a text"
+            for name, value in values.items()
+            if name not in ("files", "secret_environment")
+            and _SURROGATE.search(json.dumps(value, ensure_ascii=False, default=str, skipkeys=True))
+        ]
+        errors += [f"{kind.__name__.lower()} {values.get('name') or number}: {text}" for text in own]
+        found += [one] if one else []
+    return found

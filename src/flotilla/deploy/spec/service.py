@@ -1,0 +1,311 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A service as the user describes it.
+
+Each field made with ``key`` is a key of ``service_list``; ``make docs`` copies its text into the role's specification,
+which is why those texts have Ansible's markup. Where a field is 0 or empty, the user has said nothing.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Mapping, Sequence
+
+from ...common.unit.records import SYSTEM_FOLDERS
+from .keys import key
+
+# address:host:container/protocol, of which only the third is needed
+PORT = re.compile(
+    r"(?:(?:(?P<address>\[[0-9a-fA-F:]+\]|[0-9]+(?:\.[0-9]+){3}):)?(?P<host>[0-9]+):)?(?P<container>[0-9]+)(?:/(?P<protocol>tcp|udp|sctp))?"
+)
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class File:
+    """A file in the containers of a service."""
+
+    path: str = key("Where containers see it, such as V(/run/secrets/db).")
+    content: str = key("Its content, at most 500,000 bytes.", secret=True)
+    mode: str = key("Its mode. It belongs to root.", default="0444")
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Backup:
+    """The backup of a service's volumes."""
+
+    target: str = key(
+        "Folder for repositories, in any form that restic supports, such as V(s3:https://HOST/BUCKET/shop),"
+        " V(sftp:USER@HOST:/srv/backups) or V(rest:https://HOST/shop). A path has to be the same storage on all"
+        " machines."
+    )
+    password: str = key(
+        "Password of the repositories. Keep it elsewhere, too; without it nobody can read them.", secret=True
+    )
+    environment: Mapping[str, object] = key(
+        "What restic needs to reach them, such as C(AWS_ACCESS_KEY_ID). It is kept like C(files).",
+        default_factory=dict,
+        secret=True,
+    )
+    times: str = key(
+        "A systemd calendar event, such as V(hourly) or V(*-*-* 03:30:00). Another backup is made a minute after a"
+        " replica arrives on a machine.",
+        default="",
+        shown_default="daily",
+    )
+    before: str = key("Shell command to run in the container before each backup, such as a database dump.", default="")
+    copies: Mapping[str, object] = key(
+        "Maps volume folders to the folders, in another volume, to which C(before) copies them. The copy is backed"
+        " up instead of the folder. Databases need this, because their files change during a backup.",
+        default_factory=dict,
+    )
+    keep: int = key("How many backups to keep. V(0) removes none, as an append-only target requires.", default=7)
+    restore: bool = key(
+        "Whether a replica that starts without its data, or with older data, restores the newest backup first. It"
+        " then moves to another machine when its own dies, and loses what was written since that backup.",
+        default=False,
+    )
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Health:
+    """The health check of a service."""
+
+    command: object = key(
+        "Command in the container, which exits with 0 when healthy. A string runs in the container's shell; a list"
+        " needs no shell.",
+        default="",
+    )
+    from_image: bool = key(
+        "In place of C(command), whether to wait for the image's own health check, with its own timing. An image"
+        " without one fails.",
+        default=False,
+    )
+    interval: int = key("Seconds between two checks.", default=0, shown_default=5)
+    timeout: int = key("Seconds that a check may take.", default=0, shown_default=5)
+    retries: int = key(
+        "How many checks in a row have to fail before a replica counts as unhealthy.", default=0, shown_default=3
+    )
+    start_period: int = key("Seconds in which failed checks of a new version do not count.", default=0)
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Constraints:
+    """Where the replicas of a service may run."""
+
+    metadata: Sequence[str] = key(
+        "C(KEY=VALUE) of a machine's metadata. With several values for a key, any one of them matches.", default=()
+    )
+    machine_id: str = key("Id of the machine, or a prefix of it.", default="")
+    machine_of: str = key("Unit on whose machine it runs.", default="")
+    conflicts: Sequence[str] = key("Units, as patterns, with which it shares no machine.", default=())
+    spread_by: str = key("Key of the machines' metadata over whose values replicas are spread.", default="")
+    max_per_machine: int = key("Maximum number of replicas per machine.", default=0)
+    sticky: bool | None = key(
+        "Whether a replica waits for its machine instead of moving, because its data is there. That is the default"
+        " with C(backup), unless it has C(restore).",
+        default=None,
+    )
+    single: bool = key(
+        "Whether to guarantee that no second replica runs while the first is partitioned, at the cost of a slower"
+        " failover.",
+        default=False,
+    )
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Resources:
+    """What each replica of a service may use."""
+
+    memory: str = key("Memory, such as V(256m).", default="")
+    cpus: float | None = key("CPUs, such as V(0.5).", default=None)
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Service:
+    """An entry of ``service_list``."""
+
+    name: str = key(
+        "Name of the service. Its units are called C(NAME@1.service) and so on, or C(NAME.service) when it is global."
+    )
+    image: str = key(
+        "The image, with its tag or digest. A release runs the digest that the tag stands for when it is made."
+    )
+    command: Sequence[str] = key(
+        "Command in the container, as a list of arguments. The default is the image's own.", default=()
+    )
+    replicas: int | None = key("Number of replicas. The default is 1. They are spread over the machines.", default=None)
+    is_global: bool = key(
+        "Whether one replica runs on each machine that matches, including machines that join later.",
+        default=False,
+        name="global",
+    )
+    ports: Sequence[str] = key(
+        "Ports to publish, as V(CONTAINER), V(HOST:CONTAINER) or V(ADDRESS:HOST:CONTAINER), optionally followed by"
+        " V(/udp). Containers that use the same host port never share a machine. A bare number that is also in"
+        " C(announce) is open only to the cluster; V(80/tcp) is open to everybody, at a port that the engine"
+        " chooses.",
+        default=(),
+    )
+    announce: Sequence[int] = key(
+        "Container ports to register for service discovery while a replica is up, for other services (C(uses)) and"
+        " proxies (C(service_proxies)). A single port can be a plain number.",
+        default=(),
+    )
+    uses: Sequence[str] = key(
+        "Services that the containers of this one reach by name from any machine, each as V(SERVICE), such as V(db)"
+        " for C(db:5432), which has C(announce). V(database=db) gives it another name, and V(db:5432) is for one of"
+        " another deployment.",
+        default=(),
+    )
+    files: Sequence[File] = key(
+        "Passwords and other files in the containers. They are encrypted in the cluster, and in memory on the"
+        " machine that runs a replica. Changed content makes a new version, which is rolled out and rolled back like"
+        " an image.",
+        default=(),
+    )
+    schedule: str | None = key(
+        "A systemd calendar event, such as V(daily) or V(*-*-* 03:30:00), at which the container runs to"
+        " completion, on one machine or on each (C(global)). Its unit is called C(NAME.service), its timer"
+        " C(NAME.timer).",
+        default=None,
+    )
+    environment: Mapping[str, object] = key(
+        "Environment variables. Read access to units shows them; passwords belong in C(secret_environment). Write"
+        ' V("true") and V("") in quotes, or YAML does not read them as strings.',
+        default_factory=dict,
+    )
+    secret_environment: Mapping[str, object] = key(
+        "Environment variables with passwords, for images that cannot read them from a file. They are stored and"
+        " rolled out like C(files), and C(docker inspect) shows them. Each value is a single line, and C(%) is"
+        " literal.",
+        default_factory=dict,
+        secret=True,
+    )
+    environment_files: Sequence[str] = key(
+        "Environment files on the machines, with one C(KEY=VALUE) per line. Replicas that were started before one"
+        " of their files changed are restarted, one after the other.",
+        default=(),
+    )
+    volumes: Sequence[str] = key("Volumes, as V(NAME:/PATH) or V(/HOST/PATH:/PATH:ro).", default=())
+    backup: Backup | None = key(
+        "Where, when and how its volumes are backed up with restic. Each replica has a repository of its own below"
+        " C(target), which is created if missing.",
+        default=None,
+    )
+    health: Health | None = key(
+        "Health check. Without one, that of the image counts, or else C(wait_for_ports). An unhealthy new version"
+        " is abandoned, and the previous one keeps running.",
+        default=None,
+    )
+    constraints: Constraints = key(
+        "Where replicas may run. For a global service only C(metadata) and C(conflicts) apply.", default=Constraints()
+    )
+    resources: Resources = key("Resource limits of a replica, which fleet also reserves for it.", default=Resources())
+    after: Sequence[str] = key(
+        "Services of the same deployment that have to be up before this one is deployed, or have run when they are"
+        " C(once). It applies during a deployment, not when machines boot.",
+        default=(),
+    )
+    once: bool = key(
+        "Whether the container runs to completion, once per version, such as a migration. Its unit is called"
+        " C(NAME.service).",
+        default=False,
+    )
+    parallel: int = key("How many replicas are updated at a time.", default=0, shown_default=1)
+    pull: str = key(
+        "When the tag is looked up in its registry: V(missing) only while no machine has the image, V(always) at"
+        " each deployment.",
+        default="missing",
+        choices=("missing", "always", "never"),
+    )
+    restart: str = key(
+        "When systemd restarts the container. It never gives up; a crash loop backs off to half a minute between"
+        " restarts. A container that exits with 0 and is not restarted counts as up.",
+        default="",
+        shown_default="always",
+        choices=("always", "on-failure", "no"),
+    )
+    start_timeout: int = key(
+        "Seconds that a replica may take until it is up, pulling its image included. The C(start_period) of its"
+        " health check is added.",
+        default=0,
+        shown_default=300,
+    )
+    stop_timeout: int = key("Seconds that the container has to exit before it is killed.", default=10)
+    arguments: Sequence[str] = key("Further options of C(docker run).", default=())
+    wait_for_ports: Sequence[int] | None = key(
+        "Container ports of which one must accept connections before a replica without a health check is up. The"
+        " default is the TCP ports of C(ports) and C(announce). With an empty list it only has to run for a second.",
+        default=None,
+    )
+    monitor: int | None = key(
+        "Seconds for which the cluster watches new replicas once all are up; if one fails, the release is rolled"
+        " back. The default is C(service_monitor).",
+        default=None,
+    )
+
+    # What the planner adds.
+    hosts: Sequence[str] = ()
+    """``NAME:ADDRESS`` of the services that it uses."""
+    backup_file: str = ""
+    """The path at which machines have the settings of its backup."""
+    data_on: str = ""
+    """The id of the machine that has its data."""
+    begins_anew: bool = False
+    """Whether it may begin without the data that it had."""
+    pinned_image: str = ""
+    """The digest or id that its containers run; "" if they run ``image`` by its name."""
+    adopted: bool = False
+    """Whether it has not changed since before release 2.1. It keeps its command line, so that nothing restarts."""
+
+    @property
+    def ends(self) -> bool:
+        """Whether its containers run to completion: it is a job or a migration."""
+        return bool(self.schedule or self.once)
+
+    @property
+    def alone(self) -> bool:
+        """Whether it is one unit and no replicas with numbers."""
+        return self.is_global or self.ends
+
+    @property
+    def container(self) -> str:
+        """The name of a replica's container, with ``%i`` for its number."""
+        return self.name if self.alone else f"{self.name}-%i"
+
+    def unit(self, replica: str) -> str:
+        """The unit of the replica with this number, or ``*`` or ``%i``."""
+        return f"{self.name}.service" if self.alone else f"{self.name}@{replica}.service"
+
+    @property
+    def published(self) -> list[re.Match[str]]:
+        """Its ``ports``, each split into the groups of ``PORT``."""
+        return [match for text in self.ports if (match := PORT.fullmatch(text))]
+
+    @property
+    def host_ports(self) -> frozenset[tuple[str, str, str]]:
+        """The ports that it takes on its machine, each as address ("" for all), port and protocol."""
+        everywhere = (None, "0.0.0.0", "[::]")
+        return frozenset(
+            ("" if port["address"] in everywhere else port["address"], port["host"], port["protocol"] or "tcp")
+            for port in self.published
+            if port["host"]
+        )
+
+    @property
+    def data_volumes(self) -> list[str]:
+        """``SOURCE:FOLDER`` of each volume in which it keeps data."""
+        return [
+            f"{part[0]}:{part[1]}"
+            for part in (volume.split(":") for volume in self.volumes)
+            if len(part) > 1 and "ro" not in "".join(part[2:]).split(",") and not re.fullmatch(SYSTEM_FOLDERS, part[0])
+        ]
+
+    @property
+    def sticks(self) -> bool:
+        """Whether a replica stays with its data."""
+        if self.constraints.sticky is not None:
+            return self.constraints.sticky
+        return bool(self.backup and not self.backup.restore and not self.is_global)

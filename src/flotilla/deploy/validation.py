@@ -1,0 +1,319 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What is wrong with descriptions of services and proxies, all of it before anything is changed. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+import typing as t
+from collections import Counter
+
+from ..common.releases import APPLICATION_NAME
+from ..common.reserved_ports import NAMES_PORT, REPLICA_PORTS
+from ..common.unit.records import FILE_MAX
+from . import ports as _ports
+from .render import backup as _backup
+from .render import command_line as _command_line
+from .render import files as _files
+from .render import names as _names
+from .render import proxy as _proxy
+from .render import units as _units
+from .render.replica import run_arguments
+from .spec import order as _order
+from .spec.deployment import Deployment
+from .spec.proxy import Proxy
+from .spec.service import PORT, Constraints, Health, Service
+
+NAME = re.compile(r"[a-z0-9][a-z0-9_.-]{0,47}")
+# What is repeated begins with what it cannot end with: a name that does not fit would be tried in all ways otherwise.
+IMAGE = re.compile(r"[a-z0-9]+([._:/@-]+[A-Za-z0-9]+)*")
+ENVIRONMENT = re.compile(r"[^\s=#][^\s=]*")
+METADATA = re.compile(r"[^=\s,]+=[^=\s,]+")
+SIZE = re.compile(r"[1-9][0-9]*[bkmgBKMG]?")
+SPECIFIER = re.compile(r"%(?![A-Za-z])")
+FILE = re.compile(r"(/[A-Za-z0-9_.@+-]+)+")
+MODE = re.compile(r"0?[0-7]{3}")
+MOST_REPLICAS = 1000
+_ON_EACH = "a global service has one replica on each machine that fits"
+# constraints that say where each replica goes
+PER_REPLICA = ("machine_id", "machine_of", "spread_by", "max_per_machine", "sticky", "single")
+
+
+def _texts(service: Service) -> list[tuple[str, object]]:
+    """All that goes into the command line as it is: (option, text or number)."""
+    check = service.health.command if service.health else ""
+    lists: dict[str, t.Sequence[object]] = {
+        "image": [service.image],
+        "command": service.command,
+        "arguments": service.arguments,
+        "volumes": service.volumes,
+        "environment_files": service.environment_files,
+        **{f"environment[{key}]": [value] for key, value in service.environment.items()},
+        "health.command": check if isinstance(check, list) else [check],
+    }
+    return [(option, value) for option, values in lists.items() for value in values]
+
+
+def _text_problems(service: Service) -> list[str]:
+    problems = []
+    check = service.health.command if service.health else ""
+    if isinstance(check, list) and len(check) == 1 and len(words := str(check[0]).split()) > 1:
+        problems.append(f'health.command is the one word "{check[0]}": split it, as in {json.dumps(words)}')
+    for option, value in _texts(service):
+        text = str(value)
+        if isinstance(value, bool) or not isinstance(value, (str, int, float)):
+            shown = json.dumps(value, default=str)
+            problems.append(f"{option} is {shown}, which is not a string: quote the value")
+        elif "\0" in text:
+            problems.append(f"{option} has a null character, which a unit file cannot hold")
+        elif SPECIFIER.search(text.replace("%%", "")):
+            problems.append(f'{option} is "{text}": "%" begins a specifier such as %i; write %% for a percent sign')
+    return problems or _command_line.problems(run_arguments(service))
+
+
+def _number_problems(service: Service) -> list[str]:
+    numbers = {
+        "parallel": service.parallel,
+        "start_timeout": service.start_timeout,
+        "stop_timeout": service.stop_timeout,
+        "monitor": service.monitor,
+        **{f"health.{key}": value for key, value in vars(service.health or Health()).items()},
+        **{f"constraints.{key}": value for key, value in vars(service.constraints).items()},
+    }
+    return [
+        f"{key} is {value}: must be 0 or greater"
+        for key, value in numbers.items()
+        if isinstance(value, int) and value < 0
+    ]
+
+
+def _constraint_problems(constraints: Constraints) -> list[str]:
+    """They stand in the unit file as they are."""
+    words = [(key, getattr(constraints, key)) for key in ("machine_id", "machine_of", "spread_by")]
+    words += [("conflicts", pattern) for pattern in constraints.conflicts]
+    problems = [
+        f"constraints.{key} has {json.dumps(word)}: give a name in one line"
+        for key, word in words
+        if not word.isprintable() or word.endswith("\\")
+    ]
+    return problems + _metadata_problems("constraints.metadata", constraints.metadata)
+
+
+def _name_problems(title: str, name: str) -> list[str]:
+    cure = 'use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
+    return [] if NAME.fullmatch(name) else [f'{title} "{name}": {cure}']
+
+
+def _metadata_problems(option: str, texts: t.Iterable[str]) -> list[str]:
+    return [f'{option} holds "{text}": give KEY=VALUE' for text in texts if not METADATA.fullmatch(text)]
+
+
+def _environment_problems(service: Service) -> list[str]:
+    problems = [
+        f'{option} holds "{key}", which is not a variable name: leave out blanks, "=" and a "#" at its beginning'
+        for option, variables in (
+            ("environment", service.environment),
+            ("secret_environment", service.secret_environment),
+        )
+        for key in variables
+        if not ENVIRONMENT.fullmatch(key)
+    ]
+    for key, value in service.secret_environment.items():
+        place = f"secret_environment[{key}]"
+        if isinstance(value, bool) or not isinstance(value, (str, int, float)):
+            problems.append(f"{place} is not a string: quote the value")
+        elif not _files.is_line(str(value)):
+            problems.append(
+                f"{place} has several lines, or more than {_files.LINE_MAX} bytes, which docker cannot read from an"
+                " env file: put it into one of files"
+            )
+    return problems
+
+
+def _port_problems(service: Service) -> list[str]:
+    problems = []
+    for text in service.ports:
+        match = PORT.fullmatch(text)
+        numbers = [int(number) for number in (match["host"], match["container"]) if number] if match else []
+        if not numbers or not all(0 < number < 65536 for number in numbers):
+            problems.append(f'ports holds "{text}": give [[ADDRESS:]HOST:]CONTAINER[/udp], such as 8080:80')
+    return problems
+
+
+def _announce_problems(service: Service) -> list[str]:
+    ports = service.announce
+    problems = [f"announce holds {port}: give ports, each from 1 to 65535" for port in ports if not 0 < port < 65536]
+    inner = {int(match["container"]) for match in service.published}
+    problems += [
+        f"announce holds {match['host']}, a port of the host: give that of the container, {match['container']}"
+        for match in service.published
+        if int(match["host"] or 0) in ports and int(match["host"]) not in inner
+    ]
+    problems += [
+        f"wait_for_ports holds {port}: give ports, each from 1 to 65535"
+        for port in service.wait_for_ports or ()
+        if not 0 < port < 65536
+    ]
+    if ports and service.schedule:
+        problems.append("announce is for long-running services, not for a job with a schedule")
+    return problems
+
+
+def _file_problems(service: Service) -> list[str]:
+    problems = []
+    paths = [file.path for file in service.files]
+    for path in paths:
+        if not FILE.fullmatch(path) or paths.count(path) > 1:
+            problems.append(
+                f'files holds the path "{path}": give an absolute one, without blanks and ":", and each once'
+            )
+    for file in service.files:
+        if not MODE.fullmatch(file.mode):
+            problems.append(f'file {file.path} has the mode {file.mode}: give one in quotes, such as "0440"')
+        size = len(file.content.encode("utf-8", "replace"))
+        if size > FILE_MAX:
+            problems.append(f"file {file.path} has {size} bytes, and {FILE_MAX} are allowed: put it into the image")
+    return problems
+
+
+def _schedule_problems(service: Service) -> list[str]:
+    text = service.schedule
+    if text is None:
+        return []
+    problems = []
+    if not _backup.CALENDAR.fullmatch(text):
+        problems.append(f'schedule is "{text}": give a calendar event of systemd, such as daily or *-*-* 03:30:00')
+    if service.replicas is not None:
+        problems.append("schedule and replicas are mutually exclusive: a job runs once at its time, or on each machine")
+    if service.health:
+        problems.append("schedule and health are mutually exclusive: a job succeeds when it exits with 0")
+    return problems
+
+
+def problems_of(service: Service) -> list[str]:
+    """What is wrong with one description, as sentences without the name of the service."""
+    problems = []
+    if not IMAGE.fullmatch(service.image):
+        problems.append(f'image is "{service.image}", which is not an image name such as registry.example/web:1.2')
+    replicas, constraints = service.replicas, service.constraints
+    if replicas is not None and not 0 <= replicas <= MOST_REPLICAS:
+        problems.append(f"replicas is {replicas}: give 0 to {MOST_REPLICAS}")
+    if (replicas or 1) > 1 and constraints.machine_id and service.host_ports:
+        problems.append(
+            f"replicas is {replicas}, but constraints.machine_id is one machine, where only one replica can have a port"
+            " of the host: give ports without one"
+        )
+    if service.is_global and replicas is not None:
+        problems.append(f"global and replicas are mutually exclusive: {_ON_EACH}")
+    if service.health and bool(service.health.command) == service.health.from_image:
+        problems.append("health needs either command, or from_image for the check that the image brings")
+    problems += _port_problems(service) + _announce_problems(service) + _schedule_problems(service)
+    problems += _file_problems(service) + _order.once_problems(service) + _backup.problems(service)
+    problems += _environment_problems(service) + _text_problems(service)
+    if service.is_global:
+        problems += [
+            f"global and constraints.{key} are mutually exclusive: {_ON_EACH}"
+            for key in PER_REPLICA
+            if getattr(constraints, key)
+        ]
+    problems += _constraint_problems(constraints) + _number_problems(service)
+    resources = service.resources
+    if resources.memory and not SIZE.fullmatch(resources.memory):
+        problems.append(
+            f'resources.memory is "{resources.memory}": give a number of bytes, or one with the suffix k, m or g'
+        )
+    if resources.cpus is not None and not 0 < resources.cpus <= 1024:
+        problems.append(f"resources.cpus is {resources.cpus}: give a number of processors above 0, such as 0.5")
+    return problems
+
+
+def name_errors(application: str) -> list[str]:
+    """Return the error of a name that no application can have, if it is one."""
+    if APPLICATION_NAME.fullmatch(application):
+        return []
+    hint = 'use up to 64 letters, digits, ".", "_" and "-" in service_group or --project-name'
+    return [f'the name of the application is "{application}": {hint}']
+
+
+def validate(deployment: Deployment, now: float) -> list[str]:
+    """Return all errors of a deployment that need no look at the cluster, a sentence each.
+
+    :param now: seconds since the epoch, at which certificates must be valid
+    """
+    services, proxies, group = deployment.services, deployment.proxies, deployment.name
+    sentences = name_errors(group)
+    names = [service.name for service in services]
+    sentences += [
+        f'service "{name}" is described more than once: keep one'
+        for name in sorted({n for n in names if names.count(n) > 1})
+    ]
+    for service in services:
+        sentences += _name_problems("service", service.name)
+        sentences += [f"service {service.name}: {problem}" for problem in problems_of(service)]
+    for proxy in proxies:
+        sentences += _name_problems("proxy", proxy.name)
+        own = _proxy.problems_of(proxy, now) + _metadata_problems("metadata", proxy.metadata)
+        sentences += [f"proxy {proxy.name}: {problem}" for problem in own]
+    sentences += _names.problems(services) + _order.problems(services)
+    return sentences or [
+        *_clashes(deployment),
+        *_file_clashes(services, group),
+        *_ports.clashes_within(deployment),
+        *_reserved_ports(services, proxies),
+    ]
+
+
+def _reserved_ports(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -> list[str]:
+    """Published TCP ports that the firewall would close, because the cluster uses them itself."""
+    first, last = REPLICA_PORTS
+    published = [(f"proxy {proxy.name}", entry.port) for proxy in proxies for entry in proxy.listen]
+    published += [
+        (f"service {service.name}", int(port))
+        for service in services
+        for _address, port, protocol in sorted(service.host_ports)
+        if protocol == "tcp"
+    ]
+    return [
+        f"{who}: port {port} is reserved for the cluster ({NAMES_PORT}, and {first} to {last}): publish another one"
+        for who, port in published
+        if port == NAMES_PORT or first <= port <= last
+    ]
+
+
+def _file_clashes(services: t.Sequence[Service], group: str) -> list[str]:
+    """Files with one name in the cluster, such as C(/a/b) and C(/a.b): one would get the content of the other."""
+    files: dict[str, list[str]] = {}
+    for service in services:
+        for file in service.files:
+            name = _files.file_name(group, service, file)
+            files.setdefault(name, []).append(f"{file.path} of service {service.name}")
+    return [
+        f"files {' and '.join(places)} would both be {name} in the cluster: give one of them another path"
+        for name, places in files.items()
+        if len(places) > 1
+    ]
+
+
+def _clashes(deployment: Deployment) -> list[str]:
+    """Units that two descriptions want, such as the sidekick of one service and a service of that very name.
+
+    And containers: that of a service without replicas may be called like a replica of another one.
+    """
+    services = deployment.services
+    names = Counter(unit.name for unit in _units.units_of(deployment, _names.free_block(deployment.name, ())))
+    problems = [
+        f"unit {name} is wanted by two descriptions: give one of them another name"
+        for name in sorted(name for name, count in names.items() if count > 1)
+    ]
+    copied = {service.name for service in services if not service.alone}
+    for name in sorted(service.name for service in services if service.alone):
+        other, _dash, number = name.rpartition("-")
+        if number.isdigit() and other in copied:
+            problems.append(
+                f"container {name} is wanted by service {name} and by replica {number} of service {other}: give one"
+                " of them another name"
+            )
+    return problems

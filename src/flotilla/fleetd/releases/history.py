@@ -1,0 +1,67 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""How an application's history changes when a release is submitted or gets on. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ...common.releases import (
+    DEPLOYED,
+    DEPLOYING,
+    FAILED,
+    KEPT,
+    MONITORING,
+    Application,
+    Release,
+    ReleaseStatus,
+)
+
+
+def with_status(application: Application, status: ReleaseStatus) -> Application:
+    """Return the history with another status for the release of that number.
+
+    A release that has ended without a rollback also ends the monitoring of those before it.
+    """
+    ends = status.state in (DEPLOYED, FAILED)
+
+    def updated(release: ReleaseStatus) -> ReleaseStatus:
+        if release.number == status.number:
+            return status
+        is_earlier = release.number < status.number
+        return replace(release, state=DEPLOYED) if ends and is_earlier and release.state == MONITORING else release
+
+    return replace(application, releases=tuple(map(updated, application.releases)))
+
+
+def with_new_release(application: Application, status: ReleaseStatus) -> Application:
+    """Return the history with one more release, which gets the next number, and without the oldest beyond ``KEPT``.
+
+    The current release stays in any case. Of releases that change nothing and follow one another only the last is kept:
+    a job that deploys every minute must not push out the releases that one could roll back to.
+    """
+    latest, current = application.latest, application.current
+    earlier = [replace(release, progress=(), logs=()) for release in application.releases]
+    if latest and latest.created and not latest.changes and not status.changes:
+        earlier.pop()
+    elif latest and latest.state == DEPLOYING:
+        earlier[-1] = replace(earlier[-1], state=FAILED, message="a newer release was submitted")
+    while len(earlier) >= KEPT:
+        earlier.remove(next(release for release in earlier if not current or release.number != current.number))
+    number = latest.number + 1 if latest else 1
+    return replace(application, releases=(*earlier, replace(status, number=number, state=DEPLOYING)))
+
+
+def with_inherited_watch(release: Release, application: Application, current: Release) -> Release:
+    """Return a new release that also watches the replicas of the current one, if their watch is not over."""
+    if not application.active or application.active.state != MONITORING:
+        return release
+    staying = {unit.name for unit in release.units if unit.state == "launched"} - {*release.replaced, *release.created}
+    replaced, created = staying.intersection(current.replaced), staying.intersection(current.created)
+    return replace(
+        release,
+        monitor=max(release.monitor, current.monitor if replaced or created else 0),
+        replaced=(*release.replaced, *sorted(replaced)),
+        created=(*release.created, *sorted(created)),
+    )

@@ -1,0 +1,126 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Reads the units of applications, and how they are doing, out of the registry's records. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+from functools import lru_cache
+
+from ...common.releases import (
+    DEPLOYED,
+    SECTION,
+    Application,
+    ClusterMachine,
+    Release,
+    ReleaseStatus,
+    ReleaseUnit,
+    Replica,
+    StoredUnit,
+)
+from ...common.unit import records
+from ...common.unit.actions import Action, Observation, judge
+from ...common.unit.file import serialize
+from ...common.unit.option import UnitOption
+from ...common.unit.progress import DONE, ENDED
+from ..engine.image import Image
+from ..files import references
+from ..model import INACTIVE, LAUNCHED, LOADED, Target, Unit
+
+_text_of = lru_cache(1024)(serialize)
+
+
+def _mark(options: Iterable[UnitOption], name: str) -> str:
+    return next((option.value for option in options if option.name == name and option.section == SECTION), "")
+
+
+def application_of(unit: Unit) -> str:
+    """Return the name of the application that a unit belongs to, or ""."""
+    return _mark(unit.options, "Group")
+
+
+def _record(image: Image, unit: Unit) -> records.Unit:
+    target = image.targets.get(unit.name, Target())
+    state = image.states.get((target.machine, unit.name))
+    # until the engine has planned again, the target is that of the version before
+    has_run_before = target.reason == records.HAS_RUN and target.done != unit.revision
+    reason = "" if unit.desired == INACTIVE or has_run_before else target.reason
+    return records.Unit(unit.name, unit.options, unit.desired, state.job if state else INACTIVE, target.machine, reason)
+
+
+def observe(image: Image, names: Collection[str]) -> Observation:
+    """Return what the API would say of these units, and of all machines."""
+    units = {name: _record(image, image.units[name]) for name in names if name in image.units}
+    launched = {name for name, unit in units.items() if unit.desired_state == LAUNCHED}
+    states = [
+        records.UnitState(
+            *(name, machine, state.hash, state.load, state.active, state.sub, state.error, state.digest),
+            unstarted=state.job == LOADED and name in launched,
+        )
+        for (machine, name), state in image.states.items()
+        if name in names
+    ]
+    machines = [
+        records.Machine(one.id, one.ip, one.metadata, one.draining, name=one.name) for one in image.machines().values()
+    ]
+    return Observation(units, states, machines)
+
+
+def with_names(image: Image, text: str) -> str:
+    """Return a sentence with host names in place of machine ids."""
+    for machine_id, place in image.places.get("", {}).items():
+        text = text.replace(machine_id, place.partition("/")[0])
+    for machine in image.presence.values():
+        text = text.replace(machine.id, machine.name or machine.id[:8])
+    return text
+
+
+def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUnit, ...]:
+    """Return all units of the cluster; those of these applications with how they are doing."""
+    owners = {name: application_of(unit) for name, unit in image.units.items()}
+    seen = observe(image, {name for name, owner in owners.items() if owner in applications})
+    states: dict[str, list[records.UnitState]] = {}
+    for state in seen.states:
+        states.setdefault(state.name, []).append(state)
+    units = []
+    for name, unit in sorted(image.units.items()):
+        content = _text_of(unit.options) if owners[name] else ""
+        stored = StoredUnit(name, unit.desired, content, owners[name], _mark(unit.options, "Service"))
+        if record := seen.units.get(name):
+            own = states.get(name, [])
+            step = judge(Action(name, "none", unit.desired, unit.options, record), replace(seen, states=own))
+            stored = replace(
+                stored,
+                up=step.kind in (DONE, ENDED),
+                unplaced=record.has_no_place,
+                reason=with_names(image, record.reason) if record.reason else "",
+                replicas=tuple(Replica(one.machine_id, one.active, one.sub, one.error) for one in own),
+            )
+        units.append(stored)
+    return tuple(units)
+
+
+def cluster_machines(image: Image) -> tuple[ClusterMachine, ...]:
+    """Return the machines that are present, by name."""
+    machines = sorted(image.machines().values(), key=lambda one: (one.name, one.id))
+    return tuple(ClusterMachine(one.id, one.name or one.id[:8], one.ip, one.metadata, one.draining) for one in machines)
+
+
+def adopt(image: Image, name: str) -> tuple[Application, Release]:
+    """Return the history and release of an application that has no record.
+
+    Units that were deployed before fleet knew releases are release 1. Without units, the history is empty.
+    """
+    units = tuple(
+        ReleaseUnit(unit.name, unit.desired, _text_of(unit.options), service=_mark(unit.options, "Service"))
+        for unit in sorted(image.units.values(), key=lambda unit: unit.name)
+        if application_of(unit) == name
+    )
+    if not units:
+        return Application(name), Release()
+    files = sorted({file for unit in units for file in references(unit.content) if not file.endswith("/")})
+    needs = (image.units[unit.name].needs for unit in units)
+    labels = sorted({key for one in needs for key, _values in one.metadata if key.startswith(records.BUILT)})
+    return Application(name, (ReleaseStatus(1, DEPLOYED),)), Release(units, files=tuple(files), labels=tuple(labels))

@@ -1,0 +1,356 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The leader's job that finishes each release or rolls it back, whatever becomes of the client that submitted it.
+
+All that it knows is in etcd, and every phase can begin anew: the next leader goes on where this one was lost.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, cast
+
+from ... import etcd as e
+from ...common.releases import (
+    DEPLOYED,
+    DEPLOYING,
+    FAILED,
+    MONITORING,
+    ROLLED_BACK,
+    ROLLING_BACK,
+    Application,
+    Release,
+    ReleaseStatus,
+    ReleaseUnit,
+    ServiceProgress,
+)
+from ...common.unit.actions import (
+    JOURNAL_LINES,
+    Action,
+    Failure,
+    StepWait,
+    WantedUnit,
+    plan_actions,
+    program_lines,
+    steps,
+)
+from ...common.unit.file import parse_unit
+from ..engine.engine import Engine
+from ..model import LAUNCHED, JobState, RecordError, Unit, encode_unit
+from ..remote_exec import Request, execute
+from . import history
+from .observe import observe, with_names
+from .store import ReleaseStore
+
+log = logging.getLogger(__name__)
+
+#: Failures of a replica that has no earlier version, after which the release is rolled back while it is monitored.
+NEW_REPLICA_FAILURES = 5
+GATHER = 0.02  # seconds in which changes that come together are judged together
+PROGRESS_SECONDS = 0.25  # least time between two writes of progress
+WRITE_UNITS = 32  # in one transaction
+LOG_SECONDS = 5.0
+LOG_LINE_MAX = 500
+
+
+class SupersededError(Exception):
+    """The release has another state now, because a person has cancelled it or submitted the next one."""
+
+
+class Rollouts:
+    """Runs one :class:`Phase` for each application that has an active release."""
+
+    def __init__(self, engine: Engine, store: ReleaseStore) -> None:
+        self._engine = engine
+        self._store = store
+
+    async def run(self) -> None:
+        """Work until it is cancelled, which the engine does when it stops leading."""
+        running: dict[str, tuple[Phase, asyncio.Task[None]]] = {}
+        try:
+            while True:
+                revision = self._engine.revision
+                await self._reconcile(running)
+                await self._engine.changed_since(revision)
+                await asyncio.sleep(GATHER)
+        finally:
+            for _phase, task in running.values():
+                task.cancel()
+            await asyncio.gather(*(task for _phase, task in running.values()), return_exceptions=True)
+
+    async def _reconcile(self, running: dict[str, tuple[Phase, asyncio.Task[None]]]) -> None:
+        applications = self._engine.image.applications
+        for name in {*running, *applications}:
+            active = applications[name].active if name in applications else None
+            if name in running and not running[name][0].is_for(active):
+                phase, task = running[name]
+                if not phase.is_ending:
+                    task.cancel()
+                await asyncio.wait([task])
+                del running[name]
+            if active and name not in running:
+                phase = Phase(self._engine, self._store, applications[name], active)
+                running[name] = phase, asyncio.create_task(phase.run())
+
+
+class Phase:
+    """One state of one release: deploying, monitoring or rolling back. It ends by storing the next state."""
+
+    def __init__(self, engine: Engine, store: ReleaseStore, application: Application, status: ReleaseStatus) -> None:
+        self._engine = engine
+        self._store = store
+        self._application = application
+        self._status = status
+        self._name = application.name
+        self._reported_at = 0.0
+        self.is_ending = False
+        """Whether it stores the next state and cleans up, which must not be cancelled."""
+
+    def is_for(self, status: ReleaseStatus | None) -> bool:
+        """Whether this is the release and state that it works on."""
+        return status is not None and (status.number, status.state) == (self._status.number, self._status.state)
+
+    async def run(self) -> None:
+        """Do the work of the phase, and begin it again for as long as etcd fails."""
+        work = {DEPLOYING: self._deploy, MONITORING: self._monitor, ROLLING_BACK: self._roll_back}[self._status.state]
+        delay = 0.2
+        while True:
+            try:
+                try:
+                    release = await self._store.release(self._name, self._status.number)
+                    if release is None:
+                        raise RecordError("its record is missing in etcd")
+                except RecordError as error:
+                    return await self._end(FAILED, message=f"the release cannot be read: {error}")
+                return await work(release)
+            except SupersededError:
+                return None
+            except (e.EtcdError, RecordError) as error:
+                log.warning("release %d of %s: %s", self._status.number, self._name, error)
+                if not self.is_for(self._application.active):
+                    return None  # only the cleanup has failed, and the next release repeats it
+            except Exception:  # a bug must not leave the release lying without a word
+                log.exception("release %d of %s", self._status.number, self._name)
+            self.is_ending = False
+            delay = await e.backoff(delay)
+
+    async def _deploy(self, release: Release) -> None:
+        if failure := await self._converge(release, release.units):
+            await self._fail(release, failure)
+        elif release.monitor and (release.replaced or release.created):
+            await self._end(MONITORING)
+        else:
+            await self._succeed(release)
+
+    async def _monitor(self, release: Release) -> None:
+        """Watch the changed replicas until none has failed for ``release.monitor`` seconds."""
+        allowed = dict.fromkeys(release.created, NEW_REPLICA_FAILURES) | dict.fromkeys(release.replaced, 1)
+        failures, down = Counter[str](), set[tuple[str, str]]()
+        end = time.monotonic() + release.monitor
+        while True:
+            image, before = self._engine.image, down
+            down = {
+                (machine, name)
+                for (machine, name), state in image.states.items()
+                if name in allowed and name in image.units and image.units[name].desired == LAUNCHED
+                if state.active == "failed" or state.sub.startswith("auto-restart")
+            }
+            for machine, name in sorted(down - before):
+                failures[name] += 1
+                end = time.monotonic() + release.monitor
+                if failures[name] >= allowed[name] or image.states[machine, name].active == "failed":
+                    text = f"Unit {name} failed on machine {machine} after it had come up"
+                    return await self._fail(release, Failure(text, name, machine))
+            if time.monotonic() < end:
+                await self._pause(end)
+            elif not failures:
+                return await self._succeed(release)
+            else:
+                return await self._await_recovery(release, failures)
+
+    async def _await_recovery(self, release: Release, names: Collection[str]) -> None:
+        """A replica that keeps failing rests for up to half a minute before each start, and may be resting now."""
+        units = [unit for unit in release.units if unit.name in names and unit.state == LAUNCHED]
+        if failure := await self._wait(release, self._actions(units), names):
+            return await self._fail(release, failure)
+        return await self._succeed(release)
+
+    async def _roll_back(self, release: Release) -> None:
+        image = self._engine.image
+        unplaced = {name for name, unit in observe(image, image.units).units.items() if unit.has_no_place}
+        if failure := await self._converge(replace(release, unplaced=(*release.unplaced, *unplaced)), release.undo):
+            text = with_names(self._engine.image, failure.text)
+            return await self._end(FAILED, message=f"{self._status.message}. The rollback failed too: {text}")
+        keys = self._store.keys
+        removed = [keys.release(self._name, self._status.number), *map(keys.file, release.remove_files_on_undo)]
+        await self._end(ROLLED_BACK, map(e.op_delete, removed))
+        return await self._store.prune(self._name)
+
+    async def _succeed(self, release: Release) -> None:
+        keys = self._store.keys
+        if not release.removes:
+            return await self._end(DEPLOYED, (e.op_delete(keys.file(name)) for name in release.remove_files))
+        # The history goes last: a client takes that for the end, and a next leader would find the files by it.
+        self.is_ending = True
+        empty = e.op_put(keys.release(self._name, self._status.number), '{"removes":true}')
+        earlier = [one.number for one in self._application.releases if one.number != self._status.number]
+        await self._guarded([empty, *(e.op_delete(keys.release(self._name, number)) for number in earlier)])
+        await self._store.prune(self._name, certificates=True)
+        last = [e.op_delete(keys.release(self._name, self._status.number))]
+        while not await self._store.write(replace(self._application, releases=()), last, [self._engine.guard]):
+            await self._reread()
+        log.info("application %s is removed", self._name)
+        return None
+
+    async def _fail(self, release: Release, failure: Failure) -> None:
+        text = with_names(self._engine.image, failure.text)
+        if failure.timed_out:
+            text = f"No replica came up within {release.timeout} s: {text}"
+        await self._end(ROLLING_BACK if release.undo else FAILED, message=text, logs=await self._logs(failure))
+
+    async def _logs(self, failure: Failure) -> tuple[str, ...]:
+        """Return the last lines that the failed unit wrote; after a rollback they may be hard to find."""
+        if not failure.machine:
+            return ()
+        text, request = "", Request("journal", failure.unit, JOURNAL_LINES, "cat")
+        # the release is rolled back whether or not the machine answers
+        with suppress(e.EtcdError, TimeoutError):
+            async with asyncio.timeout(LOG_SECONDS):
+                async for answer in execute(self._store.etcd, self._store.keys, failure.machine, request):
+                    text += answer.text
+        lines = ["".join(filter(str.isprintable, line[:LOG_LINE_MAX])) for line in text.splitlines()]
+        return tuple(program_lines(failure.unit, [line for line in lines if line.strip()])[-JOURNAL_LINES:])
+
+    # units
+
+    def _actions(self, units: Sequence[ReleaseUnit]) -> list[Action]:
+        options = {text: tuple(parse_unit(text)) for text in {unit.content for unit in units}}
+        wanted = [WantedUnit(unit.name, unit.state, options[unit.content], frozenset(unit.after)) for unit in units]
+        return plan_actions(wanted, observe(self._engine.image, {unit.name for unit in units}).units)
+
+    async def _converge(self, release: Release, units: Sequence[ReleaseUnit]) -> Failure | None:
+        """Store the units step by step, each step when the one before is up."""
+        actions = self._actions(units)
+        done: set[str] = set()
+        for step in steps(actions):
+            await self._store_units(release, step)
+            if failure := await self._wait(release, step, release.unplaced, done):
+                return failure
+            done.update(action.name for action in step)
+        return None
+
+    async def _store_units(self, release: Release, step: Sequence[Action]) -> None:
+        # A machine that has given up an update tries it again when the unit has another revision.
+        given_up = {state.name for state in self._engine.image.states.values() if state.given_up}
+        changed = [action for action in step if action.kind != "none" or action.name in given_up]
+        started = {action.name for action in changed}.intersection(release.migrations)
+        if started and self._status.state == DEPLOYING:
+            services = {unit.service for unit in release.units if unit.name in started}
+            await self._update(migrations=tuple(sorted(services.union(self._status.migrations))))
+        for start in range(0, len(changed), WRITE_UNITS):
+            revision = await self._guarded(list(map(self._operation, changed[start : start + WRITE_UNITS])))
+            # etcd makes no revision for the removal of a key that is gone already
+            while self._engine.revision < revision and not self._is_stored(changed[start : start + WRITE_UNITS]):
+                await self._engine.changed_since(self._engine.revision)
+
+    def _is_stored(self, actions: Iterable[Action]) -> bool:
+        return all(action.state == "absent" and action.name not in self._engine.image.units for action in actions)
+
+    def _operation(self, action: Action) -> e.Json:
+        key = self._store.keys.unit(action.name)
+        if action.state == "absent":
+            return e.op_delete(key)
+        return e.op_put(key, encode_unit(Unit(action.name, action.options, cast(JobState, action.state))))
+
+    async def _wait(
+        self, release: Release, step: Sequence[Action], unplaced: Collection[str], done: Collection[str] = ()
+    ) -> Failure | None:
+        """Wait for the units of a step, and report progress. ``done`` are the units of earlier steps."""
+        wait = StepWait(step, release.timeout, time.monotonic(), unplaced)
+        wait.trust_order()
+        while True:
+            revision, begun = self._engine.revision, time.monotonic()
+            failure = wait.update(observe(self._engine.image, {action.name for action in wait.pending}), begun)
+            wake_at, spent = wait.wake_at, time.monotonic() - begun
+            if (
+                self._status.state == DEPLOYING
+                and (progress := self._progress(release, wait, done)) != self._status.progress
+            ):
+                if wait.pending and begun < self._reported_at + PROGRESS_SECONDS:
+                    wake_at = min(wake_at, self._reported_at + PROGRESS_SECONDS)
+                else:
+                    await self._update(progress=progress)
+                    self._reported_at = begun
+            if failure or not wait.pending:
+                return failure
+            await self._pause(wake_at, revision)
+            await asyncio.sleep(3 * spent)  # however large the release is, the engine keeps most of the processor
+
+    def _progress(self, release: Release, wait: StepWait, done: Collection[str]) -> tuple[ServiceProgress, ...]:
+        image, pending = self._engine.image, {action.name for action in wait.pending}
+        services = {unit.name: unit.service for unit in release.units}
+        machines: dict[str, set[str]] = {}
+        for machine, name in image.states:
+            if name in services and machine in image.presence:
+                machines.setdefault(services[name], set()).add(image.presence[machine].name or machine[:8])
+        progress = []
+        for change in self._status.changes:
+            own = [name for name, service in services.items() if service == change.service]
+            waiting = [name for name in own if name in pending]
+            is_done = not waiting and all(name in done or name in wait.progress for name in own)
+            detail = with_names(image, wait.progress[waiting[0]].text)[:LOG_LINE_MAX] if waiting else ""
+            progress.append(
+                ServiceProgress(change.service, is_done, tuple(sorted(machines.get(change.service, ()))), detail)
+            )
+        return tuple(progress)
+
+    async def _pause(self, until: float, revision: int = 0) -> None:
+        """Wait for a change in the registry after a revision (0: that of now), or until a time (monotonic)."""
+        with suppress(TimeoutError):  # the caller looks at the clock
+            async with asyncio.timeout(until - time.monotonic()):
+                await self._engine.changed_since(revision or self._engine.revision)
+        await asyncio.sleep(GATHER)
+
+    # the application's record
+
+    async def _reread(self) -> None:
+        """Read the history after a write was refused. Raises SupersededError if this phase is over."""
+        application = await self._store.application(self._name)
+        if not self.is_for(application.active):
+            raise SupersededError
+        if application.revision == self._application.revision:
+            await asyncio.sleep(1)  # another engine leads, and this one is about to hear of it
+        self._application, self._status = application, cast(ReleaseStatus, application.active)
+
+    async def _guarded(self, operations: Sequence[e.Json]) -> int:
+        """Write if this engine leads and this phase is not over; returns etcd's revision."""
+        key = self._store.keys.application(self._name)
+        while True:
+            guards = [self._engine.guard, e.if_mod(key, self._application.revision)]
+            if (result := await self._store.etcd.txn(guards, operations)).succeeded:
+                return result.revision
+            await self._reread()
+
+    async def _update(self, more: Sequence[e.Json] = (), **fields: Any) -> None:
+        """Change fields of the release's status, with more operations in the same transaction."""
+        while True:
+            status = replace(self._status, **fields)
+            changed = history.with_status(self._application, status)
+            if stored := await self._store.write(changed, more, [self._engine.guard]):
+                self._application = stored
+                self._status = replace(status, state=self._status.state)
+                return
+            await self._reread()
+
+    async def _end(self, state: str, more: Iterable[e.Json] = (), **fields: Any) -> None:
+        self.is_ending = True
+        await self._update(list(more), state=state, **fields)
+        why = f": {self._status.message}" if self._status.message else ""
+        log.info("release %d of %s is %s%s", self._status.number, self._name, state, why)

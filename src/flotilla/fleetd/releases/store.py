@@ -1,0 +1,188 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The records of applications in etcd: ``application/NAME`` is the history, ``release/NAME/NUMBER`` one release."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Sequence
+from contextlib import aclosing, suppress
+from dataclasses import replace
+from typing import Any, cast
+
+from ... import etcd as e
+from ...common.releases import (
+    Application,
+    ApplicationSummary,
+    ClusterState,
+    Release,
+    Submission,
+    certificates_group,
+)
+from ...common.unit.records import BUILT
+from ..engine.host import release_order
+from ..engine.image import Image
+from ..engine.notices import missed
+from ..files import FileStore, is_versioned
+from ..model import LAUNCHED, decode_record, encode_record
+from . import history, observe
+
+_KINDS = ("unit", "target", "state", "presence", "metadata", "drain", "application")
+#: The first version of fleetd whose leader rolls out releases.
+_FIRST_VERSION = "2.1.0"
+
+
+class ConflictError(Exception):
+    """A request that does not fit what the cluster has now; the text says why and what to do."""
+
+
+class ReleaseStore:
+    """Reads and writes applications. Every call may raise ``EtcdError``, and ``RecordError`` for a damaged record."""
+
+    def __init__(self, files: FileStore) -> None:
+        self.files = files
+        self.etcd = files.etcd
+        self.keys = files.keys
+
+    async def _image(self, *more: str) -> Image:
+        prefixes = [*map(self.keys.all, (*_KINDS, *more)), self.keys.notices]
+        result = await self.etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes])
+        return Image(self.keys, (kv for kvs in result.ranges for kv in kvs))
+
+    async def application(self, name: str) -> Application:
+        """Return the stored history of an application; it is empty, with revision 0, if there is none."""
+        kv = await self.etcd.get(self.keys.application(name))
+        return replace(decode_record(Application, kv.key, kv.value), revision=kv.mod) if kv else Application(name)
+
+    async def release(self, name: str, number: int) -> Release | None:
+        """Return a stored release, or None if it was rolled back or is no longer kept."""
+        kv = await self.etcd.get(self.keys.release(name, number))
+        return decode_record(Release, kv.key, kv.value) if kv else None
+
+    async def releases(self, name: str = "") -> list[Release]:
+        """Return all stored releases of an application, or without a name those of all applications."""
+        listing = await self.etcd.prefix(self.keys.release(name) if name else self.keys.all("release"))
+        return [decode_record(Release, kv.key, kv.value) for kv in listing.kvs]
+
+    async def _current(self, image: Image, name: str) -> tuple[Application, Release]:
+        if self.keys.application(name) in image.broken:
+            await self.application(name)  # raises the error that says what is wrong with it
+        if name not in image.applications:
+            return observe.adopt(image, name)
+        application = image.applications[name]
+        release = application.current and await self.release(name, application.current.number)
+        return application, release or Release()
+
+    async def state(self, name: str) -> ClusterState:
+        """Return all that a client needs to plan or show an application."""
+        image = await self._image("announce")
+        announce = self.keys.all("announce")
+        expected = missed(image.places.get("", {}), image)
+        return ClusterState(
+            *await self._current(image, name),
+            units=observe.stored_units(image, {name}),
+            machines=observe.cluster_machines(image),
+            missing=tuple(sorted(place.partition("/")[0] for key, place in expected.items() if image.is_gone(key))),
+            announced=tuple(sorted({key.split("/")[-2] for key in image.creates if key.startswith(announce)})),
+        )
+
+    async def summaries(self) -> list[ApplicationSummary]:
+        """Return all applications by name, also those that have units and no record yet."""
+        image = await self._image()
+        names = {*image.applications, *map(observe.application_of, image.units.values())} - {""}
+        launched = [unit for unit in observe.stored_units(image, names) if unit.state == LAUNCHED]
+        summaries = []
+        for name in sorted(names):
+            own = [unit for unit in launched if unit.application == name]
+            if latest := (image.applications.get(name) or observe.adopt(image, name)[0]).latest:
+                summaries.append(ApplicationSummary(name, latest, sum(unit.up for unit in own), len(own)))
+        return summaries
+
+    async def wait(self, name: str, is_news: Callable[[Application], bool], seconds: float) -> Application:
+        """Return the history as soon as ``is_news`` holds for it, or as it is after so many seconds."""
+        key = self.keys.application(name)
+        revision = (await self.etcd.range(key)).revision
+        application = await self.application(name)
+        with suppress(TimeoutError):  # the client asks again
+            async with asyncio.timeout(seconds), aclosing(cast(Any, self.etcd.watch(key, revision + 1))) as batches:
+                while not is_news(application):
+                    if any(change.key == key for change in await anext(batches)):
+                        application = await self.application(name)
+        return application
+
+    async def write(
+        self, application: Application, more: Sequence[e.Json] = (), guards: Sequence[e.Json] = ()
+    ) -> Application | None:
+        """Store a history, with more operations in the same transaction. An empty one is removed.
+
+        Returns it with its new revision; None if the record has changed since it was read, or a guard is false.
+        """
+        key = self.keys.application(application.name)
+        own = (
+            e.op_put(key, encode_record(replace(application, revision=0))) if application.releases else e.op_delete(key)
+        )
+        result = await self.etcd.txn([e.if_mod(key, application.revision), *guards], [own, *more])
+        return replace(application, revision=result.revision) if result.succeeded else None
+
+    async def submit(self, name: str, submission: Submission) -> Application:
+        """Store a release for the leader to roll out, and return the new history. Raises :class:`ConflictError`."""
+        while True:
+            image = await self._image()
+            application, current = await self._current(image, name)
+            if any(release.token == submission.status.token for release in application.releases):
+                return application
+            _check_versions(image)
+            _check_base(application, submission)
+            await self._check_files(submission)
+            release = history.with_inherited_watch(submission.release, application, current)
+            status = replace(submission.status, created=int(time.time()), monitor=release.monitor)
+            new = history.with_new_release(application, status)
+            if stored := await self.write(new, self._release_writes(application, new, current, release)):
+                await self.prune(name)
+                return stored
+
+    def _release_writes(self, old: Application, new: Application, current: Release, release: Release) -> list[e.Json]:
+        writes = [e.op_put(self.keys.release(new.name, new.releases[-1].number), encode_record(release))]
+        if old.releases and not old.revision:
+            writes.append(e.op_put(self.keys.release(old.name, 1), encode_record(current)))
+        dropped = [one.number for one in old.releases if not new.release(one.number)]
+        return writes + [e.op_delete(self.keys.release(old.name, number)) for number in dropped]
+
+    async def _check_files(self, submission: Submission) -> None:
+        # A certificate that replaces another has no version, and is stored when the release is up.
+        needed = {name for name in submission.release.files if is_versioned(name) or submission.status.rollback_to}
+        if missing := sorted(needed.difference(await self.files.names() if needed else ())):
+            raise ConflictError(f"the release needs the file {missing[0]}, which the cluster lacks: deploy it again")
+
+    async def prune(self, name: str, certificates: bool = False) -> None:
+        """Remove the application's files and image labels that no unit or stored release needs.
+
+        :param certificates: whether to remove its TLS certificates too, as when it has ended
+        """
+        for group in (name, certificates_group(name)) if certificates else (name,):
+            await self.files.remove_unused(f"{group}/")
+        listing = await self.etcd.prefix(self.keys.all("metadata"), keys_only=True)
+        labels = {kv.key: self.keys.split(kv.key)[2] for kv in listing.kvs}
+        own = {key: label for key, label in labels.items() if label.rpartition(".")[0] == f"{BUILT}{name}"}
+        if own:
+            needed = {label for release in await self.releases(name) for label in release.labels}
+            await e.write(self.etcd, [e.op_delete(key) for key, label in own.items() if label not in needed])
+
+
+def _check_versions(image: Image) -> None:
+    """Any machine may become the leader, and an older one would leave the release lying."""
+    for machine in image.presence.values():
+        if machine.version and release_order(machine.version) < release_order(_FIRST_VERSION):
+            raise ConflictError(
+                f"machine {machine.name or machine.id} runs fleet {machine.version}, and deployments need"
+                f" {_FIRST_VERSION} on all machines: run site.yml"
+            )
+
+
+def _check_base(application: Application, submission: Submission) -> None:
+    if holder := application.lock_holder:
+        raise ConflictError(holder.in_progress(application.name))
+    if submission.base != application.base:
+        raise ConflictError(f"{application.name} was deployed or rolled back while this was planned: deploy again")

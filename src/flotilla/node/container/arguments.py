@@ -1,0 +1,86 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Completes the arguments of "docker run" with what only the machine knows: free ports, and secrets."""
+
+from __future__ import annotations
+
+import fcntl
+from _socket import AF_INET, SOCK_STREAM, socket
+
+from .system import STATE
+
+# How a health check begins that is a list of words in JSON, which is run without a shell.
+WORDS = '--health-cmd=["'
+# An option of this program among those of "docker run": some arguments hold placeholders for secrets.
+SECRETS = "--secret-arguments"
+# Host ports at which other machines reach replicas. Role firewall closes them to everybody else.
+REPLICA_PORTS = range(62100, 63000)
+
+
+def next_replica_port() -> int:
+    """A free port of REPLICA_PORTS; raises OSError if there is none.
+
+    They are handed out in turn, so that containers which start at the same time get different ones.
+    """
+    with open(f"{STATE}/last-port", "a+") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        file.seek(0)
+        last = int(file.read() or 0)
+        for port in sorted(REPLICA_PORTS, key=lambda one: one <= last):
+            probe = socket(AF_INET, SOCK_STREAM)
+            try:
+                probe.bind(("", port))
+            except OSError:
+                continue
+            finally:
+                probe.close()
+            file.truncate(0)
+            file.write(str(port))
+            return port
+    raise OSError(f"all ports from {REPLICA_PORTS[0]} to {REPLICA_PORTS[-1]} are taken: run fewer replicas here")
+
+
+def with_replica_ports(arguments: list[str]) -> list[str]:
+    """The arguments of a replica of role service, with a host port of REPLICA_PORTS in each "--publish=NUMBER".
+
+    The role writes that form for ports that only the cluster needs, ahead of its label. The engine would choose from
+    the kernel's range, which differs between hosts and also holds ports that users publish.
+    """
+    end = next((n for n, word in enumerate(arguments) if word.startswith("--label=flotilla.service=")), 0)
+    words = list(arguments)
+    for number, word in enumerate(arguments[:end]):
+        option, _equals, port = word.partition("=")
+        if option == "--publish" and port.isdigit():
+            words[number] = f"--publish={next_replica_port()}:{port}"
+    return words
+
+
+def with_secrets(arguments: list[str]) -> list[str]:
+    """The arguments with each @FLOTILLA_ARGUMENT_N@ replaced, if SECRETS is among them. Raises OSError.
+
+    The values are JSON strings in the variables of these names, in an --env-file before that option.
+    """
+    if SECRETS not in arguments:
+        return arguments
+    import json
+    import re
+
+    words = list(arguments)
+    del words[(position := words.index(SECRETS))]
+    values: dict[str, str] = {}
+    for word in words[:position]:
+        if word.startswith("--env-file="):
+            with open(word.partition("=")[2], encoding="utf-8", errors="surrogateescape") as file:
+                values.update(re.findall(r"^(FLOTILLA_ARGUMENT_\d+)=(.*)", file.read(), re.MULTILINE))
+
+    def filled(word: str) -> str:
+        def value(match: re.Match[str]) -> str:
+            if match[1] not in values:
+                raise OSError(f"no --env-file has the variable {match[1]}: deploy the service again")
+            # a health check of several words is JSON itself
+            return str(values[match[1]][1:-1] if word.startswith(WORDS) else json.loads(values[match[1]]))
+
+        return re.sub(r"@(FLOTILLA_ARGUMENT_\d+)@", value, word)
+
+    return [filled(word) for word in words]

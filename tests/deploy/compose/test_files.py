@@ -1,0 +1,455 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the real docker compose makes of compose files, and what we make of that."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import json
+import os
+import re
+import tarfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.compose_files import Files
+from support.planning import report, service_plan
+
+from flotilla.common.machine_requests import Image, Listener
+from flotilla.deploy.compose import install
+from flotilla.deploy.compose.keys import KEYS, above
+from flotilla.fleetd.files import check as check_file
+
+
+def test_dollar_signs_are_what_they_are_in_the_file(files: Files) -> None:
+    service = files.described("services: {a: {image: x, command: [echo, $$HOME], environment: {P: a$$b%i}}}")["a"]
+    assert service["command"] == ["echo", "$HOME"]
+    assert service["secret_environment"] == {"P": "a$b%i"}
+
+
+def test_a_command_that_is_cut_is_told(files: Files) -> None:
+    plan = files.read("services:\n  a:\n    image: x\n    command: fetch http://a.example/?x=1&b=2 --out f")
+    assert plan.services[0]["command"] == ["fetch", "http://a.example/?x=1"]
+    assert plan.warnings == [
+        "shop/0.yaml: services.a.command: service a gets only the text before the first unquoted &, ;, |, < or >,"
+        " even one from a variable: put it in quotes, or write the command as a list of words"
+    ]
+    quoted = "services: {a: {image: x, command: 'sh -c \"a; b | c\"', entrypoint: [x, 'a;b']}}"
+    assert files.read(quoted).warnings == []
+
+
+def test_what_is_built_runs_only_on_machines_that_have_it(files: Files) -> None:
+    (files.folder / "Dockerfile").write_text("FROM x")
+    text = "services: {web: {build: .}, other: {image: x}}\nx-flotilla: {web: {constraints: {metadata: [az=a]}}}"
+    plan = files.read(text, reports=[report("a"), report("b", unreachable="no answer")])
+    constraints = {name: service.get("constraints") for name, service in files.described(text).items()}
+    assert constraints == {"web": {"metadata": ["az=a", f"{plan.builds[0].key}=yes"]}, "other": None}
+    assert plan.planned.cluster.labels == {"a": [plan.builds[0].key]}
+
+
+def test_images_are_not_built_where_only_one_machine_would_get_them(files: Files) -> None:
+    (files.folder / "Dockerfile").write_text("FROM x")
+    lacking = [report("a", images={"x": Image("")})]
+    (problem,) = files.read("services: {web: {build: .}, other: {image: x}}", reports=lacking).problems
+    assert problem.startswith("shop-web would be built, and reach one machine only: push the image to a registry")
+
+
+def test_compose_file_in_the_env_file_chooses_the_files(files: Files) -> None:
+    texts = {
+        ".env": "COMPOSE_FILE=compose.yaml:prod.yaml",
+        "compose.yaml": "services: {a: {image: x, environment: {MODE: dev}}}",
+        "compose.override.yaml": "services: {a: {ports: ['5678:5678']}}",
+        "prod.yaml": "services: {a: {environment: {MODE: prod}}}",
+    }
+    for name, text in texts.items():
+        (files.folder / name).write_text(text)
+    plan = files.plan("shop")
+    assert (plan.services[0]["secret_environment"], plan.proxies) == ({"MODE": "prod"}, [])
+
+
+def test_what_docker_compose_runs_is_not_refused(files: Files) -> None:
+    """An empty and a missing folder, a file that is no text, long names, and a variable that is not set."""
+    (files.folder / "empty").mkdir()
+    (files.folder / "key.bin").write_bytes(b"\xff\x00\x80")
+    target = "/".join(["deep"] * 40)
+    volumes = f"['./empty:/e:ro', './missing:/m:ro', './key.bin:/{target}:ro']"
+    plan = files.read(f"services: {{{'a' * 60}: {{image: x, environment: [NOT_SET], volumes: {volumes}}}}}")
+    assert plan.problems == []
+    assert plan.services[0]["arguments"] == ["--tmpfs=/e:ro,mode=755", "--tmpfs=/m:ro,mode=755", "--env=NOT_SET"]
+    (file,) = plan.planned.files
+    assert file["content"].encode("utf-8", "surrogateescape") == b"\xff\x00\x80"
+    check_file(file["name"], file["mode"], 3)
+
+
+def test_a_check_called_none_is_no_check(files: Files) -> None:
+    plan = files.read("services: {a: {image: x, healthcheck: {test: NONE}}}")
+    assert plan.services[0]["arguments"] == ["--no-healthcheck"]
+    assert "services.a.healthcheck.test: docker compose would run a program called NONE" in plan.warnings[0]
+    assert files.read("services: {a: {image: x, healthcheck: {test: [NONE]}}}").warnings == []
+
+
+def test_data_of_a_volume_with_one_letter_are_in_that_volume(files: Files) -> None:
+    plan = files.read('services: {a: {image: x, volumes: ["d:/data"]}}\nvolumes: {d: }')
+    assert plan.services[0]["volumes"] == ["shop_d:/data"]
+    assert 'docker compose reads "d:" as a drive letter' in plan.warnings[0]
+
+
+def test_numbers_that_change_are_told(files: Files) -> None:
+    text = "services: {a: {image: x, environment: {A: 1.10, B: 0644, C: '1.10', D: 3, E: yes, F: '${X:-1.10}'}}}"
+    plan = files.read(text)
+    given = plan.services[0]["secret_environment"]
+    assert given == {"A": "1.1", "B": "420", "C": "1.10", "D": "3", "E": "yes", "F": "1.10"}
+    assert [warning.split(": ", 1)[1] for warning in plan.warnings] == [
+        f"services.a.environment.{name}: the value of {name} is read as a number or date, which changes it: put it"
+        " in quotes"
+        for name in "AB"
+    ]
+
+
+@pytest.mark.parametrize("date", ["2026-01-01", "2026-01-01T10:00:00Z"])
+def test_a_date_is_not_changed_in_silence(files: Files, date: str) -> None:
+    """docker compose 2.40 refuses it; 2.26 and 5.5 write it anew, with " +0000 UTC"."""
+    plan = files.read(f"services:\n  a:\n    image: x\n    environment:\n      SINCE: {date}\n")
+    (said,) = plan.problems or plan.warnings
+    assert re.search(r"services.a.environment.SINCE.*date.* in quotes", said), said
+
+
+def test_ports_of_all_forms(files: Files) -> None:
+    text = """
+services:
+  a:
+    image: x
+    ports: ["8080-8082:80", "3000-3001:3000-3001", 443, "127.0.0.1:90:90/udp", {target: 70, published: 71, mode: host}]
+"""
+    plan = files.read(text)
+    assert plan.services[0]["ports"] == ["443/tcp", "127.0.0.1:90:90/udp", "71:70"]
+    assert plan.services[0]["arguments"] == ["--publish=8080-8082:80"]
+    assert plan.services[0]["announce"] == [3000, 3001]
+    listen = [
+        {"service": "shop-a", "mode": "tcp", "port": 3000},
+        {"service": "shop-a.3001", "mode": "tcp", "port": 3001},
+    ]
+    assert plan.proxies == [{"name": "shop-ports", "listen": listen}]
+    # who describes a proxy has the last word
+    others = [{"name": "front", "listen": [{"service": "shop-a", "port": 3000}]}]
+    assert files.read(text, proxies=others).proxies == [{"name": "shop-ports", "listen": listen[1:]}]
+
+
+@pytest.mark.parametrize(
+    ("texts", "told"),
+    [
+        (
+            ['services: {a: {image: x, ports: ["80:80"]}}', 'services: {a: {ports: ["80:81"]}}'],
+            "shop/1.yaml: services.a.ports: host port 80 is published twice: keep one entry",
+        ),
+        (
+            ["services: {a: {image: x, cpus: 0.5, deploy: {resources: {limits: {memory: 50M}}}}}"],
+            "can't set distinct values on 'cpus' and 'deploy.resources.limits.cpus'.*:"
+            " set either all limits or none under deploy",
+        ),
+        (
+            ["services: {a: {image: x, depends_on: [b]}, b: {image: x, profiles: [p]}}"],
+            'service "a" depends on undefined service "b".*:'
+            " if that service has a profile, add the profile to COMPOSE_PROFILES",
+        ),
+        (["services: {a: {imge: x}}"], "services.a .*imge.* not allowed: correct or remove the key"),
+        (
+            ["services: {a: {image: 'x:${TAG}'}}"],
+            "^variable TAG has no value: set it in the environment or in .*/shop/.env",
+        ),
+        (
+            ["services: {a: {image: 'x:${TAG:?which}'}}"],
+            "required variable TAG is missing a value: which: set",
+        ),
+        (
+            ["services: {a: {image: x, depends_on: [b]}, b: {image: x, links: [a]}}"],
+            "dependency cycle detected: a -> b -> a: remove one of these",
+        ),
+        (
+            ["services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./none}}"],
+            "shop/0.yaml: secrets.s: .*/shop/none: No such file or directory",
+        ),
+        (
+            ["services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {environment: NONE}}"],
+            "shop/0.yaml: secrets.s: variable NONE has no value: set it in the environment or in .env",
+        ),
+        (["services: {a: {image: x}}\nx-flotilla: [a]"], "shop/0.yaml: x-flotilla: must map service names"),
+        (
+            ["services: {a: {image: x, volumes: ['./data:/a', 'data:/b']}}\nvolumes: {data: }"],
+            "services.a.volumes: .*/shop/data and the volume of that name would both be the volume shop_data: rename",
+        ),
+        (["services: {a: {image: x, expose: [http]}}"], 'services.a.expose: "http" is not a port: use a number'),
+        (["services: {a: {image: x, ports: [{target: 1, published: b}]}}"], 'services.a.ports: "b" is not a port'),
+        (["services: {a: {image: x, healthcheck: {test: [CMD-SHELL]}}}"], "test: CMD-SHELL has no command: add"),
+        (["services: {a: {image: x, volumes: [{type: bind, target: /a}]}}"], "volumes: /a has no source: specify"),
+        (["services: {a: {image: x"], "docker compose rejects the file: .*/0.yaml:1: .*: correct the file"),
+    ],
+)
+def test_what_is_wrong_is_told_with_the_cure(files: Files, texts: list[str], told: str) -> None:
+    (problem,) = files.read(*texts).problems
+    assert re.search(told, problem), problem
+
+
+def test_a_proxy_beside_the_files_is_judged_before_it_is_used(files: Files) -> None:
+    proxies = [{"name": "front", "listen": [{"service": "shop-a", "port": ["80"]}]}]
+    plan = files.read("services: {a: {image: x}}", proxies=proxies)
+    assert plan.problems == ['proxy front: listen.port is ["80"]: give a whole number']
+
+
+def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
+    """Is asked for once, and told with the machine and the program."""
+    text = "services: {web: {image: x, ports: ['80:80']}}"
+    first = files.read(text)
+    there = [
+        report("c-01"),
+        report("c-02", unreachable="no answer"),
+        report("c-03", listeners=(Listener(80, "nginx"),)),
+    ]
+    begin = "shop/0.yaml: services.web.ports: port 80 is taken on"
+    assert files.read(text, reports=there).problems == [f"{begin} c-03 by nginx: free it, or publish another one"]
+    (problem,) = files.read(text, reports=[report("c-01", listeners=(Listener(80, container="shop-web-1"),))]).problems
+    assert problem.startswith(f'{begin} c-01 by container shop-web-1, which "docker compose down"')
+
+    def stored(group: str) -> list[dict[str, Any]]:
+        units = service_plan(first.services, [], group, first.proxies).units
+        return [{**unit, "state": unit["state"]} for unit in units]
+
+    again = files.read(text, reports=[report("c-01", listeners=(Listener(80, "haproxy"),))], stored=stored("shop"))
+    assert (again.problems, again.planned.inspection) == ([], None)
+    (problem,) = files.read(text, stored=stored("till")).problems
+    assert (
+        problem == f"{begin} all machines by service shop-web of the deployment till: free it, or publish another one"
+    )
+
+
+def deb(program: bytes) -> bytes:
+    """A Debian package with this as its docker compose."""
+    data = io.BytesIO()
+    with tarfile.open(fileobj=data, mode="w:xz") as archive:
+        entry = tarfile.TarInfo("./usr/libexec/docker/cli-plugins/docker-compose")
+        entry.size = len(program)
+        archive.addfile(entry, io.BytesIO(program))
+    members = {"debian-binary": b"2.0\n", "control.tar.xz": b"odd", "data.tar.xz": data.getvalue()}
+    return b"!<arch>\n" + b"".join(
+        f"{name:<48}{len(content):<10}`\n".encode() + content + b"\n" * (len(content) % 2)
+        for name, content in members.items()
+    )
+
+
+def test_a_computer_with_an_old_docker_compose_downloads_one_if_it_has_its_checksum(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "docker-compose").write_text("#!/bin/sh\necho 1.29.2\n")
+    (tmp_path / "docker-compose").chmod(0o755)
+    package = deb(b"#!/bin/sh\necho 2.26.1\n")
+    served = tmp_path / f"docker-compose_{install.VERSION}_any.deb"
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setattr(install, "_PLUGIN_FOLDERS", ())
+    monkeypatch.setattr(install, "POOL", tmp_path.as_uri())
+    monkeypatch.setattr(install, "PACKAGES", {os.uname().machine: ("any", hashlib.sha256(package).hexdigest())})
+    with pytest.raises(install.ComposeError, match=r"cannot download docker compose from .*: install docker compose"):
+        install.find_compose()
+    served.write_bytes(deb(b"something else"))
+    with pytest.raises(install.ComposeError, match="has the SHA-256"):
+        install.find_compose()
+    assert not (tmp_path / "cache").exists()
+    served.write_bytes(package)
+    (path,) = install.find_compose()
+    served.unlink()
+    assert (Path(path).read_text(), install.find_compose()) == ("#!/bin/sh\necho 2.26.1\n", [path])
+
+
+def test_a_file_that_is_not_there(files: Files) -> None:
+    plan = files.plan("shop/none.yaml")
+    assert f"{files.folder}/none.yaml: no such file or directory" in plan.problems[0]
+
+
+def test_a_secret_that_is_too_large(files: Files) -> None:
+    (files.folder / "large").write_text("x" * 500_001)
+    (problem,) = files.read("services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./large}}").problems
+    assert "secrets.s: " in problem
+    assert "500001 bytes, over the limit of 500000" in problem
+
+
+def test_all_that_has_no_counterpart_is_in_one_message(files: Files) -> None:
+    text = """
+services:
+  a: {image: x, isolation: process, networks: {n: {ipv4_address: 192.0.2.1}}, uts: "container:z"}
+  b: {image: x, deploy: {placement: {constraints: [node.hostname == x, node.role == manager]}}}
+networks: {n: }
+"""
+    problems = [problem.split(": ")[1] for problem in files.read(text).problems]
+    assert sorted(problems) == [
+        "services.a.isolation",
+        "services.a.networks.n.ipv4_address",
+        "services.a.uts",
+        "services.b.deploy.placement.constraints",
+    ]
+
+
+def test_variables_of_the_environment_and_of_files(files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SHELL_ONE", "shell")
+    (files.folder / ".env").write_text("ONE=dotenv\nKEY='two\nlines'\n")
+    (files.folder / "more.env").write_text("A=$SHELL_ONE\nB=${ONE}\nONE=later\n")
+    text = """
+services: {a: {image: x, env_file: more.env, environment: {OWN: own}, secrets: [s, t]}}
+secrets: {s: {environment: KEY}, t: {environment: VAULT}}
+"""
+    service = files.described(text, variables={"VAULT": "word"})["a"]
+    given = service["secret_environment"]
+    assert given == {"A": "shell", "B": "dotenv", "ONE": "later", "OWN": "own"}
+    assert [entry["content"] for entry in service["files"]] == ["two\nlines", "word"]
+
+
+def test_a_folder_with_what_is_added_for_this_place(files: Files) -> None:
+    (files.folder / "compose.yaml").write_text("services: {a: {image: x}}")
+    (files.folder / "compose.override.yaml").write_text("services: {a: {user: '7'}}")
+    plan = files.plan("shop")
+    assert plan.services == [{"name": "shop-a", "image": "x", "arguments": ["--user=7"], "restart": "on-failure"}]
+
+
+def test_a_file_that_is_no_yaml_is_named_with_its_line(files: Files) -> None:
+    (files.folder / "compose.yaml").write_text("services:\n  a:\n    image: x\n    labels: {b: c\n  d: {image: x}\n")
+    plan = files.plan("shop")
+    assert f"{files.folder}/compose.yaml:5: expected ',' or '}}', but got ':'" in plan.problems[0]
+
+
+def leaves(schema: dict[str, Any], root: dict[str, Any], path: str = "", seen: tuple[str, ...] = ()) -> Iterator[str]:
+    """Paths of all keys that a JSON schema allows, with "*" for names."""
+    reference = schema.get("$ref")
+    if reference:
+        if reference not in seen:
+            _root, place, name = reference.split("/")
+            yield from leaves(root[place][name], root, path, (*seen, reference))
+        return
+    named = [("*", one) for one in schema.get("patternProperties", {}).values() if one]
+    for name, one in [*schema.get("properties", {}).items(), *named]:
+        yield f"{path}.{name}".lstrip(".")
+        yield from leaves(one, root, f"{path}.{name}".lstrip("."), seen)
+    items = schema.get("items")
+    for one in [*schema.get("oneOf", []), *([items] if isinstance(items, dict) else [])]:
+        yield from leaves(one, root, path, seen)
+
+
+# Keys without a row beside some that have one: somebody has seen to it that the row above tells of them.
+WITH_THE_ROW_ABOVE = {
+    "configs.*": "content environment file name",
+    "networks.*": "attachable driver driver_opts enable_ipv4 enable_ipv6 ipam labels name",
+    "secrets.*": "driver_opts environment file name",
+    "volumes.*": "name",
+    "services.*.build": "dockerfile dockerfile_inline",
+    "services.*.depends_on.*": "required restart",
+    "services.*.deploy.resources.reservations": "cpus memory",
+    "services.*.deploy.update_config": "delay failure_action max_failure_ratio monitor order",
+    "services.*.healthcheck": "interval retries test timeout",
+    "services.*.networks.*": "gw_priority priority",
+    "services.*.ports": "app_protocol host_ip name protocol published target",
+    "services.*.volumes": "read_only source target tmpfs type",
+    "services.*.volumes.bind": "propagation selinux",
+    "services.*.volumes.volume": "nocopy",
+}
+
+
+def test_each_key_that_docker_compose_knows_is_in_the_table(program: Path) -> None:
+    text = (program / "docker-compose").read_bytes()
+    begin = text.rindex(b"{", 0, text.index(b'"$id": "compose_spec.json"'))
+    schema, _end = json.JSONDecoder().raw_decode(text[begin : begin + 500_000].decode(errors="replace"))
+    known = set(leaves(schema, schema))
+    assert len(known) > 300
+    parents = {key.rpartition(".")[0] for key in known}
+    assert sorted(key for key in known - parents if not above(key)) == []
+    listed = {".".join(key.split(".")[:count]) for key in KEYS for count in range(1, key.count(".") + 2)}
+    with_rows_below = {key.rpartition(".")[0] for key in listed}
+    seen = {f"{key}.{name}" for key, names in WITH_THE_ROW_ABOVE.items() for name in names.split()}
+    assert sorted(key for key in known - listed - seen if key.rpartition(".")[0] in with_rows_below) == []
+
+
+def test_a_volume_without_a_name_keeps_its_data(files: Files) -> None:
+    text = """
+services:
+  db: {image: x, volumes: [/var/lib/postgresql/data]}
+  web: {image: x, volumes: [/app/node_modules, /tmp]}
+  many: {image: x, scale: 2, volumes: [/data]}
+"""
+    plan, described = files.read(text), files.described(text)
+    assert described["db"]["volumes"] == ["shop_db_var-lib-postgresql-data:/var/lib/postgresql/data"]
+    assert [name for name, service in described.items() if "constraints" in service] == ["db"]
+    assert described["web"]["arguments"] == ["--volume=/app/node_modules", "--volume=/tmp"]
+    named, lost = plan.warnings
+    assert "services.db.volumes: /var/lib/postgresql/data is stored in the volume shop_db_var" in named
+    assert "services.many.volumes: data in /data is lost when a container is replaced" in lost
+
+
+def test_data_of_an_image_that_have_no_volume_are_told_of(files: Files) -> None:
+    text = "services: {db: {image: pg}, web: {image: x, environment: {URL: 'pg://db:5432'}}}"
+    said = {"pg": Image("", volumes=("/data",))}
+    assert "the image's data in /data is lost" in files.read(text, images=said).warnings[0]
+    assert files.read(text, "services: {db: {tmpfs: ['/data:size=1m']}}", images=said).warnings == []
+
+
+def test_a_service_that_a_proxy_listens_for_is_announced(files: Files) -> None:
+    front = [{"name": "front", "listen": [{"service": "shop-web", "host": "a.example"}]}]
+    assert files.described("services: {web: {image: x, expose: [80]}}", proxies=front)["web"]["announce"] == [80]
+    text = "services: {web: {image: x}}"
+    said = {"x": Image("", ports=("22/tcp", "3000/tcp"))}
+    (warning,) = files.read(text, proxies=front, images=said).warnings
+    assert "a proxy reaches shop-web at 22, the first of its ports 22, 3000" in warning
+    other = [{"name": "front", "listen": [{"service": "shop-web.3000"}]}]
+    assert files.described(text, proxies=other, images=said)["web"]["announce"] == [22, 3000]
+    for more in ("services: {web: {ports: ['81:3000']}}", "x-flotilla: {web: {announce: [3000]}}"):
+        assert files.described(text, more, proxies=front, images=said)["web"]["announce"] == [3000]
+
+
+def test_a_proxy_without_https_leaves_port_443(files: Files) -> None:
+    front = [{"name": "front", "listen": [{"service": "other", "host": "a.example"}]}]
+    (proxy,) = files.read("services: {web: {image: x, ports: ['443:443', '80:80']}}", proxies=front).proxies
+    assert [entry["port"] for entry in proxy["listen"]] == [443]
+
+
+def test_absolute_paths_beside_the_compose_file(files: Files) -> None:
+    (files.folder / "n.conf").write_text("n")
+    plan = files.read("services: {a: {image: x, volumes: ['${PWD}/n.conf:/n.conf:ro', '${PWD}/data:/data']}}")
+    assert plan.services[0]["files"] == [{"path": "/n.conf", "content": "n", "mode": "0444"}]
+    assert plan.services[0]["volumes"] == [f"{files.folder}/data:/data"]
+    (warning,) = plan.warnings
+    assert warning.endswith(
+        "is a path on the machine that runs the service: write ./data to use the path on the controller"
+    )
+
+
+def test_replicas_with_a_volume_are_told_of(files: Files) -> None:
+    text = "services: {a: {image: x, deploy: {replicas: 3}, volumes: ['up:/up']}}\nvolumes: {up: }"
+    assert "services.a.volumes: its 3 replicas have separate data in shop_up on each" in files.read(text).warnings[0]
+    assert files.read(text, "volumes: {up: {driver_opts: {type: nfs}}}").warnings == []
+
+
+def test_what_keeps_a_folder_in_git_is_no_data(files: Files) -> None:
+    (files.folder / "pg").mkdir()
+    (files.folder / "pg" / ".gitkeep").touch()
+    plan = files.read("services: {a: {image: x, volumes: ['./pg:/data']}}")
+    assert (plan.services[0].get("files"), plan.warnings) == (None, [])
+
+
+def test_a_file_that_is_no_text(files: Files) -> None:
+    (files.folder / "compose.yaml").write_bytes(b"# \xff\nservices: {}")
+    plan = files.plan("shop")
+    assert f"{files.folder}/compose.yaml: not valid UTF-8 text" in plan.problems[0]
+
+
+def test_a_number_of_ours_may_come_from_a_variable(files: Files) -> None:
+    assert files.described("services: {a: {image: x}}\nx-flotilla: {a: {replicas: '${N:-2}'}}")["a"]["replicas"] == 2
+
+
+def test_nobody_waits_for_an_optional_service_that_is_left_out(files: Files) -> None:
+    text = "services: {a: {image: x, depends_on: {b: {condition: service_started, required: false}}}}"
+    assert "after" not in files.described(text, "services: {b: {image: x, profiles: [p]}}")["a"]
+
+
+def test_limits_of_zero(files: Files) -> None:
+    service = files.described("services: {a: {image: x, ulimits: {nofile: {soft: 0, hard: 10}, core: 0}}}")["a"]
+    assert service["arguments"] == ["--ulimit=core=0:0", "--ulimit=nofile=0:10"]

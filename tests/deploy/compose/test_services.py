@@ -1,0 +1,419 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""From docker compose's model to descriptions of services."""
+
+from __future__ import annotations
+
+import pathlib
+import typing as t
+
+import pytest
+from support.planning import service_plan
+
+from flotilla.common.machine_requests import Image
+from flotilla.deploy.compose import jobs, services
+from flotilla.deploy.compose.report import Project
+from flotilla.deploy.compose.source import Source
+
+Service = dict[str, t.Any]
+DEFAULT = {"default": None}
+NOTHING = services.Known()
+
+
+def read(
+    of: dict[str, Service], folder: str = "/none", known: services.Known = NOTHING, **top: t.Any
+) -> services.Imported:
+    """What becomes of services, each with an image and the default network."""
+    model = {
+        "name": "shop",
+        "services": {name: {"image": name, "networks": DEFAULT, **one} for name, one in of.items()},
+    }
+    return services.read(Project({**model, **top}, folder), Source({"c.yaml": ""}), known)
+
+
+def one(service: Service, folder: str = "/none", **top: t.Any) -> Service:
+    """The description of a service, without its name and image."""
+    imported = read({"a": service}, folder, **top)
+    assert imported.problems == []
+    return {key: value for key, value in imported.services[0].items() if key not in ("name", "image")}
+
+
+@pytest.mark.parametrize(
+    ("service", "arguments"),
+    [
+        ({"cap_add": ["NET_ADMIN"], "init": True, "tty": False}, ["--cap-add=NET_ADMIN", "--init"]),
+        ({"sysctls": {"a.b": "1"}, "labels": {"k": "v w"}}, ["--sysctl=a.b=1", "--label=k=v w"]),
+        ({"ulimits": {"nproc": 3, "nofile": {"soft": 1, "hard": 2}}}, ["--ulimit=nproc=3", "--ulimit=nofile=1:2"]),
+        (
+            {"devices": [{"source": "/dev/a", "target": "/dev/b", "permissions": "r"}, {"source": "x.com/y=z"}]},
+            ["--device=/dev/a:/dev/b:r", "--device=x.com/y=z"],
+        ),
+        ({"gpus": [{"count": -1}]}, ["--gpus=all"]),
+        (
+            {
+                "deploy": {
+                    "resources": {"reservations": {"devices": [{"device_ids": ["0", "1"], "capabilities": ["gpu"]}]}}
+                }
+            },
+            ['--gpus="device=0,1",capabilities=gpu'],
+        ),
+        ({"extra_hosts": ["a=192.0.2.1", "b=::1"]}, ["--add-host=a:192.0.2.1", "--add-host=b:::1"]),
+        ({"entrypoint": ["sh", "-c"], "command": ["x"]}, ["--entrypoint=sh"]),
+        ({"entrypoint": []}, ["--entrypoint="]),
+        ({"blkio_config": {"device_read_bps": [{"Path": "/dev/sda", "Rate": "9"}]}}, ["--device-read-bps=/dev/sda:9"]),
+        ({"network_mode": "host", "networks": None}, ["--network=host"]),
+        ({"logging": {"driver": "none", "options": {"a": "b"}}}, ["--log-driver=none", "--log-opt=a=b"]),
+        (
+            {"tmpfs": ["/run:size=1m"], "volumes": [{"type": "volume", "target": "/tmp"}]},
+            ["--volume=/tmp", "--tmpfs=/run:size=1m"],
+        ),
+        (
+            {"volumes": [{"type": "tmpfs", "target": "/t", "tmpfs": {"size": "9", "mode": 0o700}}]},
+            ["--tmpfs=/t:size=9,mode=700"],
+        ),
+        ({"mem_limit": "5", "cpus": 0.5}, ["--memory=5", "--cpus=0.5"]),
+        ({"healthcheck": {"interval": "1m30s", "retries": 2}}, ["--health-interval=90s", "--health-retries=2"]),
+    ],
+)
+def test_keys_that_are_options_of_docker_run(service: Service, arguments: list[str]) -> None:
+    assert one(service)["arguments"] == arguments
+
+
+@pytest.mark.parametrize(
+    ("service", "described"),
+    [
+        ({"scale": 0}, {"replicas": 0}),
+        ({"deploy": {"mode": "global"}}, {"global": True}),
+        ({"deploy": {"mode": "replicated-job", "replicas": 1}}, {"once": True, "restart": "no"}),
+        ({"deploy": {"replicas": 4, "update_config": {"parallelism": 0}}}, {"replicas": 4, "parallel": 4}),
+        (
+            {"deploy": {"resources": {"limits": {"memory": "9"}, "reservations": {"memory": "5", "cpus": 0.5}}}},
+            {"resources": {"memory": "5", "cpus": 0.5}, "arguments": ["--memory=9", "--cpus=0"]},
+        ),
+        (
+            {
+                "deploy": {
+                    "placement": {
+                        "constraints": ["node.labels.disk==ssd", "node.role == manager"],
+                        "preferences": [{"spread": "node.labels.rack"}],
+                        "max_replicas_per_node": 2,
+                    }
+                }
+            },
+            {"constraints": {"metadata": ["disk=ssd"], "spread_by": "rack", "max_per_machine": 2}},
+        ),
+        ({"restart": "unless-stopped"}, {"restart": "always"}),
+        ({"restart": "on-failure:3"}, {"restart": "on-failure"}),
+        ({"deploy": {"restart_policy": {"delay": "5s"}}}, {"restart": "always"}),
+        ({"deploy": {"restart_policy": {"condition": "none"}}}, {"restart": "no"}),
+        ({"stop_grace_period": "1m30s", "pull_policy": "daily"}, {"stop_timeout": 90, "pull": "always"}),
+        (
+            {"healthcheck": {"test": ["CMD", "x", "b c"], "interval": "500ms", "start_period": "1m"}},
+            {
+                "health": {"command": ["x", "b c"], "interval": 1, "timeout": 30, "start_period": 60},
+                "restart": "always",
+            },
+        ),
+        (
+            {"healthcheck": {"test": ["CMD-SHELL", "x || b"]}},
+            {"health": {"command": "x || b", "interval": 30, "timeout": 30}, "restart": "always"},
+        ),
+        (
+            {"environment": {"A": "100%", "B": None, "C": "1%\n2"}},
+            {
+                "secret_environment": {"A": "100%", "FLOTILLA_ARGUMENT_1": '"1%\\n2"'},
+                "environment": {"C": "@FLOTILLA_ARGUMENT_1@"},
+                "arguments": ["--env=B", "--secret-arguments"],
+            },
+        ),
+    ],
+)
+def test_keys_with_a_counterpart(service: Service, described: Service) -> None:
+    assert one(service) == {"restart": "on-failure", **described}
+
+
+def test_volumes_keep_a_service_where_its_data_are() -> None:
+    mounts = [
+        {"type": "volume", "source": "data", "target": "/d", "read_only": True},
+        {"type": "bind", "source": "/run/docker.sock", "target": "/run/docker.sock"},
+    ]
+    volumes = {"data": {"name": "shop_data"}}
+    described = one({"volumes": mounts}, volumes=volumes)
+    assert described["volumes"] == ["shop_data:/d:ro", "/run/docker.sock:/run/docker.sock"]
+    assert described["constraints"] == {"sticky": True}
+    assert "constraints" not in one({"volumes": mounts[1:]})
+    assert one({"volumes": [{"type": "bind", "source": "/srv/a", "target": "/a"}]})["constraints"] == {"sticky": True}
+
+
+def test_a_volume_of_another_machine_keeps_nobody() -> None:
+    options = {"type": "nfs", "o": "addr=192.0.2.1,rw", "device": ":/a"}
+    described = one(
+        {"volumes": [{"type": "volume", "source": "data", "target": "/d"}]},
+        volumes={"data": {"name": "shop_data", "driver_opts": options}},
+    )
+    assert described == {
+        "restart": "on-failure",
+        "arguments": [
+            "--mount=type=volume,source=shop_data,target=/d,volume-driver=local,volume-opt=type=nfs,"
+            '"volume-opt=o=addr=192.0.2.1,rw",volume-opt=device=:/a'
+        ],
+    }
+
+
+def constraints(imported: services.Imported) -> dict[str, t.Any]:
+    return {service["name"]: service.get("constraints") for service in imported.services}
+
+
+def test_services_that_share_a_volume_share_a_machine() -> None:
+    volume = {"volumes": [{"type": "volume", "source": "data", "target": "/d"}]}
+    both = [{"type": "volume", "source": name, "target": f"/{name}"} for name in ("data", "more")]
+    group = {
+        "web": {**volume, "depends_on": {"migrate": {"condition": "service_completed_successfully"}}},
+        "migrate": volume,
+        "tail": {"volumes": both},
+        "reader": {"volumes": both[1:]},
+        "alone": {},
+    }
+    follows = {"machine_of": "shop-migrate.service"}
+    assert constraints(read(group)) == {
+        "shop-web": follows,
+        "shop-migrate": {"sticky": True},
+        "shop-tail": follows,
+        "shop-reader": follows,
+        "shop-alone": None,
+    }
+    # data are where the first of them has been all the time
+    later = constraints(read(group, known=services.Known(settled={"shop-web"})))
+    assert later["shop-web"] == {"sticky": True}
+    assert later["shop-migrate"] == {"machine_of": "shop-web@1.service"}
+
+
+@pytest.mark.parametrize("ours", [{"backup": "yes"}, {"backup": {"restore": True}, "constraints": None}])
+def test_what_is_no_description_is_left_for_the_role_to_refuse(ours: Service) -> None:
+    described = read({"a": {}}, **{services.OURS: {"a": ours}}).services
+    assert service_plan(described, [], "shop").problems
+
+
+def test_what_restores_its_data_may_move() -> None:
+    group = {"db": {"volumes": [{"type": "volume", "source": "data", "target": "/d"}]}}
+    ours = {"x-flotilla": {"db": {"backup": {"target": "/srv", "password": "x", "restore": True}}}}
+    assert constraints(read(group, **ours)) == {"shop-db": None}
+
+
+def test_files_beside_the_compose_file_are_brought_along(tmp_path: pathlib.Path) -> None:
+    (tmp_path / "conf").mkdir()
+    (tmp_path / "conf" / "a.conf").write_text("x")
+    (tmp_path / "run.sh").write_text("#!/bin/sh")
+    (tmp_path / "run.sh").chmod(0o755)
+    mounts = [
+        {"type": "bind", "source": "./conf", "target": "/etc/conf", "read_only": True},
+        {"type": "bind", "source": "./run.sh", "target": "/run.sh", "read_only": True},
+    ]
+    assert one({"volumes": mounts}, str(tmp_path)) == {
+        "restart": "on-failure",
+        "files": [
+            {"path": "/etc/conf/a.conf", "content": "x", "mode": "0444"},
+            {"path": "/run.sh", "content": "#!/bin/sh", "mode": "0555"},
+        ],
+    }
+
+
+@pytest.mark.parametrize(("content", "told"), [(None, ""), (b"text", "are read-only"), (b"\xff", "is not a text file")])
+def test_a_folder_that_is_written_to_is_a_volume(tmp_path: pathlib.Path, content: bytes | None, told: str) -> None:
+    if content is not None:
+        (tmp_path / "data").mkdir()
+        (tmp_path / "data" / "x").write_bytes(content)
+    imported = read({"a": {"volumes": [{"type": "bind", "source": "./data", "target": "/d"}]}}, str(tmp_path))
+    assert imported.problems == []
+    assert imported.services[0]["volumes"] == ["shop_data:/d"]
+    assert imported.services[0]["constraints"] == {"sticky": True}
+    assert bool(imported.services[0].get("files")) == (content == b"text")
+    assert [told in warning for warning in imported.warnings] == [True] * bool(told)
+
+
+def test_what_cannot_be_brought_along_is_refused(tmp_path: pathlib.Path) -> None:
+    (tmp_path / "logo.png").write_bytes(b"\xff")
+    (tmp_path / "large").write_text("x" * 500_001)
+    mounts = [
+        {"type": "bind", "source": f"./{name}", "target": "/x", "read_only": name == "large"}
+        for name in ("logo.png", "large")
+    ]
+    binary, large = read({"a": {"volumes": mounts}}, str(tmp_path)).problems
+    assert "/x is not a text file, and only those are copied without :ro" in binary
+    assert "large is 500001 bytes, over the limit" in large
+
+
+@pytest.mark.parametrize("mode", ["0440", 0o440])
+def test_a_mode_is_a_text_or_with_older_docker_compose_a_number(mode: str | int) -> None:
+    described = one({"secrets": [{"source": "s", "mode": mode}]}, secrets={"s": {"content": "x"}})
+    assert described["files"][0]["mode"] == "0440"
+
+
+@pytest.mark.parametrize("source", ["/usr/local/app/data", "/usr/src/app/data", "/var/lib/docker/volumes/x/_data"])
+def test_data_among_folders_of_the_system(source: str) -> None:
+    assert one({"volumes": [{"type": "bind", "source": source, "target": "/a"}]})["constraints"] == {"sticky": True}
+
+
+@pytest.mark.parametrize("source", ["/usr", "/usr/local/bin/x", "/usr/src", "/var/lib/docker/volumes"])
+def test_folders_of_the_system_keep_nobody(source: str) -> None:
+    assert "constraints" not in one({"volumes": [{"type": "bind", "source": source, "target": "/a"}]})
+
+
+def test_secrets_that_another_user_reads() -> None:
+    secret = {"source": "s", "target": "/run/secrets/s", "uid": "999", "mode": "0400"}
+    described = one({"secrets": [secret]}, secrets={"s": {"content": "x"}})
+    assert described["files"] == [{"path": "/run/secrets/s", "content": "x", "mode": "0404"}]
+
+
+def uses(of: dict[str, Service], **more: t.Any) -> dict[str, t.Any]:
+    return {service["name"].removeprefix("shop-"): service.get("uses") for service in read(of, **more).services}
+
+
+def test_services_use_those_that_they_name() -> None:
+    group = {
+        "web": {
+            "environment": {"URL": "postgres://u:p@db:5432/cache", "POSTGRES_DB": "queue", "X": "queue.example.org"}
+        },
+        "db": {},
+        "cache": {},
+        "queue": {"expose": ["5672"]},
+        "reader": {"command": ["read", "redis://store,/srv/db/x"], "networks": {"back": None}},
+        "redis": {"networks": {"back": {"aliases": ["store"]}}, "ports": [{"target": 6379}]},
+        "worker": {"depends_on": {"queue": {"condition": "service_started"}, "web": {"condition": "service_started"}}},
+    }
+    assert uses(group) == {
+        "web": ["db=shop-db"],
+        "db": None,
+        "cache": None,
+        "queue": None,
+        "reader": ["store=shop-redis"],
+        "redis": None,
+        "worker": ["queue=shop-queue"],
+    }
+
+
+def test_a_service_does_not_use_one_that_waits_for_it() -> None:
+    imported = read(
+        {
+            "db": {"command": ["--user", "feeds"], "expose": ["5432"]},
+            "feeds": {"depends_on": {"db": {"condition": "service_started"}}, "expose": ["80"]},
+        }
+    )
+    assert {service["name"]: service.get("uses") for service in imported.services} == {
+        "shop-db": None,
+        "shop-feeds": ["db=shop-db"],
+    }
+
+
+def test_a_service_that_nobody_names_is_used_by_those_that_use_others() -> None:
+    """Immich's server knows the name of its machine learning by itself."""
+    imported = read(
+        {
+            "web": {"image": "web", "environment": {"DB": "db"}},
+            "worker": {"image": "web", "environment": {"DB": "db"}, "expose": ["80"]},
+            "db": {"expose": ["5432"]},
+            "learning": {},
+        },
+        known=services.Known({"learning": Image("", ports=("3003/tcp",))}),
+    )
+    assert {service["name"]: service.get("uses") for service in imported.services} == {
+        "shop-web": ["db=shop-db", "learning=shop-learning"],
+        "shop-worker": ["db=shop-db", "learning=shop-learning"],
+        "shop-db": None,
+        "shop-learning": None,
+    }
+
+
+def test_images_tell_ports_that_the_file_does_not() -> None:
+    group = {"web": {"environment": {"DB_HOST": "db"}}, "db": {"ports": [{"target": 80, "published": "80"}]}}
+    said = {"db": Image("", ports=("5432/tcp", "53/udp"), volumes=("/data",))}
+    again = read(group, known=services.Known(said))
+    assert again.services[1]["announce"] == [80, 5432]
+    assert again.services[1]["wait_for_ports"] == [80], "a port that the image exposes may never be used"
+    assert again.services[1]["restart"] == "always"
+    assert "the image's data in /data is lost when a container is replaced" in again.warnings[0]
+
+
+def test_a_port_that_somebody_has_already_is_refused() -> None:
+    """In words of the file, which has no proxy."""
+
+    def published(port: int, **more: str) -> Service:
+        return {"ports": [{"target": 80, "published": str(port), **more}]}
+
+    others = services.Known(published={81: "on c-01 by sshd"}, taken=[443])
+    group = {"a": published(80), "b": published(81), "c": published(443), "d": published(443), "e": published(82)}
+    problem = "c.yaml: services.b.ports: port 81 is taken on c-01 by sshd: free it, or publish another one"
+    assert read(group, known=others).problems == [problem]
+    problem = "c.yaml: services.b.ports: port 80 is taken on all machines by service a: free it, or publish another one"
+    assert read({"a": published(80), "b": published(80)}).problems == [problem]
+    assert read({"b": published(80, mode="host"), "a": published(80)}).problems == [problem]
+    assert read({"b": published(80, protocol="udp"), "a": published(80)}).problems == []
+    assert read({"a": published(80, mode="host"), "b": published(80, mode="host")}).problems == []
+
+
+def test_the_file_has_words_of_this_collection() -> None:
+    ours = {"a": {"schedule": "daily", "constraints": {"metadata": ["disk=ssd"]}, "uses": ["mail:25"]}}
+    imported = read({"a": {"deploy": {"placement": {"max_replicas_per_node": 1}}}}, **{services.OURS: ours})
+    assert imported.services[0] == {
+        "name": "shop-a",
+        "image": "a",
+        "restart": "on-failure",
+        "schedule": "daily",
+        "constraints": {"metadata": ["disk=ssd"], "max_per_machine": 1},
+        "uses": ["mail:25"],
+    }
+    assert "x-flotilla.b: must be the name of a service" in read({"a": {}}, **{services.OURS: {"b": {}}}).problems[0]
+
+
+def test_keys_of_later_versions_are_refused() -> None:
+    model: t.Any = {"novel": 1}
+    imported = read({"a": {"pre_start": [{"command": ["x"]}], "novel": 1}}, **model)
+    assert [problem.split(": ")[1] for problem in imported.problems] == [
+        "services.a.pre_start",
+        "services.a.novel",
+        "novel",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("cron", "event"),
+    [
+        ("0 3 * * *", "*-*-* 3:0:00"),
+        ("*/5 8-18 * 1,7 1-5", "Mon..Fri *-1,7-* 8..18:0/5:00"),
+        ("30 0 */2 * *", "*-*-1/2 0:30:00"),
+        ("0 0 * * sun,3", "Sun,Wed *-*-* 0:0:00"),
+        ("@daily", "daily"),
+    ],
+)
+def test_times_of_cron(cron: str, event: str) -> None:
+    assert jobs.calendar(cron) == event
+    assert jobs.calendar(cron, "Europe/Paris") == f"{event} Europe/Paris"
+
+
+def test_jobs_are_services_that_run_at_times() -> None:
+    """The model is made up: docker compose refuses the key up to 5.5.1."""
+    night: t.Any = {"image": "x", "networks": DEFAULT, "triggers": {"schedule": [{"cron": "0 3 * * *"}]}}
+    imported = read({"db": {"expose": ["5432"]}}, jobs={"night": {**night, "environment": {"DB": "db"}}})
+    assert imported.problems == []
+    assert imported.services[1]["schedule"] == "*-*-* 3:0:00"
+    assert imported.services[1]["uses"] == ["db=shop-db"]
+    for schedule in ([], [{"cron": "0 3 1 * 1"}], [{"cron": "0 3 L * *"}], [{"cron": "@hourly"}, {"cron": "@daily"}]):
+        (problem,) = read({}, jobs={"night": {**night, "triggers": {"schedule": schedule}}}).problems
+        assert "jobs.night.triggers: cannot be converted to a systemd timer: use one schedule" in problem
+
+
+def test_services_that_are_built_from_the_same_have_one_image(tmp_path: pathlib.Path) -> None:
+    (tmp_path / "Dockerfile").write_text("FROM scratch\n")
+    build = {"build": {"context": "."}, "image": ""}
+    imported = read({"web": build, "work": build, "named": {**build, "image": "mine"}}, str(tmp_path))
+    web, work, named = (service["image"] for service in imported.services)
+    assert (web, named.partition(":")[0]) == (work, "mine")
+    assert [built.name for built in imported.builds] == [web, named]
+
+
+@pytest.mark.parametrize(("given", "told"), [(400, ["secrets"]), (0o400, []), ("0400", [])])
+def test_a_mode_that_an_old_docker_compose_has_read_as_decimal_is_told(given: t.Any, told: list[str]) -> None:
+    source = Source({"c.yaml": 'services: {a: {secrets: [other, {source: word, mode: "0400"}]}}'})
+    assert [key for key, _sentence in source.changes("a", {"secrets": [{"source": "word", "mode": given}]})] == told

@@ -1,0 +1,111 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+from __future__ import annotations
+
+import json
+import typing as t
+
+import pytest
+from support.planning import service_plan
+
+from flotilla.common.unit import file as _unit_file
+
+BACKUP = {"target": "rest:http://192.0.2.1/shop/", "password": "correct horse", "environment": {"TOKEN": "battery"}}
+DB = {
+    "name": "db",
+    "image": "postgres:17",
+    "volumes": ["db:/data", "/etc/db:/etc/db", "/srv/x:/x:ro"],
+    "backup": BACKUP,
+}
+
+
+def units(**change: t.Any) -> dict[str, dict[tuple[str, str], list[str]]]:
+    """Options of each unit that runs, or may."""
+    found: dict[str, dict[tuple[str, str], list[str]]] = {}
+    for unit in service_plan([{**DB, **change}], [], "shop").units:
+        for option in _unit_file.parse_unit(unit["content"]):
+            found.setdefault(unit["name"], {}).setdefault((option.section, option.name), []).append(option.value)
+        _unit_file.requirements(unit["name"], _unit_file.parse_unit(unit["content"]))
+    return found
+
+
+def test_a_timer_beside_the_replica_saves_its_data() -> None:
+    found = units()
+    assert sorted(name for name in found if "@." not in name) == [
+        "db-backup@1.service",
+        "db-backup@1.timer",
+        "db@1.service",
+    ]
+    assert found["db-backup@1.service"]["Service", "ExecStart"] == [
+        "/usr/local/bin/fleetctl volumes save db@%i.service db-%i db:/data"
+    ]
+    assert found["db-backup@1.timer"]["Timer", "OnCalendar"] == ["daily"]
+    for name in ("db-backup@1.service", "db-backup@1.timer"):
+        assert found[name]["X-Fleet", "MachineOf"] == ["db@%i.service"]
+    states = {unit["name"]: unit["state"] for unit in service_plan([DB], [], "shop").units}
+    assert (states["db-backup@1.service"], states["db-backup@1.timer"]) == ("loaded", "launched")
+
+
+def test_a_replica_stays_with_its_data_unless_it_restores_them() -> None:
+    stays, moves = units()["db@1.service"], units(backup={**BACKUP, "restore": True})["db@1.service"]
+    assert stays["X-Fleet", "Sticky"] == ["true"]
+    assert stays["Service", "ExecStop"] == ["-/usr/bin/docker stop --time=10 db-%i"]
+    assert ("X-Fleet", "Sticky") not in moves
+    assert moves["Service", "ExecStopPost"][1] == "/usr/local/bin/fleetctl volumes leave db@%i.service db-%i db:/data"
+    # so that turning it on later starts no container anew
+    assert stays["Service", "ExecStartPre"] == moves["Service", "ExecStartPre"]
+    own_will = units(constraints={"sticky": False})["db@1.service"]
+    assert ("X-Fleet", "Sticky") not in own_will
+
+
+def test_a_global_service_saves_on_each_machine() -> None:
+    found = units(**{"global": True})
+    assert sorted(found) == ["db-backup.service", "db-backup.timer", "db.service"]
+    assert found["db-backup.timer"]["X-Fleet", "Global"] == ["true"]
+    assert found["db-backup.service"]["Service", "ExecStart"] == [
+        "/usr/local/bin/fleetctl volumes save db.service db db:/data"
+    ]
+
+
+def test_the_password_is_in_no_unit_and_another_one_restarts_nothing() -> None:
+    path = "/run/fleet/files/shop/db-backup@0000000000000000"
+    plan = service_plan([DB], [], "shop")
+    assert "horse" not in str(plan.units)
+    assert "battery" not in str(plan.units)
+    (file,) = plan.files
+    assert (file["name"], file["mode"]) == ("shop/db-backup", "0400")
+    assert json.loads(file["content"])["environment"] == {"RESTIC_PASSWORD": "correct horse", "TOKEN": "battery"}
+    named = [
+        (unit["name"], option.section)
+        for unit in plan.units
+        for option in _unit_file.parse_unit(unit["content"])
+        if path in option.value
+    ]
+    # fleetd restarts no unit for what this section says
+    assert named == [("db@.service", "X-Flotilla"), ("db@1.service", "X-Flotilla")]
+
+
+@pytest.mark.parametrize(
+    ("change", "sentence"),
+    [
+        ({"schedule": "daily"}, "backup and schedule are mutually exclusive"),
+        ({"once": True}, "backup and once are mutually exclusive"),
+        ({"volumes": ["/etc/db:/etc/db"]}, "backup needs volumes in which the service keeps data"),
+        (
+            {"constraints": {"sticky": True}, "backup": {**BACKUP, "restore": True}},
+            "are mutually exclusive: with the first",
+        ),
+        ({"backup": {**BACKUP, "keep": -1}}, "backup.keep is -1: give 1 or more"),
+        ({"backup": {**BACKUP, "times": "at noon;"}}, 'backup.times is "at noon;": give a calendar event'),
+        (
+            {"backup": {**BACKUP, "copies": {"/x": "/data/x"}}},
+            'copies holds "/x", which is no volume: give one of /data',
+        ),
+        ({"backup": {**BACKUP, "copies": {"/data": "/data/x"}}}, 'the copy "/data/x", which is in no other volume'),
+    ],
+)
+def test_what_is_wrong_with_a_backup(change: dict[str, t.Any], sentence: str) -> None:
+    (problem,) = service_plan([{**DB, **change}], [], "shop").problems
+    assert sentence in problem

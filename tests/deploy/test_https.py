@@ -1,0 +1,193 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Hosts of a proxy, and their certificates."""
+
+from __future__ import annotations
+
+import datetime
+import re
+import typing as t
+
+import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from support.planning import service_plan
+
+ACME = {"email": "ops@shop.example"}
+SHOP: dict[str, t.Any] = {"service": "web", "host": "shop.example", "tls": True}
+
+
+def planned(*listen: dict[str, t.Any], **more: t.Any) -> dict[str, t.Any]:
+    return service_plan([], [], "shop", [{"name": "front", "listen": list(listen), "acme": ACME, **more}])
+
+
+def frontends(plan: dict[str, t.Any]) -> dict[str, list[str]]:
+    """The lines of each frontend and backend."""
+    parts: dict[str, list[str]] = {}
+    lines: list[str] = []
+    for line in plan.units[0]["content"].splitlines():
+        text = line.partition("=")[2]
+        if text.startswith(("frontend ", "backend ")):
+            lines = parts.setdefault(text.split()[1], [])
+        lines.append(text)
+    return parts
+
+
+def own(*names: str, days: int = 9, key: t.Any = None) -> dict[str, str]:
+    """A certificate that signs itself, with its key, or with another one."""
+    own_key, pem = pki.new_key()
+    end = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
+    name = x509.Name([])
+    certificate = (
+        x509.CertificateBuilder(name, name, own_key.public_key(), x509.random_serial_number())
+        .not_valid_before(end - datetime.timedelta(days=90))
+        .not_valid_after(end)
+        .add_extension(x509.SubjectAlternativeName([x509.DNSName(name) for name in names]), critical=False)
+        .sign(own_key, hashes.SHA256())
+    )
+    text = certificate.public_bytes(serialization.Encoding.PEM).decode()
+    return {"certificate": text, "key": key or pem.decode()}
+
+
+def test_hosts_share_a_port_and_have_services_of_their_own() -> None:
+    plan = planned(SHOP, {**SHOP, "service": "docs", "host": "Docs.example"}, {"service": "rest", "port": 443})
+    assert plan.problems == []
+    port = frontends(plan)["port-443"]
+    assert any(line.startswith("bind :443 ssl crt /run/fleet/files/shop-tls/ strict-sni ") for line in port)
+    assert "use_backend web-443 if { req.hdr(host),host_only -i shop.example }" in port
+    assert "use_backend docs-443 if { req.hdr(host),host_only -i docs.example }" in port
+    assert port[-1] == "default_backend rest-443"
+
+
+def test_plain_http_leads_to_https_and_the_authority_to_what_answers_it() -> None:
+    parts = frontends(planned(SHOP, {**SHOP, "host": "b.example", "port": 8443}, {"service": "old", "port": 80}))
+    asked = [line for line in parts["port-80"] if line.startswith("http-request redirect prefix ")]
+    assert [line.split()[3] for line in asked] == ["https://shop.example", "https://b.example:8443"]
+    assert all(line.endswith("!{ path_beg /.well-known/acme-challenge/ }") for line in asked)
+    assert "use_backend front-acme if { path_beg /.well-known/acme-challenge/ }" in parts["port-80"]
+    assert parts["port-80"][-1] == "default_backend old-80"
+    assert "@each front-acme server $name $endpoint" in parts["front-acme"]
+
+
+def test_a_host_with_an_entry_for_plain_http_is_not_sent_away() -> None:
+    port = frontends(planned(SHOP, {"service": "web", "host": "shop.example"}))["port-80"]
+    assert not any("redirect" in line for line in port)
+    assert "use_backend web-80 if { req.hdr(host),host_only -i shop.example }" in port
+
+
+def test_one_unit_of_the_cluster_obtains_certificates() -> None:
+    acme = {**ACME, "directory_url": "https://ca.example/dir", "ca_file": "/etc/ca.pem"}
+    plan = planned(SHOP, {**SHOP, "port": 8443}, metadata=["edge=yes"], acme=acme)
+    (unit,) = (unit for unit in plan.units if unit["name"] == "front-acme.service")
+    words = unit["content"].partition("ExecStart=")[2].partition("\nRuntime")[0].replace("\\\n", "").split()
+    assert words[2:] == [
+        "--email=ops@shop.example",
+        "--directory=https://ca.example/dir",
+        "--authority=/etc/ca.pem",
+        "front-acme",
+        "/run/fleet/files/shop-tls",
+        "shop.example",
+    ]
+    assert "[X-Fleet]\nMachineMetadata=edge=yes\nOnPartition=stop\n" in unit["content"]
+
+
+def test_a_certificate_of_ones_own_is_a_file_of_the_cluster() -> None:
+    tls = own("*.example")
+    plan = planned({**SHOP, "tls": tls}, acme=None)
+    assert plan.problems == []
+    (file,) = plan.files
+    assert file == {
+        "name": "shop-tls/shop.example.pem",
+        "content": "# from role service\n" + tls["certificate"] + tls["key"],
+        "mode": "0400",
+        "versioned": False,
+    }
+    assert [unit["name"] for unit in plan.units] == ["front.service", "front-follow.service"]
+    assert not any("acme" in line for line in frontends(plan)["port-80"] if line.startswith("use_backend"))
+
+
+def test_certificates_of_hosts_that_come_stay_and_go() -> None:
+    def hosts(*names: str) -> list[dict[str, t.Any]]:
+        return [{**SHOP, "host": name} for name in names]
+
+    plain = {"service": "web", "host": "plain"}
+    before = planned(*hosts("stays", "goes", "plain"), {"service": "web", "host": "never"})
+    stored = [{**unit, "state": unit["state"]} for unit in before.units]
+    mine = [{**SHOP, "host": name, "tls": own(name)} for name in ("stays", "comes")]
+    proxy = {"name": "front", "listen": [*mine, *hosts("obtained"), plain]}
+    after = service_plan([], stored, "shop", [{**proxy, "acme": ACME}])
+    assert after.plan.release.remove_files == ("shop-tls/goes.pem", "shop-tls/plain.pem")
+    assert after.plan.release.remove_files_on_undo == ("shop-tls/comes.pem",)
+    assert [file["name"] for file in after.files] == ["shop-tls/comes.pem", "shop-tls/stays.pem"], (
+        "a replacement is last"
+    )
+    # nobody knows which hosts it serves
+    assert service_plan([], stored, "shop", [{"name": "front", "template": "global"}]).plan.release.remove_files == ()
+
+
+@pytest.mark.parametrize(
+    ("entries", "sentence"),
+    [
+        ([SHOP, {**SHOP, "service": "b"}], "listen holds host shop.example more than once for port 443"),
+        ([{**SHOP, "mode": "tcp"}], "listen holds host shop.example with mode tcp"),
+        ([{**SHOP, "port": 80}], "listen holds host shop.example with tls for port 80"),
+        ([{**SHOP, "host": None}], "listen holds tls for service web without a host"),
+        ([{**SHOP, "host": "shop example"}], 'listen holds host "shop example", which is no name'),
+        ([{**SHOP, "tls": "yes"}], "tls of host shop.example is neither true nor a certificate"),
+        ([SHOP, {"service": "b", "host": "b.example", "port": 443}], "listen holds hosts with and without tls"),
+        ([SHOP, {"service": "b", "port": 443, "mode": "tcp"}], "listen holds port 443 with mode http and tcp"),
+        ([SHOP, {"service": "b", "port": 80, "mode": "tcp"}], "listen holds port 80 with mode http and tcp"),
+        ([SHOP, {**SHOP, "host": "b", "address": "192.0.2.1"}], "listen holds port 443 more than once"),
+        ([{**SHOP, "tls": {"certificate": "x"}}], "the certificate of host shop.example is not whole"),
+        ([{**SHOP, "tls": {"certificate": "x", "key": "y"}}], "the certificate of host shop.example cannot be read"),
+        ([{**SHOP, "tls": own("b.example")}], "the certificate of host shop.example is for b.example: give one for"),
+        ([{**SHOP, "tls": own("shop.example", days=-1)}], "the certificate of host shop.example ended on 20"),
+        ([{**SHOP, "tls": own("shop.example", key="x")}], "the certificate of host shop.example has a key that cannot"),
+        (
+            [{**SHOP, "tls": own("shop.example", key=pki.new_key()[1].decode())}],
+            "the certificate of host shop.example has the key of another one",
+        ),
+    ],
+)
+def test_what_is_wrong_with_hosts(entries: list[dict[str, t.Any]], sentence: str) -> None:
+    plan = planned(*entries)
+    assert plan.units == plan.files == []
+    assert plan.problems[0].startswith(f"proxy front: {sentence}")
+
+
+def test_all_mistakes_are_told_at_once() -> None:
+    problems = planned({**SHOP, "host": "a b"}, {**SHOP, "mode": "tcp"}, acme={"email": "a b"}).problems
+    assert len(problems) == 4, problems
+    assert planned(SHOP, acme=None).problems == [
+        "proxy front: tls: true needs acme with email, the address to which the authority writes"
+    ]
+
+
+def test_the_port_for_plain_http_is_taken_from_others() -> None:
+    (problem,) = service_plan(
+        [{"name": "old", "image": "example/web:1", "ports": ["80:80"]}],
+        [],
+        "shop",
+        [{"name": "front", "listen": [SHOP], "acme": ACME}],
+    ).problems
+    assert problem.startswith("port 80 of the machines is wanted by service old and by proxy front")
+
+
+@pytest.mark.parametrize("frontend", ["port-443", "port-80", "port-8000"])
+def test_headers_about_the_client_are_not_taken_from_it(frontend: str) -> None:
+    lines = frontends(planned(SHOP, {"service": "plain", "port": 8000}))[frontend]
+    first = next(line for line in lines if line.startswith("http-request "))
+    (pattern,) = re.findall(r"^http-request del-header '(.*)' -m reg$", first)
+    forged = ["x-real-ip", "forwarded", "x-forwarded-host", "x-forwarded-for", "x_forwarded_proto", "true-client-ip"]
+    assert [name for name in [*forged, "host", "authorization", "x-request-id"] if re.search(pattern, name)] == forged
+
+
+def test_a_trusted_proxy_in_front_keeps_its_headers() -> None:
+    plan = planned(SHOP, {"service": "db", "port": 5432, "mode": "tcp"}, trusted_proxies=["192.0.2.0/24", "::1"])
+    assert any(line.endswith(" -m reg unless { src 192.0.2.0/24 ::1 }") for line in frontends(plan)["port-443"])
+    assert not any(line.startswith("http-request") for line in frontends(plan)["port-5432"])
+    (problem,) = planned(SHOP, trusted_proxies=["cdn.example"]).problems
+    assert 'trusted_proxies holds "cdn.example"' in problem

@@ -1,0 +1,67 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Whether an update runs the new container beside the old one: that follows from what both would hold."""
+
+from __future__ import annotations
+
+import re
+import typing as t
+
+import pytest
+from support.planning import service_plan
+
+from flotilla.deploy import claims
+from flotilla.deploy.stored import claims_of
+
+WEB = {"name": "web", "image": "example/web:1"}
+
+
+@pytest.mark.parametrize(
+    ("keys", "way"),
+    [
+        ({"health": {"command": "curl -v http://localhost/"}}, "beside"),
+        ({"command": ["serve", "-v", "data:/data", "-p", "81:81", "--network=host"]}, "beside"),
+        ({"environment": {"OPTIONS": "--volume=data:/data"}}, "beside"),
+        ({"arguments": ["--entrypoint", "-v", "--label", "a:/b"]}, "beside"),
+        ({"arguments": ["-v", "data:/data:ro,z", "--volumes-from=store:ro", "-v", "/cache"]}, "beside"),
+        ({"arguments": ["-p", "8080-8089:80", "-p", "127.0.0.1::80"]}, "beside"),
+        ({"arguments": ["-v", "data:/data"]}, "instead"),
+        ({"arguments": ["--init", "-tp81:81"]}, "instead"),
+        ({"arguments": ["-itp", "[::1]:81:81/udp"]}, "instead"),
+        ({"arguments": ["--volumes-from", "store"]}, "instead"),
+        ({"arguments": ["-p", "81-82:81-82"]}, "instead"),
+        ({"arguments": ["--mount", 'type=bind,"src=/a,b",dst=/a,ro=false']}, "instead"),
+        ({"arguments": ["--net", "host"]}, "instead"),
+    ],
+)
+def test_only_ports_and_volumes_make_an_update_stop_the_old_container(keys: dict[str, t.Any], way: str) -> None:
+    unit = service_plan([{**WEB, **keys}], [], "shop").units[0]
+    assert re.findall(r"^ExecReload=.* --update (\w+)", unit["content"], re.MULTILINE)[0] == way
+
+
+def test_a_renamed_service_waits_for_a_port_within_a_range() -> None:
+    old = service_plan([{**WEB, "arguments": ["-p", "81-89:81-89"]}], [], "shop").units
+    for port, first in ((85, "absent"), (90, "inactive")):
+        assert service_plan([{**WEB, "name": "new", "ports": [f"{port}:80"]}], old, "shop").units[0]["state"] == first
+
+
+def test_claims_are_read_from_their_record_and_not_from_the_command() -> None:
+    service = {**WEB, "ports": ["127.0.0.1:81:80"], "volumes": ["da-%i:/data", "page:/page:ro"]}
+    content = service_plan([service], [], "shop").units[0]["content"]
+    assert claims_of(re.sub("ExecStart=.*", "ExecStart=/bin/true", content)) == claims.Claims(
+        container="web-%i",
+        image="example/web:1",
+        ports=(claims.host_port("127.0.0.1", 81),),
+        volumes=("da-%i",),
+        read_volumes=("page",),
+    )
+
+
+def test_units_of_release_2_0_have_the_same_claims() -> None:
+    services = [{**WEB, "announce": 80, "uses": ["db:5432"], "ports": ["81:80"], "volumes": ["data:/my data"]}]
+    listen = [{"service": "web", "port": 82}, {"service": "web", "host": "shop.example", "tls": True}]
+    units = service_plan(services, [], "shop", [{"name": "front", "listen": listen, "acme": {"email": "a@b.c"}}]).units
+    for unit in units:
+        now, before = (vars(claims_of(text)) for text in (unit["content"], unit["content"].partition("Claims=1")[0]))
+        assert {**before, "ports": {*before["ports"]}} == {**now, "image": "", "ports": {*now["ports"]}}, unit["name"]

@@ -1,0 +1,123 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What machines are asked before a release, and which of their answers refuse it."""
+
+from __future__ import annotations
+
+import typing as t
+
+from support.planning import VERSION, Planned, report, service_plan
+
+from flotilla.common.machine_requests import ForeignContainer, Listener
+from flotilla.common.releases import Release
+
+WEB = {"name": "web", "image": "example/web:1", "announce": 80}
+DB = {"name": "db", "image": "example/db:1", "volumes": ["data:/data"], "constraints": {"sticky": False}}
+FRONT = {
+    "name": "front",
+    "acme": {"email": "ops@shop.example"},
+    "listen": [{"service": "web", "host": "shop.example", "tls": True}],
+}
+SILENT = report("silent", unreachable="no answer")
+
+
+def planned(services: list[t.Any], proxies: t.Sequence[t.Any] = (), stored: t.Any = (), **cluster: t.Any) -> Planned:
+    return service_plan(services, stored, "shop", proxies, **cluster)
+
+
+def front(port: int, **more: t.Any) -> list[dict[str, t.Any]]:
+    return [{"name": "front", "listen": [{"service": "web", "port": port, **more}]}]
+
+
+def test_machines_are_asked_only_for_what_comes_for_the_first_time() -> None:
+    first = planned([WEB], front(8000))
+    assert first.inspection
+    assert not planned([{**WEB, "image": "example/web:2"}], front(8000), first.units).inspection
+    assert planned([WEB], front(8001), first.units).inspection
+    assert planned([{**WEB, "volumes": ["page:/page:ro"]}], front(8000), first.units).inspection
+
+
+def test_only_new_settings_of_backups_are_checked_and_no_password_travels() -> None:
+    db = {**DB, "replicas": 2, "backup": {"target": "rest:http://192.0.2.1/", "password": "correct horse"}}
+    first = planned([db], reports=[report("one"), report("two"), SILENT])
+    everywhere, here = (request for request in first.cluster.requests if request.backups)
+    assert [(one.unit, one.container) for one in here.backups] == [("db@1.service", "db-1"), ("db@2.service", "db-2")]
+    assert [(one.machines, one.all_backups) for one in (everywhere, here)] == [(("one",), True), (("two",), False)]
+    assert "horse" not in str(first.cluster.requests) + first.plan.release.description
+    again = planned([db], stored=first.units, current=Release(files=(f"shop/db-backup@{VERSION}",)))
+    assert again.cluster.requests == []
+    assert planned([db], reports=[report("one", errors=("wrong password",))]).problems == ["wrong password"]
+
+
+def test_containers_of_others_are_in_the_way_by_name_or_volume() -> None:
+    containers = (ForeignContainer("web-1"), ForeignContainer("own", ("data",)), ForeignContainer("web", ("other",)))
+    by_name, by_volume = planned([WEB, DB], reports=[report("a", containers=containers), SILENT]).problems
+    assert by_name.startswith("a has the container web-1, which the cluster did not make")
+    assert by_volume.startswith("a has the container own, which the cluster did not make")
+    assert "need its name or volume (data): choose other names" in by_volume
+
+
+def test_a_site_that_no_machine_finds_is_refused_but_not_one_that_is_served() -> None:
+    unknown = report("a", unknown_hosts=("shop.example",))
+    first = planned([WEB], [FRONT])
+    assert (first.inspection.hosts, first.problems) == (("shop.example",), [])
+    (problem,) = planned([WEB], [FRONT], reports=[unknown, SILENT]).problems
+    assert problem.startswith("shop.example has no address in DNS")
+    assert planned([WEB], [FRONT], reports=[unknown, report("b")]).problems == []
+    assert planned([WEB, DB], [FRONT], first.units, reports=[unknown]).problems == []
+
+
+def test_a_program_that_is_missing_is_refused_only_if_it_is_needed() -> None:
+    bare = [report("a", missing_programs=("haproxy", "lego", "restic"))]
+    assert planned([WEB], reports=bare).problems == []
+    (problem,) = planned([WEB], [FRONT], reports=bare).problems
+    assert problem.startswith("a lacks haproxy and lego: run site.yml")
+
+
+def test_a_release_waits_as_long_as_a_service_may_take() -> None:
+    assert [planned([{**WEB, "start_timeout": seconds}]).plan.release.timeout for seconds in (60, "900")] == [300, 900]
+
+
+def test_no_start_is_ended_within_the_start_period() -> None:
+    plan = planned([{**WEB, "start_timeout": 60, "health": {"command": "true", "start_period": 1200}}])
+    assert "\nTimeoutStartSec=1260\n" in plan.units[1]["content"]
+    assert plan.plan.release.timeout == 1260
+
+
+def test_dockers_socket_is_no_data_that_would_keep_two_versions_apart() -> None:
+    content = planned([{**WEB, "volumes": ["/var/run/docker.sock:/var/run/docker.sock"]}]).units[1]["content"]
+    assert "--update beside" in content
+    assert "StartFirst=true" in content
+
+
+def test_a_replica_is_up_by_its_check_or_else_by_its_ports() -> None:
+    def readiness(**keys: t.Any) -> str:
+        return planned([{**WEB, **keys}]).units[1]["content"].partition("container web-%i ")[2].split()[0]
+
+    assert readiness(health={"from_image": True}) == "image-healthy"
+    assert readiness(ports=["8443:443", "53:53/udp"]) == "up:80,443"
+    assert readiness(wait_for_ports=[]) == "up"
+    assert "health needs either command" in planned([{**WEB, "health": {"interval": 3}}]).problems[0]
+
+
+def test_a_port_has_to_be_free_wherever_its_unit_may_run() -> None:
+    taken = report("core-01", listeners=(Listener(8000, container="own"),))
+    reports = [taken, report("core-02", listeners=(Listener(22, "sshd"),))]
+    (problem,) = planned([WEB], front(8000), reports=reports).problems
+    assert problem.startswith("proxy front needs port 8000, which is taken on core-01 by container own")
+    published = {**WEB, "ports": ["8000:80"]}
+    (problem,) = planned([published], reports=reports).problems
+    assert problem.startswith("service web needs port 8000, which is taken on core-01")
+    at_the_edge = {**published, "constraints": {"metadata": ["role=edge"]}}
+    assert planned([at_the_edge], reports=reports).problems == []
+    assert len(planned([at_the_edge], reports=[taken]).problems) == 1
+    assert len(planned([WEB], front(8000, address="0.0.0.0"), reports=reports).problems) == 1
+
+
+def test_an_application_is_not_in_its_own_way() -> None:
+    before, after = planned([{**WEB, "arguments": ["--network=host"]}]).units, [{**WEB, "ports": ["80:80"]}]
+    assert planned(after, stored=before, reports=[report("a", listeners=(Listener(80, "httpd"),))]).problems == []
+    assert planned(after, stored=before, reports=[report("a", listeners=(Listener(80, container="own"),))]).problems
+    proxy = [report("a", listeners=(Listener(8000, "haproxy"),))]
+    assert planned([WEB, DB], front(8000), planned([WEB], front(8000)).units, reports=proxy).problems == []

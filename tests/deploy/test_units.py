@@ -1,0 +1,934 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""From descriptions of services to units, and what is to change."""
+
+from __future__ import annotations
+
+import shlex
+import time
+import typing as t
+
+import pytest
+from support.planning import VERSION, StillCluster, as_dict, report, service_plan
+from write_docs import options_of
+
+from flotilla.common.machine_requests import ForeignContainer
+from flotilla.common.unit import file as _unit_file
+from flotilla.deploy import ports
+from flotilla.deploy import volumes as data
+from flotilla.deploy.render import command_line as _command_line
+from flotilla.deploy.render.replica import render, run_arguments
+from flotilla.deploy.render.units import service_units
+from flotilla.deploy.spec.deployment import read_descriptions
+from flotilla.deploy.spec.proxy import Proxy
+from flotilla.deploy.spec.service import Service
+
+WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
+SILENT = report("silent", unreachable="no answer")
+
+
+def options(text: str) -> dict[tuple[str, str], list[str]]:
+    found: dict[tuple[str, str], list[str]] = {}
+    for option in _unit_file.parse_unit(text):
+        found.setdefault((option.section, option.name), []).append(option.value)
+    return found
+
+
+def stored(units: list[dict[str, t.Any]]) -> list[dict[str, t.Any]]:
+    """Units as fleet_unit_info returns them."""
+    return [{"name": unit["name"], "content": unit["content"], "state": unit["state"]} for unit in units]
+
+
+def described(keys: dict[str, t.Any]) -> Service:
+    (service,) = read_descriptions(Service, [keys], [])
+    return service
+
+
+def units_of(keys: dict[str, t.Any], group: str) -> list[dict[str, t.Any]]:
+    return [as_dict(unit) for unit in service_units(described(keys), group)]
+
+
+def test_misspelt_keys_are_told_and_no_value_that_may_be_a_password():
+    wrong = {"name": "web", "image": "x", "volume": ["a:/a"], "backup": "s3cret", "restart": "allways"}
+    problems = service_plan([wrong], [], "g").problems
+    assert problems[0] == "service web: volume is not known: did you mean volumes?"
+    assert any(text.startswith("service web: backup is not a dictionary: give one with target") for text in problems)
+    assert "allways" in str(problems)
+    assert "s3cret" not in str(problems)
+
+
+def test_a_service_that_comes_for_the_first_time_goes_to_its_data_and_stays_there():
+    notes = {"name": "notes", "image": "x", "volumes": ["notes:/data"], "constraints": {"sticky": True}}
+    there = [report("web", volumes=("notes",)), report("other"), SILENT]
+    first = service_plan([notes], [], "g", reports=there)
+    assert first.problems == []
+    assert "DataOn=web\n" in first.units[1]["content"]
+    assert service_plan([notes], stored(first.units), "g").units == first.units
+    (problem,) = service_plan([notes], [], "g", reports=[there[0], report("other", volumes=("notes",))]).problems
+    assert "has data on several machines already, web and other" in problem
+    assert "DataOn" not in str(
+        service_plan([{**notes, "constraints": {"sticky": False}}], [], "g", reports=there).units
+    )
+
+
+def test_data_that_may_be_left_behind_refuse_nothing():
+    backup = {"target": "/srv", "password": "x", "restore": True}
+    plain = {"name": "notes", "image": "x", "volumes": ["notes:/data"]}
+    one, two = report("one", volumes=("notes",)), report("two", volumes=("notes",))
+    for notes in (plain, {**plain, "backup": backup}):
+        first = service_plan([notes], [], "g", reports=[one, SILENT])
+        assert "DataOn=one\n" in first.units[1]["content"]
+        assert "Sticky=" not in first.units[1]["content"]
+        assert service_plan([notes], stored(first.units), "g").units[1] == first.units[1]
+        for reports in ([one, two], [report("other"), SILENT]):
+            assert service_plan([notes], [], "g", reports=reports).problems == []
+
+
+def test_no_service_begins_without_data_that_a_silent_machine_may_have():
+    notes = {"name": "notes", "image": "x", "volumes": ["notes:/data"], "constraints": {"sticky": True}}
+    said = [report("there"), SILENT]
+    (problem,) = service_plan([notes], [], "g", reports=said).problems
+    assert problem.startswith("service notes may have data (notes) on silent, which did not answer: deploy when all")
+    assert service_plan([notes], [], "g", missing=("silent",)).problems == [problem]
+    begun = service_plan([notes], [], "g", reports=said, new_volumes=True)
+    assert begun.problems == []
+    # fleet would wait for the machine that had it before
+    assert "Sticky=anew" in begun.units[1]["content"]
+    later = service_plan([notes], stored(begun.units), "g", reports=said)
+    assert later.problems == []
+    assert "Sticky=true" in later.units[1]["content"]
+
+
+def test_data_that_would_stay_behind_are_told_of_once():
+    notes = {"name": "notes", "image": "x", "volumes": ["notes:/data", "/srv:/srv"]}
+    first = service_plan([notes], [], "g")
+    (doubt,) = first.warnings
+    assert doubt.startswith(
+        "service notes leaves its data (notes) behind when its machine is lost: set constraints.sticky"
+    )
+    assert service_plan([notes], stored(first.units), "g").warnings == []
+    for more in ({"constraints": {"sticky": False}}, {"global": True}, {"volumes": ["/srv:/srv"]}):
+        assert service_plan([{**notes, **more}], [], "g").warnings == []
+
+
+@pytest.mark.parametrize(
+    ("beside", "volumes"),
+    [
+        ({"volumes": ["more:/m:ro"]}, ["more", "notes"]),
+        (
+            {"arguments": ["--mount=type=volume,source=disk,target=/d,volume-driver=local,volume-opt=o=bind"]},
+            ["disk", "notes"],
+        ),
+        (
+            {"arguments": ["--mount=type=volume,source=far,target=/d,volume-driver=local,volume-opt=type=nfs"]},
+            ["notes"],
+        ),
+        ({"volumes": ["/srv:/srv"]}, ["notes"]),
+    ],
+)
+def test_data_of_what_runs_beside_a_service_count(beside: dict[str, t.Any], volumes: list[str]) -> None:
+    notes = {"name": "notes", "image": "x", "volumes": ["notes:/data"], "constraints": {"sticky": True}}
+    save = {"name": "save", "image": "x", "constraints": {"machine_of": "notes@1.service"}, **beside}
+    assert sorted(data.local_volumes([described(notes), described(save)])) == volumes
+    planned = service_plan([notes, save], [], "g", reports=[report("there", volumes=(volumes[0],))])
+    assert "DataOn=there\n" in planned.units[1]["content"]
+
+
+def test_the_least_that_can_be_said() -> None:
+    template, copy = units_of(WEB, "g")
+    assert (template["name"], template["state"]) == ("web@.service", "inactive")
+    assert (copy["name"], copy["state"]) == ("web@1.service", "launched")
+    assert template["content"] == copy["content"]
+    found = options(copy["content"])
+    assert found["Service", "ExecStart"] == [
+        "/usr/lib/flotilla/container web-%i up --label=flotilla.service=web --label=flotilla.unit=%n example/web:1"
+    ]
+    assert found["Service", "ExecStop"] == ["-/usr/bin/docker stop --time=10 web-%i"]
+    assert found["X-Fleet", "RollingUpdate"] == ["1"]
+    assert found["X-Flotilla", "Group"] == ["g"]
+    assert ("X-Fleet", "Conflicts") not in found
+
+
+def test_all_that_can_be_said() -> None:
+    service = {
+        **WEB,
+        "command": ["sh", "-c", 'echo "$HOME" 100%%'],
+        "replicas": 3,
+        "ports": ["80:8080", "192.0.2.1:53:53/udp", "9000"],
+        "environment": {"PAGE": "%i", "A": "b c"},
+        "environment_files": ["/etc/web.env"],
+        "volumes": ["data:/data"],
+        "health": {"command": "wget -q http://127.0.0.1/", "interval": 2},
+        "constraints": {
+            "metadata": ["az=1", "az=2"],
+            "spread_by": "rack",
+            "sticky": True,
+            "single": True,
+            "max_per_machine": 2,
+        },
+        "resources": {"memory": "256m", "cpus": 0.5},
+        "parallel": 2,
+        "pull": "never",
+        "restart": "on-failure",
+        "stop_timeout": 30,
+        "arguments": ["--read-only"],
+    }
+    units = units_of(service, "g")
+    assert [unit["name"] for unit in units] == ["web@.service", *(f"web@{i}.service" for i in (1, 2, 3))]
+    found = options(units[1]["content"])
+    assert found["Service", "ExecStart"] == [
+        "/usr/lib/flotilla/container web-%i healthy --publish=80:8080 --publish=192.0.2.1:53:53/udp"
+        ' --publish=9000/tcp "--env=A=b c" --env=PAGE=%i --env-file=/etc/web.env --volume=data:/data --memory=256m'
+        ' --cpus=0.5 --pull=never "--health-cmd=wget -q http://127.0.0.1/" --health-interval=2s --health-timeout=5s'
+        " --health-retries=3 --label=flotilla.service=web --label=flotilla.unit=%n --read-only example/web:1"
+        ' sh -c "echo \\"$$HOME\\" 100%%"'
+    ]
+    fleet = {name: values for (section, name), values in found.items() if section == "X-Fleet"}
+    assert fleet == {
+        "MachineMetadata": ["az=1", "az=2"],
+        "Conflicts": ["web@*.service"],
+        "SpreadBy": ["rack"],
+        "MaxPerMachine": ["2"],
+        "Sticky": ["true"],
+        "OnPartition": ["stop"],
+        "MemoryReservation": ["256M"],
+        "CPUReservation": ["0.5"],
+        "RollingUpdate": ["2"],
+        "UpdateBy": ["reload"],
+    }
+    # what fleet itself makes of it
+    _unit_file.requirements("web@1.service", _unit_file.parse_unit(units[1]["content"]))
+
+
+def test_a_global_service_is_one_unit() -> None:
+    service = {**WEB, "global": True, "ports": ["80:80"], "constraints": {"metadata": ["disk=ssd"], "conflicts": ["x"]}}
+    (unit,) = units_of(service, "g")
+    found = options(unit["content"])
+    assert unit["name"] == "web.service"
+    assert found["X-Fleet", "Global"] == ["true"]
+    assert found["X-Fleet", "MachineMetadata"] == ["disk=ssd"]
+    assert found["X-Fleet", "Conflicts"] == ["x"]
+    assert found["Service", "ExecStop"] == ["-/usr/bin/docker stop --time=10 web"]
+    _unit_file.requirements("web.service", _unit_file.parse_unit(unit["content"]))
+
+
+def test_nothing_gives_up_on_what_shall_always_run() -> None:
+    front = {"name": "front", "listen": [{"service": "web", "port": 80}]}
+    for unit in service_plan([{**WEB, "ports": ["80"], "announce": 80}], [], "g", [front]).units:
+        found = options(unit["content"])
+        assert found["Service", "Restart"] == ["always"]
+        assert found["Unit", "StartLimitIntervalSec"] == ["0"], unit["name"]
+
+
+def test_one_that_had_to_be_killed_has_ended_well_and_one_without_memory_is_started_again() -> None:
+    def life(**change: t.Any) -> list[list[str] | None]:
+        found = options(units_of({**WEB, **change}, "g")[0]["content"])
+        return [found.get(("Service", key)) for key in ("SuccessExitStatus", "RestartForceExitStatus")]
+
+    assert life() == life(restart="on-failure") == [["143 137"], ["137"]]
+    assert life(restart="no") == life(schedule="daily") == [["143"], None]
+
+
+@pytest.mark.parametrize(
+    ("change", "way"),
+    [
+        ({}, "beside"),
+        ({"announce": 80, "volumes": ["/etc/web:/etc/web:ro"]}, "beside"),
+        ({"ports": ["80:80"]}, "instead"),
+        ({"volumes": ["data:/data"]}, "instead"),
+        ({"arguments": ["--network=host"]}, "instead"),
+        ({"constraints": {"single": True}}, "instead"),
+    ],
+)
+def test_a_new_version_runs_beside_the_old_one_unless_it_needs_what_that_has(
+    change: dict[str, t.Any], way: str
+) -> None:
+    found = options(units_of({**WEB, **change}, "g")[0]["content"])
+    assert found["Service", "ExecReload"] == [f"/usr/lib/flotilla/container --update {way} 10"]
+
+
+def test_what_is_secret_is_in_no_unit() -> None:
+    secret = {"path": "/run/secrets/db", "content": "correct horse"}
+    decision = service_plan([{**WEB, "files": [secret]}], [], "g")
+    assert decision.files == [{"name": "g/web.run.secrets.db", "content": "correct horse", "mode": "0444"}]
+    assert "horse" not in str(decision.units)
+    units, mount = decision.units, f"--volume=/run/fleet/files/g/web.run.secrets.db@{VERSION}:/run/secrets/db:ro"
+    assert mount in options(units[0]["content"])["Service", "ExecStart"][0]
+
+
+def test_secret_variables_are_in_a_file_that_docker_reads() -> None:
+    services = [{**WEB, "secret_environment": {"PASSWORD": "50% =horse ", "discovery.type": "one"}}]
+    decision = service_plan(services, [], "g")
+    assert decision.problems == []
+    text = "PASSWORD=50% =horse \ndiscovery.type=one\n"
+    assert decision.files == [{"name": "g/web-environment", "content": text, "mode": "0400"}]
+    assert "horse" not in str(decision.units)
+    units, path = decision.units, f"/run/fleet/files/g/web-environment@{VERSION}"
+    (command,) = options(units[0]["content"])["Service", "ExecStart"]
+    assert f" --env-file={path} " in command
+    assert "--volume" not in command
+
+
+@pytest.mark.parametrize(
+    ("files", "sentence"),
+    [
+        ([{"path": "secret", "content": ""}], 'files holds the path "secret": give an absolute one'),
+        ([{"path": "/a", "content": "1"}, {"path": "/a", "content": "2"}], "and each once"),
+        ([{"path": "/a", "content": "é" * 250_001}], "file /a has 500002 bytes, and 500000 are allowed"),
+    ],
+)
+def test_what_is_wrong_with_files(files: list[dict[str, str]], sentence: str) -> None:
+    assert sentence in service_plan([{**WEB, "files": files}], [], "g").problems[0]
+
+
+def test_a_long_command_goes_on_in_further_lines() -> None:
+    environment = {f"VARIABLE_{number:02}": "a value of some length, as they are " + "x" * 40 for number in range(60)}
+    content = units_of({**WEB, "environment": environment}, "g")[0]["content"]
+    (command,) = options(content)["Service", "ExecStart"]
+    # what systemd makes of it
+    words = shlex.split(command.replace("\\\n", " "))
+    assert words[3:63] == [f"--env={key}={value}" for key, value in environment.items()]
+    _unit_file.check_options(_unit_file.parse_unit(content))
+    assert service_plan([{**WEB, "environment": environment}], [], "g").problems == []
+
+
+def test_a_name_that_is_no_image_is_refused_at_once() -> None:
+    begun = time.monotonic()
+    (problem,) = service_plan(
+        [{**WEB, "image": "registry.example/shop/" + "frontendservice" * 5 + ":latest "}], [], "g"
+    ).problems
+    assert "which is not an image name" in problem
+    assert time.monotonic() - begun < 1
+
+
+@pytest.mark.parametrize("image", ["web", "registry.example:5000/shop/web_a:1.2-RC1", "a/b@sha256:0123456789abcdef"])
+def test_images(image: str) -> None:
+    assert service_plan([{**WEB, "image": image}], [], "g").problems == []
+
+
+def conflicts(*services: dict[str, t.Any]) -> dict[str, list[str]]:
+    """Of the units that run: with which others they share no machine."""
+    assert service_plan(services, [], "g").problems == []
+    found = {unit["name"]: options(unit["content"]) for unit in service_plan(services, [], "g").units}
+    return {name: each.get(("X-Fleet", "Conflicts"), []) for name, each in found.items() if "@." not in name}
+
+
+def test_services_with_one_port_share_no_machine() -> None:
+    web, shop = {**WEB, "ports": ["80:8080"]}, {**WEB, "name": "shop", "ports": ["80:80"]}
+    apart = {"shop@1.service": ["shop@*.service"], "web@1.service": ["shop@*.service", "web@*.service"]}
+    assert conflicts(web, shop) == conflicts(shop, web) == apart
+    for other in ("80:80/udp", "81:80", "80"):
+        assert conflicts(web, {**shop, "ports": [other]})["web@1.service"] == ["web@*.service"]
+    addresses = ({**WEB, "ports": ["192.0.2.1:80:80"]}, {**shop, "ports": ["192.0.2.2:80:80"]})
+    assert conflicts(*addresses)["web@1.service"] == ["web@*.service"]
+    # fleet takes no conflicts of a unit that is tied to a machine
+    tied = {**web, "constraints": {"machine_id": "abc"}}
+    assert conflicts(tied, shop) == {"shop@1.service": ["web@*.service", "shop@*.service"], "web@1.service": []}
+    for unit in service_plan([tied, shop], [], "g").units:
+        _unit_file.check_requirements(_unit_file.parse_unit(unit["content"]))
+
+
+def test_one_port_on_all_machines_is_for_one() -> None:
+    web, all_over = {**WEB, "ports": ["80:8080"]}, {**WEB, "name": "logs", "ports": ["80:80"], "global": True}
+    front = {"name": "front", "listen": [{"service": "web", "port": 80}]}
+    (problem,) = service_plan([web, all_over], [], "g").problems
+    assert problem.startswith("port 80 of the machines is wanted by service web and by service logs, which may have to")
+    (problem,) = service_plan([web], [], "g", [front]).problems
+    assert problem.startswith("port 80 of the machines is wanted by service web and by proxy front")
+    edge = {**front, "metadata": ["edge=yes"]}
+    inner = {**web, "announce": 8080, "constraints": {"metadata": ["edge=no"]}}
+    assert service_plan([inner], [], "g", [edge]).problems == []
+
+
+def test_containers_have_names_of_their_own() -> None:
+    (problem,) = service_plan([WEB, {**WEB, "name": "web-1", "global": True}], [], "g").problems
+    assert problem.startswith("container web-1 is wanted by service web-1 and by replica 1 of service web")
+    assert service_plan([WEB, {**WEB, "name": "web-1"}], [], "g").problems == []
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("plain", "plain"),
+        ("", '""'),
+        ("two words", '"two words"'),
+        ("semi;colon", '"semi;colon"'),
+        ("it's", '"it\'s"'),
+        ('say "hi"', '"say \\"hi\\""'),
+        ("back\\slash", '"back\\\\slash"'),
+        ("$PATH", "$$PATH"),
+        ("%i", "%i"),
+    ],
+)
+def test_words_of_a_command_line(text: str, shown: str) -> None:
+    assert _command_line.word(text) == shown
+
+
+@pytest.mark.parametrize(
+    ("change", "sentence"),
+    [
+        ({"image": "Web Server"}, 'service web: image is "Web Server", which is not an image name'),
+        ({"replicas": -1}, "service web: replicas is -1: give 0 to 1000"),
+        ({"replicas": 2, "global": True}, "service web: global and replicas are mutually exclusive"),
+        (
+            {"ports": ["http"]},
+            'service web: ports holds "http": give [[ADDRESS:]HOST:]CONTAINER[/udp], such as 8080:80',
+        ),
+        ({"ports": ["70000:80"]}, 'service web: ports holds "70000:80"'),
+        ({"environment": {"A B": "c"}}, 'service web: environment holds "A B", which is not a variable name'),
+        (
+            {"secret_environment": {"#A": "c"}},
+            'service web: secret_environment holds "#A", which is not a variable name',
+        ),
+        ({"secret_environment": {"A": None}}, "service web: secret_environment[A] is not a string: quote the value"),
+        ({"secret_environment": {"A": "b\nc"}}, "service web: secret_environment[A] has several lines"),
+        ({"environment": {"A": "50% off"}}, 'service web: environment[A] is "50% off": "%" begins a specifier'),
+        ({"environment": {"A": "%%%"}}, 'service web: environment[A] is "%%%": "%" begins a specifier'),
+        ({"environment": {"A": None}}, "service web: environment[A] is null, which is not a string: quote the value"),
+        ({"environment": {"A": True}}, "service web: environment[A] is true, which is not a string: quote the value"),
+        ({"command": ["sh", False]}, "service web: command holds false, which is not a string"),
+        ({"environment": {"A": "b" * 2100}}, 'service web: "--env=A=bbb'),
+        ({"global": True, "constraints": {"sticky": True}}, "service web: global and constraints.sticky are mutually"),
+        (
+            {"replicas": 2, "ports": ["80:80"], "constraints": {"machine_id": "abc"}},
+            "service web: replicas is 2, but constraints.machine_id is one machine",
+        ),
+        ({"health": {"command": ["curl -f a"]}}, 'service web: health.command is the one word "curl -f a": split it'),
+        ({"health": {"command": ["check", None]}}, "service web: health.command is null, which is not a string"),
+        ({"replicas": "many"}, 'service web: replicas is "many": give a whole number'),
+        ({"start_timeout": True}, "service web: start_timeout is true: give a whole number"),
+        ({"stop_timeout": "-1"}, "service web: stop_timeout is -1: must be 0 or greater"),
+        ({"ports": 80}, "service web: ports is 80: give a list"),
+        ({"environment": "A=b"}, "service web: environment is not a dictionary"),
+        ({"constraints": {"conflicts": "db*"}}, 'service web: constraints.conflicts is the string "db*": give a list'),
+        ({"constraints": {"machine_of": "a\nb"}}, 'service web: constraints.machine_of has "a\\nb": give a name'),
+        ({"files": [{"path": "/a", "content": "", "mode": 0o440}]}, "service web: file /a has the mode 288: give one"),
+        ({"command": ["a\0b"]}, "service web: command has a null character"),
+        ({"constraints": {"metadata": ["ssd"]}}, 'service web: constraints.metadata holds "ssd": give KEY=VALUE'),
+        ({"resources": {"memory": "much"}}, 'service web: resources.memory is "much"'),
+        ({"resources": {"cpus": 0}}, "service web: resources.cpus is 0"),
+        ({"name": "Web!"}, 'service "Web!": use up to 48 lower-case letters'),
+    ],
+)
+def test_what_is_wrong_is_one_sentence(change: dict[str, t.Any], sentence: str) -> None:
+    (problem,) = service_plan([{**WEB, **change}], [], "g").problems
+    assert problem.startswith(sentence)
+
+
+@pytest.mark.parametrize("text", ["100%%", "%%", "50%% off", "%i%%", "%%%i"])
+def test_percent_signs(text: str) -> None:
+    assert service_plan([{**WEB, "environment": {"A": text}}], [], "g").problems == []
+
+
+def test_values_in_quotes_mean_what_they_say() -> None:
+    def units(given: t.Callable[[t.Any], t.Any]) -> t.Any:
+        keys = {"replicas": 3, "start_timeout": 60, "stop_timeout": 5, "announce": 80, "global": False}
+        service = {**WEB, **{key: given(value) for key, value in keys.items()}, "constraints": {"single": given(False)}}
+        plan = service_plan([service], [], "g", [{"name": "front", "listen": [{"service": "web", "port": given(81)}]}])
+        assert plan.problems == []
+        return plan.units
+
+    assert units(str) == units(lambda value: value)
+
+
+def with_each_key(options: t.Mapping[str, t.Any], whole: t.Any, value: t.Any) -> t.Iterator[t.Any]:
+    """The value in place of a description, and of each key at any depth."""
+    yield value
+    for key, option in options.items():
+        if "options" not in option:
+            yield {**whole, key: value}
+        elif option["type"] == "list":
+            yield from ({**whole, key: [one]} for one in with_each_key(option["options"], whole[key][0], value))
+        else:
+            yield from ({**whole, key: one} for one in with_each_key(option["options"], whole.get(key, {}), value))
+
+
+@pytest.mark.parametrize(
+    "value", [None, True, -1, 3.0, float("inf"), "3.0", "a=b", "a\nb", "\udc80", [None], [3], [[]], {1: 2}], ids=ascii
+)
+def test_no_value_of_any_key_raises(value: t.Any) -> None:
+    parts = {"files": [{"path": "/a", "content": "b"}], "backup": {"target": "/t", "password": "p"}}
+    service = {**WEB, **parts, "announce": 80, "volumes": ["d:/d"], "health": {"command": "true"}}
+    proxy = {
+        "name": "front",
+        "listen": [{"service": "web", "host": "a.example", "tls": True}],
+        "acme": {"email": "a@b.c"},
+    }
+    assert service_plan([service], [], "g", [proxy]).problems == []
+    services = with_each_key(options_of(Service), service, value)
+    proxies = with_each_key(options_of(Proxy), proxy, value)
+    for one, other in [*((one, proxy) for one in services), *((service, other) for other in proxies)]:
+        plan = service_plan([one], [], "g", [other])
+        assert plan.problems or plan.units
+
+
+def test_a_health_check_keeps_its_words() -> None:
+    arguments = run_arguments(described({**WEB, "health": {"command": ["/check", "a b", 80]}}))
+    assert '--health-cmd=["/check", "a b", "80"]' in arguments
+
+
+def test_everything_wrong_is_named_at_once() -> None:
+    plan = service_plan([WEB, WEB, {**WEB, "name": "b", "replicas": -1}], [], "g")
+    assert plan.units == []
+    assert [problem.split(":")[0] for problem in plan.problems] == [
+        'service "web" is described more than once',
+        "service b",
+    ]
+
+
+def test_a_new_service_is_taken_back_by_removing_it() -> None:
+    plan = service_plan([WEB], [], "g")
+    assert [unit["name"] for unit in plan.units] == ["web@.service", "web@1.service"]
+    assert plan.undo == [
+        {"name": "web@.service", "state": "absent"},
+        {"name": "web@1.service", "state": "absent"},
+    ]
+
+
+def test_what_is_there_already_is_not_taken_back() -> None:
+    there = stored(units_of(WEB, "g"))
+    plan = service_plan([WEB], there, "g")
+    assert plan.undo == []
+    assert plan.problems == []
+
+
+def test_what_another_wrote_in_another_form_is_the_same() -> None:
+    there = stored(units_of(WEB, "g"))
+    for unit in there:
+        unit["content"] = "# a comment\n" + unit["content"].replace("=", " = ", 1)
+    assert service_plan([WEB], there, "g").undo == []
+
+
+def test_an_update_is_taken_back_to_what_there_was() -> None:
+    there = stored(units_of(WEB, "g"))
+    there[1]["state"] = "loaded"
+    plan = service_plan([{**WEB, "image": "example/web:2"}], there, "g")
+    assert plan.undo == [
+        {"name": unit["name"], "content": unit["content"], "state": unit["state"]} for unit in reversed(there)
+    ]
+    assert "example/web:2" in plan.units[1]["content"]
+
+
+def test_what_is_described_no_more_goes_and_others_stay() -> None:
+    there = stored(
+        [
+            *units_of({**WEB, "replicas": 3}, "g"),
+            *units_of({**WEB, "name": "old", "global": True}, "g"),
+            *units_of({**WEB, "name": "theirs"}, "other"),
+            {"name": "hand.service", "content": "[Service]\nExecStart=/bin/true\n", "state": "launched"},
+        ]
+    )
+    plan = service_plan([{**WEB, "replicas": 1}], there, "g")
+    # a copy too many goes first: should it be unwell, it would hold up an update of the others
+    assert turns(plan.units) == ["-web@2.service", "-web@3.service", "web@.service", "web@1.service", "-old.service"]
+    back = {unit["name"]: (unit["content"], unit["state"]) for unit in plan.undo}
+    was = {unit["name"]: (unit["content"], unit["state"]) for unit in there}
+    assert back == {name: was[name] for name in ("old.service", "web@2.service", "web@3.service")}
+
+
+def turns(units: list[dict[str, t.Any]]) -> list[str]:
+    """Names in their order, those of units that go behind a minus."""
+    return [("-" if unit["state"] == "absent" else "") + unit["name"] for unit in units]
+
+
+SHOP: dict[str, t.Any] = {**WEB, "name": "shop"}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "apart"),
+    [
+        ({}, {}, False),
+        ({"ports": ["8080"]}, {"ports": ["8080"]}, False),
+        ({"ports": ["80:8080"]}, {"ports": ["81:8080"]}, False),
+        ({"ports": ["80:8080"]}, {"ports": ["192.0.2.1:80:9000/tcp"]}, True),
+        ({"volumes": ["/etc/x:/x:ro"]}, {"volumes": ["/etc/x:/x:ro"]}, False),
+        ({"volumes": ["data:/data"]}, {"volumes": ["data:/var/lib/data"]}, True),
+        ({"volumes": ["data:/data"]}, {"arguments": ["-v", "data:/data"]}, True),
+        ({"volumes": ["data:%E/data"]}, {"arguments": [f"--label=a={'x' * 1990}", "-v", "data:/data"]}, True),
+        ({"arguments": ["-vdata:/data"]}, {"arguments": ["--mount", "type=volume,src=data,dst=/data"]}, True),
+        (
+            {"arguments": ["-v", "data:/data:ro"]},
+            {"arguments": ["--mount=type=volume,src=data,dst=/a,readonly"]},
+            False,
+        ),
+        ({"arguments": ["-p", "80:80"]}, {"ports": ["80:8080"]}, True),
+        ({"command": ["-verbose:8"]}, {"command": ["-verbose:8"]}, False),
+        ({"arguments": ["--network=host"]}, {"arguments": ["--network=host"]}, True),
+        ({}, {"constraints": {"conflicts": ["web@*.service"]}}, True),
+        ({"constraints": {"conflicts": ["shop@*"]}}, {}, True),
+    ],
+)
+def test_a_new_name_is_up_before_the_old_one_goes_unless_both_cannot_be(
+    old: dict[str, t.Any], new: dict[str, t.Any], apart: bool
+) -> None:
+    there = stored(units_of({**WEB, **old}, "g"))
+    plan = service_plan([{**SHOP, **new}], there, "g")
+    comes, goes = ["shop@.service", "shop@1.service"], ["-web@.service", "-web@1.service"]
+    assert turns(plan.units) == ([*goes, *comes] if apart else [*comes, *goes])
+    # what is taken back needs the same care
+    comes, goes = ["web@.service", "web@1.service"], ["-shop@.service", "-shop@1.service"]
+    assert turns(plan.undo) == ([*goes, *comes] if apart else [*comes, *goes])
+
+
+def test_a_proxy_gets_the_port_of_a_service_that_goes() -> None:
+    there = stored(units_of({**WEB, "global": True, "ports": ["80:8080"]}, "g"))
+    plan = service_plan([], there, "g", [FRONT])
+    assert turns(plan.units) == ["-web.service", "front.service", "front-follow.service"]
+
+
+def test_a_text_in_place_of_a_list_is_refused() -> None:
+    service = {**WEB, "command": "httpd -f", "uses": "db", "volumes": "notes:/data"}
+    assert service_plan([service], [], "g").problems == [
+        'service web: command is the string "httpd -f": give a list, such as ["httpd", "-f"]',
+        'service web: uses is the string "db": give a list, such as ["db"]',
+        'service web: volumes is the string "notes:/data": give a list, such as ["notes:/data"]',
+    ]
+
+
+def test_ports_of_other_proxies_are_refused() -> None:
+    """Each connection would get to either of both."""
+    there = stored(service_plan([], [], "shop", [{**FRONT, "name": "till", "metadata": ["zone=a"]}]).units)
+    assert service_plan([], there, "shop", [FRONT]).problems == []
+    assert service_plan([], there, "g", [{**FRONT, "metadata": ["zone=b"]}]).problems == []
+    (problem,) = service_plan([], there, "g", [FRONT]).problems
+    assert problem.startswith(
+        "port 80 of the machines is wanted by proxy front and by till.service of the deployment shop"
+    )
+    (problem,) = service_plan([{**WEB, "ports": ["80:80"]}], there, "g").problems
+    assert problem.startswith("port 80 of the machines is wanted by service web and by till.service")
+
+
+@pytest.mark.parametrize(
+    ("entry", "place"),
+    [
+        ({"port": 81, "mode": "tcp"}, "192.0.2.1:81, as on all machines"),
+        ({"port": 81}, "http://192.0.2.1:81, as on all machines"),
+        ({"port": 81, "mode": "tcp", "address": "127.0.0.1"}, "127.0.0.1:81, on each machine for itself"),
+        ({"port": 81, "address": "2001:db8::1"}, "http://[2001:db8::1]:81"),
+        ({"host": "shop.example"}, "http://shop.example"),
+        ({"host": "shop.example", "port": 81}, "http://shop.example:81"),
+        ({"host": "shop.example", "tls": True}, "https://shop.example"),
+        ({"host": "shop.example", "tls": True, "port": 444}, "https://shop.example:444"),
+    ],
+)
+def test_where_a_service_answers(entry: dict[str, t.Any], place: str) -> None:
+    proxy = {"name": "front", "listen": [{"service": "web.8080", **entry}], "acme": {"email": "a@shop.example"}}
+    assert service_plan([], [], "g", [proxy]).plan.release.addresses == (f"web answers at {place}",)
+    on_some = service_plan([], [], "g", [{**proxy, "metadata": ["zone=a"]}]).plan.release.addresses
+    assert bool(on_some) == ("host" in entry)
+
+
+def test_ports_of_other_proxies_belong_to_the_services_behind_them() -> None:
+    listen = [{"service": "web", "port": 81, "mode": "tcp"}, {"service": "shop", "port": 80, "host": "shop.example"}]
+    there = stored(service_plan([], [], "shop", [{"name": "till", "listen": listen}]).units)
+    assert ports.published_by_others(StillCluster(there).state("g")) == {
+        81: "on all machines by service web of the deployment shop",
+        80: "on all machines by till.service of the deployment shop",
+    }
+    assert ports.published_by_others(StillCluster(there).state("shop")) == {}
+
+
+def test_units_of_others_are_refused() -> None:
+    hand = {"name": "web@1.service", "content": "[Service]\nExecStart=/bin/true\n", "state": "launched"}
+    there = stored([hand, *units_of({**WEB, "name": "b", "global": True}, "other")])
+    plan = service_plan([WEB, {**WEB, "name": "b", "global": True}], there, "g")
+    assert plan.problems == [
+        "unit b.service is there already and belongs to the deployment other: give the service another name, or destroy"
+        " the unit first",
+        "unit web@1.service is there already and belongs to nobody: give the service another name, or destroy the unit"
+        " first",
+    ]
+
+
+ANNOUNCED: dict[str, t.Any] = {**WEB, "replicas": 2, "ports": ["8080"], "announce": 8080}
+
+
+def test_a_service_that_is_announced_has_a_sidekick_for_each_copy() -> None:
+    units = {unit["name"]: unit for unit in units_of(ANNOUNCED, "g")}
+    assert {name: unit["state"] for name, unit in units.items()} == {
+        "web@.service": "inactive",
+        "web@1.service": "launched",
+        "web@2.service": "launched",
+        "web-announce@.service": "inactive",
+        "web-announce@1.service": "launched",
+        "web-announce@2.service": "launched",
+    }
+    copy, sidekick = (options(units[name]["content"]) for name in ("web@1.service", "web-announce@1.service"))
+    # a copy that is started brings its sidekick along, and one that is stopped stops it first
+    assert "web-announce@%i.service" in copy["Unit", "Wants"]
+    assert sidekick["Unit", "PartOf"] == ["web@%i.service"]
+    assert sidekick["Unit", "After"][0].split()[0] == "web@%i.service"
+    assert sidekick["X-Fleet", "MachineOf"] == ["web@%i.service"]
+    assert sidekick["Service", "ExecStart"] == [
+        "/usr/local/bin/fleetctl announce --container=web-%i --port=8080 web web@%i.service"
+    ]
+    _unit_file.requirements("web-announce@1.service", _unit_file.parse_unit(units["web-announce@1.service"]["content"]))
+
+
+def test_names_and_volumes_that_new_containers_need_for_themselves() -> None:
+    """Somebody may run others with them until now, on any machine."""
+    service = {**ANNOUNCED, "volumes": ["data:/data", "page:/page:ro", "/srv/shared:/shared"]}
+    found = service_plan([service], [], "g")
+    containers = tuple(ForeignContainer(name, (name,)) for name in ("data", "page", "web-1", "web-2", "web-3"))
+    reports = [report("one", containers=containers)]
+    problems = service_plan([service], [], "g", reports=reports).problems
+    assert [problem.split()[4] for problem in problems] == ["data,", "web-1,", "web-2,"]
+    assert service_plan([service], found.units, "g", reports=reports).problems == []
+
+
+@pytest.mark.parametrize(
+    ("more", "first"),
+    [
+        ({}, True),
+        ({"ports": ["80:80"]}, True),  # another machine has a port 80 of its own
+        ({"volumes": ["/srv/page:/page:ro"]}, True),
+        ({"volumes": ["data:/data"]}, False),
+        ({"constraints": {"single": True}}, False),
+        ({"once": True}, False),
+    ],
+)
+def test_a_replica_that_moves_starts_before_it_stops_unless_it_writes(more: dict[str, t.Any], first: bool) -> None:
+    """With what announces it: proxies know the new one before the old one goes."""
+    units = units_of({**ANNOUNCED, **more}, "g")
+    assert {("X-Fleet", "StartFirst") in options(unit["content"]) for unit in units} == {first}
+
+
+def test_the_sidekick_of_a_global_service_is_on_the_same_machines() -> None:
+    service = {**WEB, "global": True, "ports": ["80:80"], "announce": 80, "constraints": {"metadata": ["disk=ssd"]}}
+    unit, sidekick = units_of(service, "g")
+    assert sidekick["name"] == "web-announce.service"
+    found = options(sidekick["content"])
+    assert found["X-Fleet", "Global"] == ["true"]
+    assert found["X-Fleet", "MachineMetadata"] == options(unit["content"])["X-Fleet", "MachineMetadata"]
+    assert found["Service", "ExecStart"] == [
+        "/usr/local/bin/fleetctl announce --container=web --port=80 web web.service"
+    ]
+
+
+def test_a_job_has_a_timer_where_it_is() -> None:
+    service, timer = units_of({**WEB, "schedule": "*-*-* 03:30:00"}, "g")
+    assert (service["name"], service["state"]) == ("web.service", "loaded")
+    assert (timer["name"], timer["state"]) == ("web.timer", "launched")
+    found = options(service["content"])
+    assert found["Service", "Type"] == ["oneshot"]
+    assert found["Service", "Restart"] == ["no"]
+    assert found["Service", "TimeoutStartSec"] == ["infinity"]
+    assert found["Service", "ExecStart"][0].startswith("/usr/lib/flotilla/container web started ")
+    found = options(timer["content"])
+    assert found["Timer", "OnCalendar"] == ["*-*-* 03:30:00"]
+    assert found["X-Fleet", "MachineOf"] == ["web.service"]
+    everywhere = units_of({**WEB, "schedule": "daily", "global": True}, "g")
+    assert [options(unit["content"])["X-Fleet", "Global"] for unit in everywhere] == [["true"], ["true"]]
+
+
+@pytest.mark.parametrize(
+    ("change", "sentence"),
+    [
+        ({"announce": 0}, "service web: announce holds 0: give ports, each from 1 to 65535"),
+        (
+            {"announce": 8080, "ports": ["8080:80"]},
+            "service web: announce holds 8080, a port of the host: give that of",
+        ),
+        ({"announce": 80, "ports": ["80"], "schedule": "daily"}, "service web: announce is for long-running services"),
+        ({"schedule": "daily\nExecStart=x"}, "service web: schedule is"),
+        ({"schedule": "daily", "replicas": 2}, "service web: schedule and replicas are mutually exclusive"),
+        (
+            {"schedule": "daily", "health": {"command": "true"}},
+            "service web: schedule and health are mutually exclusive",
+        ),
+    ],
+)
+def test_what_is_wrong_with_jobs_and_announcements(change: dict[str, t.Any], sentence: str) -> None:
+    (problem,) = service_plan([{**WEB, **change}], [], "g").problems
+    assert problem.startswith(sentence)
+
+
+def test_a_service_on_the_network_of_its_machine_may_be_announced() -> None:
+    service = {**WEB, "announce": 80, "arguments": ["--network=host"]}
+    assert service_plan([service], [], "g").problems == []
+
+
+FRONT: dict[str, t.Any] = {"name": "front", "listen": [{"service": "web", "port": 80}]}
+
+
+def test_a_proxy_is_two_units_and_carries_its_template() -> None:
+    plan = service_plan([], [], "g", [FRONT])
+    assert [unit["name"] for unit in plan.units] == ["front.service", "front-follow.service"]
+    front, follow = (options(unit["content"]) for unit in plan.units)
+    lines = front["X-Template", "Line"]
+    assert {"bind :80", "@ipv6 bind :::80 v6only"} <= set(lines)
+    assert "@each web server $name $endpoint" in lines
+    assert any(line.startswith("@none web http-request return status 503") for line in lines)
+    assert front["X-Fleet", "Global"] == follow["X-Fleet", "Global"] == ["true"]
+    assert "front-follow.service" in front["Unit", "Wants"][0]
+    assert follow["Unit", "PartOf"] == ["front.service"]
+    assert " /run/fleet/units/front.service " in follow["Service", "ExecStart"][0]
+    assert front["X-Flotilla", "Group"] == ["g"]
+    for unit in plan.units:
+        _unit_file.requirements(unit["name"], _unit_file.parse_unit(unit["content"]))
+
+
+def test_a_proxy_for_connections_and_one_with_a_template_of_its_own() -> None:
+    entry = {"service": "db", "port": 5432, "address": "2001:db8::1", "mode": "tcp"}
+    plan = service_plan([], [], "g", [{"name": "front", "listen": [entry], "metadata": ["edge=yes"]}])
+    front = options(plan.units[0]["content"])
+    assert [line for line in front["X-Template", "Line"] if "bind " in line] == ["bind [2001:db8::1]:5432"]
+    assert not any("retry" in line or "@none" in line for line in front["X-Template", "Line"])
+    assert front["X-Fleet", "MachineMetadata"] == ["edge=yes"]
+    own = "defaults\n  mode http\n\nbackend x\n  @each web server $name $endpoint\n"
+    plan = service_plan([], [], "g", [{"name": "front", "template": own}])
+    front = options(plan.units[0]["content"])
+    assert front["X-Template", "Line"] == ["defaults", "mode http", "backend x", "@each web server $name $endpoint"]
+
+
+def test_one_port_at_two_addresses_is_two_backends() -> None:
+    entries = [{"service": "web", "port": 80, "address": f"192.0.2.{number}"} for number in (1, 2)]
+    plan = service_plan([], [], "g", [{"name": "front", "listen": entries}])
+    lines = options(plan.units[0]["content"])["X-Template", "Line"]
+    names = [line.split()[1] for line in lines if line.startswith("backend ")]
+    assert names == ["web-80-192-0-2-1", "web-80-192-0-2-2"]
+
+
+def test_a_proxy_that_is_described_no_more_goes() -> None:
+    units = service_plan([], [], "g", [FRONT]).units
+    plan = service_plan([], stored(units), "g", [])
+    assert {unit["name"]: unit["state"] for unit in plan.units} == {
+        "front.service": "absent",
+        "front-follow.service": "absent",
+    }
+
+
+@pytest.mark.parametrize(
+    ("change", "sentence"),
+    [
+        ({"listen": []}, "proxy front: give either listen"),
+        ({"template": "global"}, "proxy front: give either listen"),
+        ({"listen": [{"service": "web", "port": 0}]}, "proxy front: listen holds port 0"),
+        (
+            {"listen": [{"service": "web", "port": 80}, {"service": "b", "port": 80, "address": "192.0.2.1"}]},
+            "proxy front",
+        ),
+        ({"listen": [{"service": "web", "port": 80, "address": "x"}]}, 'proxy front: listen holds address "x"'),
+        ({"listen": [{"service": "web\nx", "port": 80}]}, "proxy front: listen holds service"),
+        ({"listen": None, "template": "a\nb \\"}, "proxy front: line 2 of template ends with a backslash"),
+        ({"listen": None, "template": "x" * 2001}, "proxy front: line 1 of template has 2001 bytes"),
+        ({"name": "Front!"}, 'proxy "Front!": use up to 48'),
+        ({"program": "nginx"}, 'proxy front: program is "nginx", but only HAProxy is supported: leave program out'),
+    ],
+)
+def test_what_is_wrong_with_a_proxy(change: dict[str, t.Any], sentence: str) -> None:
+    (problem,) = service_plan([], [], "g", [{**FRONT, **change}]).problems
+    assert problem.startswith(sentence)
+
+
+def test_two_descriptions_cannot_want_one_unit() -> None:
+    services = [{**ANNOUNCED, "global": True, "replicas": None}, {**WEB, "name": "web-announce", "global": True}]
+    assert service_plan(services, [], "g").problems == [
+        "unit web-announce.service is wanted by two descriptions: give one of them another name"
+    ]
+
+
+def test_services_come_after_those_that_they_wait_for() -> None:
+    services = [
+        {**WEB, "after": ["db", "migrate"]},
+        {**WEB, "name": "migrate", "once": True, "after": ["db"]},
+        {**WEB, "name": "db", "ports": ["5432"], "announce": 5432},
+    ]
+    units = service_plan(services, [], "g").units
+    after = {unit["name"]: unit.get("after") for unit in units}
+    db = ["db@1.service", "db-announce@1.service"]
+    assert list(after) == [
+        "db@.service",
+        "db@1.service",
+        "db-announce@.service",
+        "db-announce@1.service",
+        "migrate.service",
+        "web@.service",
+        "web@1.service",
+    ]
+    assert (after["db@1.service"], after["migrate.service"]) == (None, db)
+    assert after["web@1.service"] == [*db, "migrate.service"]
+
+
+def test_what_runs_once_is_over_when_it_has_ended_and_does_not_run_to_take_an_update_back() -> None:
+    once = {**WEB, "once": True}
+    (unit,) = units_of(once, "g")
+    found = options(unit["content"])
+    assert (found["Service", "Type"], found["Service", "Restart"]) == (["oneshot"], ["no"])
+    assert ("Service", "ExecReload") not in found
+    back = service_plan([{**once, "image": "example/web:2"}], stored([unit]), "g").undo
+    assert back == [{"name": "web.service", "content": unit["content"], "state": "loaded"}]
+
+
+def test_what_is_not_started_again_counts_as_up_when_it_has_ended() -> None:
+    for restart, stays in (("always", False), ("on-failure", True), ("no", True)):
+        found = options(units_of({**WEB, "restart": restart}, "g")[0]["content"])
+        assert (("Service", "RemainAfterExit") in found) == stays
+
+
+@pytest.mark.parametrize(
+    ("services", "problem"),
+    [
+        (
+            [{**WEB, "after": ["b"]}, {**WEB, "name": "b", "after": ["c"]}, {**WEB, "name": "c", "after": ["web"]}],
+            "services wait for one another: web -> b -> c -> web: remove one of these from after",
+        ),
+        (
+            [{**WEB, "after": ["db"]}],
+            'service web: after holds "db", which is no service of this deployment: remove it',
+        ),
+        (
+            [{**WEB, "after": ["job"]}, {**WEB, "name": "job", "schedule": "daily"}],
+            'service web: after holds "job", which runs at its times only: remove it',
+        ),
+        (
+            [{**WEB, "once": True, "replicas": 2}],
+            "service web: once and replicas are mutually exclusive: what runs once succeeds when it exits with 0",
+        ),
+    ],
+)
+def test_orders_that_cannot_be(services: list[dict[str, t.Any]], problem: str) -> None:
+    assert service_plan(services, [], "g").problems == [problem]
+
+
+def test_words_that_are_longer_than_a_line_are_continued_where_systemd_makes_a_blank_of_it() -> None:
+    script = "\n".join(f"echo {number} # {'x' * 40}" for number in range(200))
+    assert service_plan([{**WEB, "command": ["sh", "-c", script]}], [], "g").problems == []
+    lines = _command_line.command(["sh", "-c", script]).split("\\\n")
+    assert len(lines) > 4
+    assert max(map(len, lines)) < _unit_file.LINE_MAX
+    assert not any(line.startswith(("#", ";", " ")) for line in lines)
+    assert " ".join(lines) == f'sh -c  "{script}"'.replace("\n", "\\n")
+
+
+@pytest.mark.parametrize(
+    ("more", "way"),
+    [
+        ({"volumes": ["/srv/my data:/a"]}, "instead"),
+        ({"arguments": ["-v", "/srv/my data:/a"]}, "instead"),
+        ({"volumes": ["/srv/my data:/a:ro"]}, "beside"),
+    ],
+)
+def test_a_folder_with_a_blank_has_one_writer(more, way):
+    assert f"--update {way}" in render(described({**WEB, **more}), "g")
+
+
+def test_files_that_would_have_one_name_are_refused():
+    files = [{"path": path, "content": path} for path in ("/c/a/b", "/c/a.b")]
+    (problem,) = service_plan([{**WEB, "files": files}], [], "g").problems
+    assert problem.startswith("files /c/a/b of service web and /c/a.b of service web would both be g/web.c.a.b")
+
+
+def test_a_proxy_listens_for_what_is_announced():
+    def plan(services, name, others=()):
+        return service_plan(services, stored(others), "g", [{"name": "front", "listen": [{"service": name}]}])
+
+    web = {**WEB, "announce": [80, 81]}
+    assert 'proxy front: listen holds service "web", which announces no port' in plan([WEB], "web").problems[0]
+    assert plan([web], "web.80").problems[0].endswith("which is not announced: give web or web.81")
+    (doubt,) = plan([web], "wep").warnings
+    assert doubt.startswith('proxy front answers with an error for service "wep", which no unit announces')
+    for fine in (plan([web], "web.81"), plan([], "web", service_plan([web], [], "other").units)):
+        assert (fine.problems, fine.warnings) == ([], [])

@@ -1,0 +1,175 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Three machines that roll out releases: real etcd, engine, agents and API, with systemd and docker in memory."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import threading
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, TypeVar
+
+import pytest
+from aiohttp import web
+from fakes import FakeMachine
+from support.wait import wait
+
+from flotilla.common import codec
+from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
+from flotilla.common.releases import Application
+from flotilla.fleetd.api.app import make_app, make_runner
+from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.files import Cipher, FileStore
+from flotilla.fleetd.releases import rollout
+from flotilla.fleetd.releases.store import ReleaseStore
+from flotilla.fleetd.remote_exec import Answer, Request, machine_request
+from flotilla.fleetd.systemd import ActiveState
+
+T = TypeVar("T")
+SECONDS = 60
+
+
+class ReleaseCluster:
+    """It runs in a thread of its own, so that tests call commands and plays as users do.
+
+    :ivar images: what each machine has, by name; a name that is not here is an image whose id is made of that name
+    :ivar registry: what a pull brings
+    :ivar volumes: those on each machine, by its letter
+    """
+
+    def __init__(self, etcd_url: str, folder: Path) -> None:
+        self.socket = folder / "fleet.sock"
+        self.loop = asyncio.new_event_loop()
+        self.images: dict[str, Image | None] = {}
+        self.registry: dict[str, Image] = {}
+        self.volumes: dict[str, set[str]] = {letter: set() for letter in "abc"}
+        self.journal = "it says why\n"
+        self.machines: list[FakeMachine] = []
+        self._url, self._folder = etcd_url, folder
+        (folder / "key").write_text("of the files")
+        self._cipher = Cipher(folder / "key")
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        return asyncio.run_coroutine_threadsafe(work, self.loop).result(SECONDS)
+
+    def call(self, function: Callable[[], T]) -> T:
+        """Call a function in the cluster's thread."""
+
+        async def called() -> T:
+            return function()
+
+        return self.run(called())
+
+    async def _boot(self, machine: FakeMachine) -> None:
+        files = FileStore(machine.etcd, machine.keys, self._cipher)
+        machine.agent.files.store = files
+        machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version="2.1.0")
+        machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files)).run)
+        await machine.start()
+
+    async def start(self) -> None:
+        prefix = f"/{self._folder.name}/"
+        self.machines = [FakeMachine(one, [self._url], self._folder / one, 3, prefix, patience=10) for one in "abc"]
+        for machine in self.machines:
+            await self._boot(machine)
+        # the API has a connection of its own, which outlives any machine
+        self._api = FakeMachine("f", [self._url], self._folder / "f", prefix=prefix, patience=10)
+        self.store = ReleaseStore(FileStore(self._api.etcd, self._api.keys, self._cipher))
+        self.api: Registry = self._api.registry
+        self.api.execute = self.execute  # type: ignore[method-assign]
+        self._runner = make_runner(make_app(self.api, self._api.id, files=self.store.files), shutdown_timeout=0.1)
+        await self._runner.setup()
+        await web.UnixSite(self._runner, str(self.socket)).start()
+
+    async def stop(self) -> None:
+        await self._runner.cleanup()
+        for machine in (*self.machines, self._api):
+            await machine.crash()
+        others = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in others:
+            task.cancel()
+        await asyncio.gather(*others, return_exceptions=True)
+
+    def _report(self, letter: str, request: MachineRequest) -> MachineReport:
+        self.images |= {name: self.registry[name] for name in request.pull if name in self.registry}
+        self.volumes[letter] -= {*request.remove_volumes}
+        images = {name: self.images.get(name, Image(f"sha256:{name.encode().hex()}")) for name in request.images}
+        return MachineReport(
+            errors=tuple(f"cannot pull {name}: no such image" for name in request.pull if name not in self.registry),
+            images={name: image for name, image in images.items() if image},
+            firewall="active",
+            volumes=tuple(sorted(self.volumes[letter])),
+        )
+
+    async def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]:
+        """What the machines answer."""
+        if request.what == "machine":
+            yield Answer(json.dumps(codec.encode(self._report(machine[0], machine_request(request)))), 0)
+        else:
+            yield Answer(self.journal if request.what == "journal" else "", 0)
+
+    def fail(self, image: str) -> None:
+        """Have containers of this image fail at their start."""
+        for machine in self.machines:
+            machine.systemd.failing.add(f"flotilla.image={image} ")
+
+    def hold_updates(self, held: bool = True) -> None:
+        """Have every update of a running replica wait, or go on."""
+        for machine in self.machines:
+            self.call(machine.systemd.let_reload.clear if held else machine.systemd.let_reload.set)
+
+    def crash(self, unit: str) -> None:
+        """End a replica as a crash does; systemd starts it again a moment later."""
+        (systemd,) = (machine.systemd for machine in self.machines if unit in machine.systemd.active)
+
+        async def crashed() -> None:
+            systemd.on_state(unit, ActiveState("", "activating", "auto-restart"))
+            await asyncio.sleep(1)
+            systemd.on_state(unit, ActiveState("", "active", "running"))
+
+        self.run(crashed())
+
+    def kill_leader(self) -> None:
+        (leader,) = (machine for machine in self.machines if machine.engine.leading)
+        self.run(leader.die())
+
+    def running(self) -> dict[str, str]:
+        """The image that each replica runs, as its user has named it, by unit."""
+        texts = self.call(lambda: {name: text for one in self.machines for name, text in one.systemd.active.items()})
+        return {name: text.split("\nImage=")[1].split()[0] for name, text in texts.items() if "\nImage=" in text}
+
+    def units(self) -> dict[str, str]:
+        """The desired state of each stored unit."""
+        return {view.unit.name: view.unit.desired for view in self.run(self.api.unit_views())}
+
+    def history(self, name: str = "shop") -> Application:
+        return self.run(self.store.application(name))
+
+    def states(self, name: str = "shop") -> list[str]:
+        return [release.state for release in self.history(name).releases]
+
+    def until(self, *states: str) -> None:
+        """Wait until the releases of the application shop have these states."""
+        wait(f"releases {states}", SECONDS, lambda: self.states() == list(states), pause=0.05)
+
+
+@contextmanager
+def release_cluster(etcd_url: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ReleaseCluster]:
+    cluster = ReleaseCluster(etcd_url, folder)
+    monkeypatch.setattr(rollout, "execute", lambda _etcd, _keys, machine, request: cluster.execute(machine, request))
+    thread = threading.Thread(target=cluster.loop.run_forever, daemon=True)
+    thread.start()
+    cluster.run(cluster.start())
+    try:
+        wait("all machines", SECONDS, lambda: all(machine.presence.lease for machine in cluster.machines), pause=0.02)
+        yield cluster
+    finally:
+        cluster.run(cluster.stop())
+        cluster.loop.call_soon_threadsafe(cluster.loop.stop)
+        thread.join(SECONDS)
+        cluster.loop.close()

@@ -1,0 +1,382 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The command flotilla, from a compose file to replicas, on a cluster whose systemd and docker are in memory."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pytest
+from ctl_runner import FLEET, killed
+from release_cluster import SECONDS, ReleaseCluster, release_cluster
+from support import docker_compose
+from support.etcd import EtcdProcess
+from support.wait import wait
+
+from flotilla.cli.flotilla.main import main
+from flotilla.common.machine_requests import Image
+from flotilla.common.unit.file import parse_unit, serialize
+from flotilla.deploy.application import Application, Sources
+from flotilla.deploy.render.units import service_units
+from flotilla.fleetd.engine import notices
+from flotilla.fleetd.releases import rollout
+
+WEB = ("shop-web@1.service", "shop-web@2.service")
+MIGRATION = "migrate: {image: 'migrate:%s', deploy: {mode: replicated-job}}"
+
+
+@dataclass
+class Shop:
+    """A folder with a compose file, and the command in it."""
+
+    cluster: ReleaseCluster
+    folder: Path
+    capfd: pytest.CaptureFixture[str]
+
+    def write(self, version: object, more: str = "", web: str = "", monitor: int = 0) -> None:
+        deploy = f"deploy: {{replicas: 2, update_config: {{monitor: {monitor}s}}}}"
+        web = f"web: {{image: 'web:{version}', {deploy}, {web}}}"
+        (self.folder / "compose.yaml").write_text(f"name: shop\nservices: {{{web}, {more}}}\nvolumes: {{data: }}")
+
+    def __call__(self, *words: str) -> tuple[int, str]:
+        """The exit status, and all output."""
+        self.capfd.readouterr()
+        return main([*words, *(["--monitor=0"] if words[0] == "up" else [])]), "".join(self.capfd.readouterr())
+
+    def ok(self, *words: str) -> str:
+        status, said = self(*words)
+        assert status == 0, said
+        return said
+
+    def refused(self, *words: str) -> str:
+        status, said = self(*words)
+        assert status == 1, said
+        return said
+
+    def up(self, version: object, more: str = "", web: str = "", monitor: int = 0) -> str:
+        self.write(version, more, web, monitor)
+        return self.ok("up")
+
+    @contextmanager
+    def deploying(self, version: object, more: str = "") -> Iterator[subprocess.Popen[str]]:
+        """Another process whose update waits at the first replica until ``hold_updates(False)``."""
+        self.write(version, more)
+        self.cluster.hold_updates()
+        words = [sys.executable, "-m", "flotilla.cli.flotilla.main", "up", "--monitor=0"]
+        environment = {**os.environ, "PYTHONPATH": str(FLEET)}
+        with (
+            subprocess.Popen(
+                words, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+            ) as process,
+            killed(process),
+        ):
+            wait(
+                "its release",
+                SECONDS,
+                lambda: any(one.progress for one in self.cluster.history().releases if one.state == "deploying"),
+            )
+            yield process
+
+    def runs(self, version: object) -> bool:
+        return {name: self.cluster.running().get(name) for name in WEB} == dict.fromkeys(WEB, f"web:{version}")
+
+    def content(self, unit: str = WEB[0]) -> str:
+        return serialize(self.cluster.run(self.cluster.api.unit_view(unit)).unit.options)
+
+    def files(self) -> list[str]:
+        return self.cluster.run(self.cluster.store.files.names())
+
+    def notices(self) -> list[str]:
+        return [notice.text for notice in notices.of_releases(self.cluster.run(self.cluster.store._image()))]
+
+
+@pytest.fixture
+def shop(
+    etcd_process: EtcdProcess,
+    tmp_path: Path,
+    capfd: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+    _interruptible: None,
+) -> Iterator[Shop]:
+    for name in [name for name in os.environ if name.startswith("FLEETCTL_")]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("PATH", docker_compose.path())
+    monkeypatch.chdir(tmp_path)
+    with release_cluster(etcd_process.url, tmp_path, monkeypatch) as cluster:
+        monkeypatch.setenv("FLEETCTL_ENDPOINT", f"unix://{cluster.socket}")
+        yield Shop(cluster, tmp_path, capfd)
+
+
+def test_from_up_to_down(shop: Shop) -> None:
+    said = shop.up(1, web="ports: ['8080:80'], environment: {PASSWORD: canary}")
+    assert "create  web" in said
+    assert "  web    up on core-" in said
+    assert said.endswith("shop-web answers at 192.0.2.97:8080, as on all machines\nRelease 1 of shop is up.\n")
+    assert shop.runs(1)
+    assert shop.ok("up").splitlines()[1:] == ["shop is up to date at release 1."]
+    replicas = json.loads(shop.ok("ps", "--format=json"))
+    assert [(one["service"], one["state"], one["image"]) for one in replicas] == [("web", "running", "web:1")] * 2
+    assert shop.ok("ls").splitlines()[1].split()[:4] == ["shop", "6/6", "1", "deployed"]
+    assert shop.ok("logs", "web").splitlines() == ["shop-web@1: it says why", "shop-web@2: it says why"]
+    everything = shop.cluster.run(shop.cluster.store.etcd.prefix(shop.cluster.store.keys.prefix)).kvs
+    assert not any(b"canary" in kv.value for kv in everything)
+
+    shop.write(2, web="ports: ['8080:80']")
+    assert shop.ok("up", "--dry-run") == "update  web  image, environment\nDry run: nothing was changed.\n"
+    assert shop.runs(1)
+    assert json.loads(shop.ok("up", "--format=json"))["release"] == 2
+    assert shop.runs(2)
+    assert "update web (image, environment)" in shop.ok("-p", "shop", "history").splitlines()[2]
+
+    assert shop.ok("down").endswith("shop is removed.\n")
+    assert (shop.cluster.units(), shop.files(), shop.cluster.states()) == ({}, [], [])
+    assert shop.cluster.run(shop.cluster.store.releases()) == []
+    assert "has no application shop: deploy it" in shop.refused("ps")
+    assert shop.ok("down") == "The cluster has no application shop.\n"
+
+
+def test_a_version_that_does_not_come_up_is_rolled_back_with_its_last_lines(shop: Shop) -> None:
+    shop.up(1)
+    shop.cluster.fail("web:2")
+    shop.write(2, "extra: {image: x}", "environment: {A: b}")
+    said = shop.refused("up")
+    assert "Release 2 of shop was rolled back: Unit shop-web@1.service" in said
+    assert said.endswith("its journal ends with:\n  it says why\n")
+    assert shop.runs(1)
+    assert (sorted(shop.cluster.running()), shop.cluster.states()) == ([*WEB], ["deployed", "rolled-back"])
+    assert shop.notices() == [], "the user has been told"
+    wait("the files of the failed release to go", SECONDS, lambda: not shop.files())
+    assert "was rolled back itself" in shop.refused("rollback", "2")
+
+
+def test_a_version_that_fails_later_is_rolled_back_with_a_notice(shop: Shop) -> None:
+    shop.up(1, MIGRATION % 1)
+    assert "The cluster watches it for 600 s more" in shop.up(2, MIGRATION % 2, monitor=600)
+    shop.cluster.crash(WEB[1])
+    shop.cluster.until("deployed", "rolled-back")
+    assert shop.runs(1)
+    (notice,) = shop.notices()
+    assert notice.startswith("release 2 of shop was rolled back: Unit shop-web@2.service failed on machine core-")
+    assert "the migration shop-migrate has run, and was not undone" in notice
+    assert sum(machine.systemd.starts["shop-migrate.service"] for machine in shop.cluster.machines) == 2
+
+
+def test_wait_returns_when_the_watch_is_over(shop: Shop) -> None:
+    shop.write(1, monitor=1)
+    assert shop.ok("up", "--wait").endswith("Watching the new replicas for 1 s\nRelease 1 of shop is up.\n")
+    assert shop.cluster.states() == ["deployed"]
+
+
+def test_a_new_replica_may_fail_a_few_times(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rollout, "NEW_REPLICA_FAILURES", 2)
+    shop.up(1, monitor=600)
+    shop.cluster.crash(WEB[0])
+    assert shop.cluster.states() == ["monitoring"]
+    shop.cluster.crash(WEB[0])
+    shop.cluster.until("rolled-back")
+    assert shop.cluster.units() == {}
+
+
+def test_a_release_that_follows_at_once_does_not_end_the_watch(shop: Shop) -> None:
+    shop.up(1)
+    shop.up(2, monitor=600)
+    shop.up(2, "extra: {image: x}", monitor=600)
+    shop.cluster.crash(WEB[0])
+    shop.cluster.until("deployed", "monitoring", "rolled-back")
+    shop.cluster.crash(WEB[0])
+    shop.cluster.until("deployed", "rolled-back", "rolled-back")
+    assert shop.runs(1)
+
+
+def test_a_second_deployment_is_refused_and_the_first_goes_on(shop: Shop) -> None:
+    shop.up(1)
+    with shop.deploying(2) as first:
+        shop.write(3)
+        for command in ("up", "down"):
+            assert "release 2 of shop, by " in shop.refused(command)
+        shop.cluster.hold_updates(False)
+        assert first.wait(SECONDS) == 0
+    assert shop.runs(2)
+
+
+@pytest.mark.parametrize(("is_broken", "version", "end"), [(False, 2, "deployed"), (True, 1, "rolled-back")])
+def test_the_cluster_ends_a_release_without_its_client_and_its_leader(
+    shop: Shop, is_broken: bool, version: int, end: str
+) -> None:
+    shop.up(1)
+    if is_broken:
+        shop.cluster.fail("web:2")
+    with shop.deploying(2) as client:
+        client.send_signal(signal.SIGINT)
+        assert client.wait(SECONDS) == 130
+        assert "The cluster finishes or rolls back what was submitted" in client.stdout.read()
+    shop.cluster.kill_leader()
+    shop.cluster.hold_updates(False)
+    shop.cluster.until("deployed", end)
+    wait("both replicas", SECONDS, lambda: shop.runs(version))
+
+
+def test_the_same_deployment_again_follows_the_one_in_progress(shop: Shop) -> None:
+    shop.up(1)
+    with shop.deploying(2):
+        pass
+    shop.cluster.loop.call_soon_threadsafe(
+        shop.cluster.loop.call_later, 3, lambda: [one.systemd.let_reload.set() for one in shop.cluster.machines]
+    )
+    assert "release 2" in shop.ok("up").lower()
+    assert shop.cluster.states() == ["deployed", "deployed"]
+
+
+def test_a_rollback_cancels_the_release_in_progress(shop: Shop) -> None:
+    shop.up(1)
+    with shop.deploying(2) as first:
+        shop.cluster.loop.call_soon_threadsafe(
+            shop.cluster.loop.call_later, 2, lambda: [one.systemd.let_reload.set() for one in shop.cluster.machines]
+        )
+        assert shop.ok("-p", "shop", "rollback").endswith("Release 2 of shop is cancelled and rolled back.\n")
+        assert first.wait(SECONDS) == 1
+    wait("the old version", SECONDS, lambda: shop.runs(1))
+
+
+def test_a_release_names_digests_and_a_rollback_returns_to_them(shop: Shop) -> None:
+    one, two = (Image(f"sha256:{number}", (f"web@sha256:{number * 64}",)) for number in "12")
+    shop.cluster.images["web:stable"], shop.cluster.registry["web:stable"] = None, one
+    assert "Pulling web:stable" in shop.up("stable")
+    assert f" {one.digests[0]}\n" in shop.content()
+    shop.cluster.registry["web:stable"] = two
+    assert "up to date" in shop.ok("up")
+    assert "update  web  image" in shop.ok("up", "--pull=always")
+    assert f" {two.digests[0]}\n" in shop.content()
+    del shop.cluster.registry["web:stable"]
+    assert shop.ok("rollback").endswith("Release 3 of shop is up.\n")
+    assert f" {one.digests[0]}\n" in shop.content()
+    assert "rollback to 1" in shop.ok("history")
+
+
+def test_a_rollback_past_a_migration_needs_force_and_does_not_run_the_old_one(shop: Shop) -> None:
+    shop.up(1, MIGRATION % 1)
+    shop.up(2, MIGRATION % 2)
+    shop.up(3, MIGRATION % 2)
+    assert "release 2 has run the migration shop-migrate" in shop.refused("rollback", "1")
+    shop.ok("rollback")
+    assert shop.runs(2)
+    shop.ok("rollback", "1", "--force")
+    assert shop.runs(1)
+    assert sum(machine.systemd.starts["shop-migrate.service"] for machine in shop.cluster.machines) == 2
+
+
+def test_ten_releases_are_kept_with_their_files(shop: Shop) -> None:
+    for number in range(1, 13):
+        shop.up(1, web=f"environment: {{NUMBER: '{number}'}}")
+    assert [release.number for release in shop.cluster.history().releases] == list(range(3, 13))
+    assert len(shop.files()) == len(shop.cluster.run(shop.cluster.store.releases())) == 10
+    assert "is not among the kept releases" in shop.refused("rollback", "2")
+    shop.ok("rollback", "3")
+    texts = [path.read_text() for path in shop.folder.glob("?/files/shop/*")]
+    assert "NUMBER=3\n" in texts
+
+
+def test_bad_input_leaves_the_running_release_untouched(shop: Shop) -> None:
+    shop.up(1)
+    shop.cluster.images["web:missing"] = None
+    shop.write("missing")
+    assert "cannot pull web:missing: no such image; correct its name" in shop.refused("up")
+    shop.write(2, web="imge: x")
+    assert "docker compose rejects the file" in shop.refused("up")
+    shop.write(2)
+    assert "there is no socket /none" in shop.refused("up", "--endpoint=unix:///none")
+    assert "its services are: web" in shop.refused("scale", "wbe=3")
+    assert shop("scale", "web=many")[0] == shop("rollback", "-1")[0] == shop("-p", "a/b", "ps")[0] == 2
+    machine = shop.cluster.machines[1]
+    shop.cluster.call(lambda: machine.presence._tell(version="2.0.0"))
+    wait("the older version", SECONDS, lambda: shop.cluster.run(shop.cluster.api.machines())[1].version == "2.0.0")
+    assert "machine core-b runs fleet 2.0.0" in shop.refused("up")
+    assert (shop.runs(1), shop.cluster.states()) == (True, ["deployed"])
+
+
+def test_up_does_not_end_with_0_while_an_unchanged_replica_is_down(shop: Shop) -> None:
+    shop.cluster.fail("web:1")
+    shop.write(1)
+    assert "failed, and was not rolled back" in shop.refused("up", "--no-rollback")
+    for _again in range(2):
+        assert "shop-web@1.service failed" in shop.refused("up")
+    assert [release.number for release in shop.cluster.history().releases] == [1, 3]
+
+
+def test_scale_stop_and_start(shop: Shop) -> None:
+    shop.up(1, "db: {image: db, volumes: ['data:/data']}")
+    shop.ok("scale", "web=3")
+    assert len(shop.cluster.running()) == 4
+    assert "writes to shop_data" in shop.refused("scale", "db=2")
+    shop.ok("stop", "web")
+    assert [*shop.cluster.running()] == ["shop-db@1.service"]
+    assert [line.split()[3] for line in shop.ok("ps").splitlines()[1:]] == ["running", *["stopped"] * 3]
+    shop.ok("start")
+    assert len(shop.cluster.running()) == 4
+    assert "update  web  replicas" in shop.ok("up")
+    assert len(shop.cluster.running()) == 3
+
+
+def test_volumes_go_only_when_the_user_has_seen_them_and_agrees(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.cluster.volumes["b"] = {"shop_data", "other"}
+    shop.up(1, "db: {image: db, volumes: ['data:/data']}")
+    assert "  core-b: shop_data\nNothing was changed: there is no terminal" in shop.refused("down", "-v")
+    for answer, status in (("\n", 1), ("y\n", 0)):
+        assert (shop.cluster.volumes["b"], len(shop.cluster.running())) == ({"shop_data", "other"}, 3)
+        terminal = io.StringIO(answer)
+        monkeypatch.setattr(terminal, "isatty", lambda: True, raising=False)
+        monkeypatch.setattr(sys, "stdin", terminal)
+        assert shop("down", "-v")[0] == status
+    assert (shop.cluster.volumes["b"], shop.cluster.running()) == ({"other"}, {})
+
+
+def test_units_from_before_are_release_1_and_nothing_restarts(shop: Shop) -> None:
+    shop.write(1, MIGRATION % 1)
+    state = shop.cluster.run(shop.cluster.store.state("shop"))
+    for service in Application(Sources(compose=["."])).deployment(state, {})[0].services:
+        for unit in service_units(replace(service, adopted=True), "shop"):
+            options = parse_unit(unit.content.partition("Claims=1")[0])
+            shop.cluster.run(shop.cluster.api.put_unit(unit.name, options, unit.state, None))
+    wait(
+        "the old units",
+        SECONDS,
+        lambda: all(one.up for one in shop.cluster.run(shop.cluster.store.state("shop")).units),
+    )
+    assert shop.ok("history").splitlines()[1].split() == ["1", "*", "deployed", "-", "-", "-", "adopted"]
+
+    def starts() -> list[object]:
+        return [(dict(one.systemd.starts), one.systemd.calls["reload_unit"]) for one in shop.cluster.machines]
+
+    before = starts()
+    shop.ok("up")
+    assert "up to date at release 2" in shop.ok("up")
+    assert starts() == before
+    shop.cluster.images["web:1"] = Image("sha256:loaded-again")
+    shop.ok("up")
+    assert " sha256:loaded-again\n" in shop.content()
+    shop.ok("rollback", "1")
+    assert "Claims=1" not in shop.content()
+
+
+def test_completion_offers_verbs_flags_and_services(shop: Shop) -> None:
+    shop.up(1, "worker: {image: x}")
+
+    def offered(*words: str) -> list[str]:
+        return shop.ok("completion", "bash", "--", *words).split()
+
+    assert offered("r") == ["rollback", "run", "restart"]
+    assert offered("up", "--dry") == ["--dry-run"]
+    assert offered("up", "--pull", "=", "a") == ["always"]
+    assert offered("-p", "shop", "logs", "w") == ["web", "worker"]
+    assert offered("-p", "s") == ["shop"]
+    subprocess.run(["bash", "-n"], input=shop.ok("completion", "bash"), text=True, check=True)

@@ -1,0 +1,148 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Runs the real ``apply`` on a cluster that only answers and records, to see what it would submit."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from flotilla.client.applications import Cluster, FileContent, StoredFile
+from flotilla.common import releases
+from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
+from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit, Submission
+from flotilla.deploy.application import Application, Sources
+from flotilla.deploy.apply import Options, apply
+from flotilla.deploy.errors import RefusedError
+from flotilla.deploy.follow import Observer
+from flotilla.deploy.plan import Policy, ReleasePlan
+from flotilla.deploy.stored import options_of
+
+#: A real version is a hash with the cluster's key.
+VERSION = "0" * 16
+Unit = Mapping[str, Any]
+
+
+def report(name: str, **fields: Any) -> MachineReport:
+    """What the machine of this name says; its id is its name."""
+    return MachineReport(**{"machine": name, "name": name, "firewall": "active", **fields})
+
+
+def stored_unit(unit: Unit) -> StoredUnit:
+    """A unit that is up, of a dictionary with ``name``, ``content`` and maybe ``state``."""
+    marks = {option.name: option.value for option in options_of(unit["content"]) if option.section == releases.SECTION}
+    state = unit.get("state", "launched")
+    return StoredUnit(unit["name"], state, unit["content"], marks.get("Group", ""), marks.get("Service", ""), up=True)
+
+
+@dataclasses.dataclass
+class StillCluster(Cluster):
+    """Machines that have every image under its name alone, unless ``images`` or their reports say more."""
+
+    units: Sequence[Unit] = ()
+    reports: Sequence[MachineReport] = (report("core-01"),)
+    images: Mapping[str, Image] = dataclasses.field(default_factory=dict)
+    missing: tuple[str, ...] = ()
+    address: str = "192.0.2.1"
+    current: Release = dataclasses.field(default_factory=Release)
+    requests: list[MachineRequest] = dataclasses.field(default_factory=list)
+    files: list[FileContent] = dataclasses.field(default_factory=list)
+    labels: dict[str, Sequence[str]] = dataclasses.field(default_factory=dict)
+
+    def state(self, application: str) -> ClusterState:
+        machines = tuple(ClusterMachine(one.machine, one.name, self.address) for one in self.reports)
+        units = tuple(stored_unit(unit) for unit in self.units if unit.get("state") != "absent")
+        return ClusterState(releases.Application(application), self.current, units, machines, self.missing)
+
+    def read(
+        self, application: str, files: Sequence[FileContent], request: MachineRequest
+    ) -> tuple[ClusterState, Sequence[MachineReport], dict[str, StoredFile]]:
+        stored = {one.name: StoredFile(f"{one.name}@{VERSION}" if one.versioned else one.name, True) for one in files}
+        images = {name: self.images.get(name, Image("")) for name in request.images}
+        reports = [
+            one if one.unreachable else dataclasses.replace(one, images=one.images or images) for one in self.reports
+        ]
+        return self.state(application), reports, stored
+
+    def ask(self, *requests: MachineRequest) -> list[MachineReport]:
+        self.requests += requests
+        return [
+            one for request in requests for one in self.reports if one.machine in (request.machines or [one.machine])
+        ]
+
+    def store_files(self, application: str, files: Sequence[FileContent]) -> None:
+        self.files += [file for file in files if file not in self.files]
+
+    def label(self, labels: Mapping[str, Sequence[str]]) -> None:
+        self.labels.update(labels)
+
+    def submit(
+        self, application: str, submission: Submission, files: Sequence[FileContent] = ()
+    ) -> releases.Application:
+        self.store_files(application, files)
+        status: ReleaseStatus = dataclasses.replace(submission.status, number=1, state=releases.DEPLOYED)
+        return releases.Application(application, (status,))
+
+
+@dataclasses.dataclass
+class Planned(Observer):
+    """What a deployment has planned, and the cluster that it has asked."""
+
+    cluster: StillCluster
+    plan: ReleasePlan = dataclasses.field(default_factory=ReleasePlan)
+    problems: list[str] = dataclasses.field(default_factory=list)
+
+    def planned(self, plan: ReleasePlan) -> None:
+        self.plan = plan
+
+    @property
+    def units(self) -> list[dict[str, Any]]:
+        return [as_dict(unit) for unit in self.plan.release.units]
+
+    @property
+    def undo(self) -> list[dict[str, Any]]:
+        return [as_dict(unit) for unit in self.plan.release.undo]
+
+    @property
+    def files(self) -> list[dict[str, Any]]:
+        return [{key: value for key, value in vars(file).items() if value is not True} for file in self.cluster.files]
+
+    @property
+    def warnings(self) -> list[str]:
+        return list(self.plan.warnings)
+
+    @property
+    def inspection(self) -> MachineRequest | None:
+        """What machines were asked about their resources."""
+        return next((request for request in self.cluster.requests if request.resources), None)
+
+
+def as_dict(unit: releases.ReleaseUnit) -> dict[str, Any]:
+    """Name and state of a unit, and its content and ``after`` if it has them."""
+    more = {"content": unit.content, "after": list(unit.after)}
+    return {"name": unit.name, "state": unit.state, **{key: value for key, value in more.items() if value}}
+
+
+def plan_sources(sources: Sources, cluster: StillCluster, **options: Any) -> Planned:
+    """Deploy; ``options`` are those of ``apply``."""
+    planned = Planned(cluster)
+    try:
+        apply(Application(sources), cluster, Options(**{"author": "test", "commit": "none", **options}), planned)
+    except RefusedError as error:
+        planned.problems = error.errors
+    return planned
+
+
+def service_plan(
+    services: Sequence[Any],
+    stored: Sequence[Unit],
+    name: str,
+    proxies: Sequence[Any] = (),
+    new_volumes: bool = False,
+    **cluster: Any,
+) -> Planned:
+    """Deploy descriptions as users write them, to a cluster with these stored units and further fields."""
+    sources = Sources(name, services=services, proxies=proxies)
+    return plan_sources(sources, StillCluster(stored, **cluster), policy=Policy(new_volumes=new_volumes))
