@@ -217,7 +217,7 @@ test-all: venv ## every slow suite that has not passed on this code, for hours (
 	@$(BIN)/python tools/run_suites.py $(SLOW_SUITES) $(if $(AGAIN),--again) --only $(SUITES)
 
 ##@ Measurements
-.PHONY: bench-up bench-again bench-failover bench-fleet bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets
+.PHONY: bench-up bench-again bench-failover bench-fleet bench-loop bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets
 bench-up: venv ## the play beside a script that does the minimum, on fresh hosts
 	@$(BIN)/python tests/bench/bench_up.py
 
@@ -229,6 +229,9 @@ bench-failover: venv ## from the death of a machine to its unit active elsewhere
 
 bench-fleet: venv ## our fleet beside upstream's, on the same hosts in one run
 	@$(BIN)/python tests/bench/bench_fleet.py
+
+bench-loop: venv apt-lists ## flotilla up, the role and the git job beside docker compose up, on the same hosts in one run
+	@$(BIN)/python tests/bench/bench_loop.py
 
 bench-deploy: venv ## containers deployed by role service beside Swarm's, on the same hosts in one run
 	@$(BIN)/python tests/bench/bench_deploy.py

@@ -9,6 +9,7 @@ provisioner:
     group_vars:
       all:
         fleet_notify_command: logger --tag notified
+        service_monitor: 1
         # The key is of no worth, but it is encrypted like one that is.
         pki_ca_passphrase: not a secret
 ansible:

@@ -8,6 +8,7 @@ provisioner:
   inventory:
     group_vars:
       all:
+        service_monitor: 1
         # The key is of no worth, but it is encrypted like one that is.
         pki_ca_passphrase: not a secret
 ansible:

@@ -39,7 +39,7 @@ ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "proxies": {"type": "list", "default": []},
     "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
     "pull": {"type": "str", "choices": ["", "missing", "always", "never"], "default": ""},
-    "replica_timeout": {"type": "int", "default": Policy.timeout},
+    "timeout": {"type": "int", "default": Policy.timeout},
     "monitor": {"type": "int", "default": Policy.monitor},
     "wait": {"type": "bool", "default": True},
     "rollback": {"type": "bool", "default": True},
@@ -144,7 +144,7 @@ class ActionModule(ActionBase):
         )
         application, template = Application(sources), t.cast("t.Any", self._templar).template
         options = Options(
-            Policy(asked["replica_timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"]),
+            Policy(asked["timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"]),
             dry_run=bool(self._task.check_mode),
             wait=asked["wait"],
             pull=asked["pull"],

@@ -59,7 +59,7 @@ options:
     type: str
     choices: ["", missing, always, never]
     default: ""
-  replica_timeout:
+  timeout:
     description: Seconds that may pass until the next replica is up, or the longest C(start_timeout) of a service.
     type: int
     default: 300

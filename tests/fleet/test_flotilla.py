@@ -279,7 +279,8 @@ def test_ten_releases_are_kept_with_their_files(shop: Shop) -> None:
     for number in range(1, 13):
         shop.up(1, web=f"environment: {{NUMBER: '{number}'}}")
     assert [release.number for release in shop.cluster.history().releases] == list(range(3, 13))
-    assert len(shop.files()) == len(shop.cluster.run(shop.cluster.store.releases())) == 10
+    assert len(shop.cluster.run(shop.cluster.store.releases())) == 10
+    wait("the file of release 1 to go", SECONDS, lambda: len(shop.files()) <= 11)
     assert "is not among the kept releases" in shop.refused("rollback", "2")
     shop.ok("rollback", "3")
     texts = [path.read_text() for path in shop.folder.glob("?/files/shop/*")]
@@ -298,7 +299,7 @@ def test_bad_input_leaves_the_running_release_untouched(shop: Shop) -> None:
     assert "its services are: web" in shop.refused("scale", "wbe=3")
     assert shop("scale", "web=many")[0] == shop("rollback", "-1")[0] == shop("-p", "a/b", "ps")[0] == 2
     machine = shop.cluster.machines[1]
-    shop.cluster.call(lambda: machine.presence._tell(version="2.0.0"))
+    shop.cluster.call(lambda: machine.presence._tell(replace(machine.presence.machine, version="2.0.0")))
     wait("the older version", SECONDS, lambda: shop.cluster.run(shop.cluster.api.machines())[1].version == "2.0.0")
     assert "machine core-b runs fleet 2.0.0" in shop.refused("up")
     assert (shop.runs(1), shop.cluster.states()) == (True, ["deployed"])

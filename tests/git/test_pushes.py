@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 from support import docker_compose
-from support.lab import Lab, unchanged, words
+from support.lab import MONITOR, Lab, unchanged, words
 from support.shared import shared
 from support.wait import wait
 
@@ -58,7 +58,7 @@ def push(lab: Lab, text: str, checked: int = 8080, more: str = "") -> str:
 
 def set_up(lab: Lab, **variables: object) -> str:
     url = f"git://{lab.gateway}/shop.git"
-    given = {"service_compose_variables": {"WORD": "s3cret"}}
+    given = {"service_compose_variables": {"WORD": "s3cret"}, "service_monitor": MONITOR}
     return lab.play(
         "from_git.yml", repository=url, compose="compose.yaml", git_interval=2, git_variables=given, **variables
     )

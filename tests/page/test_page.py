@@ -23,10 +23,13 @@ from simulated import SimulatedCluster, machine
 from support.etcd import running_etcd
 from support.wait import wait_async
 
+from flotilla.common.releases import Application, Change, ReleaseStatus
+from flotilla.etcd import op_delete, op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.engine.notices import Notice
 from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.model import encode_record
 from flotilla.fleetd.remote_exec import Answer
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -166,6 +169,26 @@ async def test_a_page_without_write_has_nothing_to_press(cluster: SimulatedClust
         await page.until("document.querySelector('#result').textContent === 'Restart: done'")
         assert cluster.asked[-1][1].what == "restart"
         assert "Rebalance" in await page.js(buttons)
+
+
+async def test_applications_show_their_releases_and_no_name_is_cut(cluster: SimulatedCluster, tmp_path: Path) -> None:
+    await cluster.add_machines(*map(machine, (1, 2, 3)))
+    await cluster.put("the-shop-of-the-company-background-worker-announce@1.service", machine(1).id)
+    first = ReleaseStatus(1, "deployed", created=1, author="ada@laptop", changes=(Change("shop-web", "create"),))
+    second = ReleaseStatus(2, "rolled-back", created=2, changes=(Change("shop-web", "update", "image"),), message="<b>")
+    key, shown = cluster.keys.application("shop"), "document.querySelector('#applications').innerText"
+    await cluster.write(op_put(key, encode_record(Application("shop", (first,)))))
+    async with page_of(cluster, tmp_path) as page:
+        assert (await page.js(shown)).split("\n")[1:5] == ["shop", "release 1, current", "deployed", "create web"]
+        assert await page.js(
+            "[...document.querySelectorAll('.unit span')].map((one) => one.scrollWidth <= one.clientWidth)"
+        ) == [True]
+        await page.js("document.querySelector('#applications summary').click()")
+        await cluster.write(op_put(key, encode_record(Application("shop", (first, second)))))
+        await page.until(f"{shown}.includes('update web (image): <b>')")
+        assert "ada@laptop" in await page.js(shown), "it stays unfolded"
+        await cluster.write(op_delete(key))
+        await page.until("document.querySelector('#applications').hidden")
 
 
 async def test_what_is_wrong_comes_first(cluster: SimulatedCluster, tmp_path: Path) -> None:

@@ -41,6 +41,8 @@ SCENARIO_PASSPHRASE = "not a secret"
 """pki_ca_passphrase of the Molecule scenarios that set one."""
 # A forked child of a killed controller may hold a module for a moment.
 SETTLES = 3
+MONITOR = 1
+"""Seconds for which the cluster watches a new release, and a play waits: the default would make tests slow."""
 
 
 class CommandFailed(subprocess.CalledProcessError):
@@ -88,7 +90,7 @@ class Lab:
         self.packages = packages
         self.suite = suite
         self.first_boot = first_boot
-        self.variables = {"pki_directory": str(folder / "pki"), **(variables or {})}
+        self.variables = {"pki_directory": str(folder / "pki"), "service_monitor": MONITOR, **(variables or {})}
         self.hosts = [f"{prefix}{number:02}" for number in range(1, count + 1)]
         self.addresses: list[str] = []
         self.inventory = folder / "hosts.yml"

@@ -1,11 +1,10 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The program that a unit runs to have a container (roles/docker/files/container.py), with engines that are played."""
+"""The program that a unit runs to have a container (src/flotilla/node/container), with engines that are played."""
 
 from __future__ import annotations
 
-import importlib.util
 import json
 import os
 import re
@@ -23,10 +22,12 @@ from typing import Any
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import firewall
 
+from flotilla.node.container import arguments, run
+
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = ROOT / "src/flotilla/node/container/run.py"
 IMAGES_SCRIPT = ROOT / "roles/docker/files/docker-images.sh"
-SHORTER = {"SETTLE = 2.0": 0.1, "CHECKED = 5.0": 0.3, "LATE = 60.0": 1.0, "OTHER_PORTS = 10.0": 0.5}
+SHORTER = {"SETTLE = 1.0": 0.1, "CHECKED = 5.0": 0.3, "LATE = 60.0": 1.0, "OTHER_PORTS = 10.0": 0.5}
 AWAY = "away"
 GONE = "gone"
 
@@ -531,6 +532,23 @@ def listener(engine: Engine, process: int, *places: str) -> dict[str, Any]:
     return {**running, "HostConfig": {"PortBindings": {"80/tcp": [], "81/tcp": [], "53/udp": []}}}
 
 
+def test_without_a_check_it_is_up_when_it_listens_for_others(engine: Engine) -> None:
+    local, listening = listener(engine, 1, "0100007F:0050"), listener(engine, 2, "00000000:0051")
+    engine.looks(local, local, state("exited", 1))
+    assert (engine.run("web-1", "up:80,81", "image")[0], engine.ready()) == (1, None)
+    engine.looks(local, listening, state("exited"))
+    assert engine.run("web-1", "up:80,81", "image:2")[0] == 0
+    assert engine.ready() == "READY=1\nERRNO=0\nSTATUS=container is up"
+
+
+def test_without_ports_it_is_up_when_it_has_run_for_a_moment(engine: Engine) -> None:
+    engine.looks(state("running"), state("exited", 1))
+    assert (engine.run("web-1", "up", "image")[0], engine.ready()) == (1, None)
+    engine.looks(state("running"), state("running"), state("exited"))
+    assert engine.run("web-1", "up", "image:2")[0] == 0
+    assert engine.ready() == "READY=1\nERRNO=0\nSTATUS=container is up"
+
+
 def test_a_new_version_without_a_check_listens_before_the_old_one_stops(docker: Docker) -> None:
     played_unit(docker, "web-1", "started", "image:2")
     old, silent = listener(docker, 1, "00000000:0050", "00000000:0051", "00000000:0035"), listener(docker, 2)
@@ -613,13 +631,8 @@ def test_the_unit_goes_on_with_the_container_that_took_the_place(docker: Docker)
 
 @pytest.fixture
 def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
-    spec = importlib.util.spec_from_file_location("container_program", PROGRAM)
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    monkeypatch.setattr(module, "STATE", str(tmp_path))
-    return module
+    monkeypatch.setattr(run, "STATE", str(tmp_path))
+    return run
 
 
 def test_what_fails_again_and_again_rests_longer_each_time(
@@ -663,7 +676,7 @@ def test_ports_for_the_cluster_come_from_the_range_that_the_firewall_closes(engi
     first, last = firewall.REPLICA_PORTS
     assert len(ports) == 4
     assert all(first <= port <= last for port in ports)
-    assert f"REPLICA_PORTS = range({first}, {last + 1})" in PROGRAM.read_text()
+    assert range(first, last + 1) == arguments.REPLICA_PORTS
 
 
 def test_what_another_unit_publishes_is_left_to_the_engine(engine: Engine) -> None:

@@ -105,6 +105,7 @@ def test_an_upgrade_restarts_no_container_and_keeps_all_data(previous: Path, lab
     wait_for_the_shop(lab, "one")
     assert lab.on_all(STARTS) == starts
     assert lab.fleetctl("list-units") == units
+    assert lab.on(lab.hosts[0], "flotilla -p shop history").split()[-1] == "adopted"
     assert lab.etcdctl("get --print-value-only /shop/stock").strip() == STOCK
 
     # A new release may configure proxies differently, so only the second deployment has to change nothing.
@@ -115,3 +116,5 @@ def test_an_upgrade_restarts_no_container_and_keeps_all_data(previous: Path, lab
     assert unchanged(lab.play(SHOP, tree=installed, version="one", password=PASSWORD))
     lab.play(SHOP, tree=installed, version="two", password=PASSWORD)
     wait_for_the_shop(lab, "two")
+    lab.on(lab.hosts[0], "flotilla -p shop rollback 1")
+    wait_for_the_shop(lab, "one")

@@ -11,7 +11,9 @@ from __future__ import annotations
 
 import contextlib
 import http.client
+import json
 import os
+import shlex
 import socket
 import ssl
 import subprocess
@@ -62,10 +64,17 @@ class Shop:
 
     def publish(self, version: int | str) -> None:
         """Put the image shop-web:VERSION on all machines, as a registry would."""
-        self.lab.on_all(
-            f"made=$(docker create shop-db:1 true) && docker commit --change 'ENV VERSION={version}' $made"
-            f" shop-web:{version} && docker rm $made"
-        )
+        first, *others = self.lab.hosts
+        made = f"docker commit --change 'ENV VERSION={version}' $made shop-web:{version}"
+        self.lab.on(first, f"made=$(docker create shop-db:1 true) && {made} && docker rm $made")
+        save = shlex.join([*self.lab.ssh(first), f"docker save shop-web:{version}"])
+        for host in others:
+            load = shlex.join([*self.lab.ssh(host), "docker load --quiet"])
+            subprocess.run(f"{save} | {load}", shell=True, check=True, timeout=SECONDS)
+
+    def flotilla(self, arguments: str) -> str:
+        """The output of the command on the last machine."""
+        return self.lab.on(self.lab.hosts[-1], f"flotilla -p shop {arguments}")
 
     def request(self, host: str, method: str) -> tuple[str, set[int]]:
         """Ask a machine by HTTPS, with the certificate verified; returns the shop's version and numbers of orders."""
@@ -215,8 +224,30 @@ def test_an_update_fails_no_request(shop: Shop) -> None:
     assert traffic.failures == []
     assert traffic.versions == {str(old), str(new)}
     assert traffic.orders <= shop.orders(shop.lab.hosts[0])
-    images, wanted = "docker ps --format '{{.Image}}' --filter name=shop-web", [f"shop-web:{new}"] * 2
+    images, wanted = (
+        "docker ps --format '{{.Label \"flotilla.image\"}}' --filter name=shop-web",
+        [f"shop-web:{new}"] * 2,
+    )
     wait("only new containers", SECONDS, lambda: "".join(shop.lab.on_all(images).values()).split() == wanted)
+
+
+def test_a_rollback_returns_to_the_image_whatever_its_tag_says_by_then(shop: Shop) -> None:
+    old, new = shop.version, shop.version + 10
+    shop.publish(new)
+    shop.deploy(new)
+    shop.lab.on_all(f"docker tag shop-web:{old} kept && docker tag shop-web:{new} shop-web:{old}")
+    with customers(shop) as traffic:
+        shop.flotilla("rollback")
+    shop.lab.on_all(f"docker tag kept shop-web:{old}")
+    assert (traffic.failures, traffic.versions) == ([], {str(old), str(new)})
+    wait(
+        "the old version alone",
+        SECONDS,
+        lambda: {shop.request(host, "GET")[0] for host in shop.lab.hosts * 3} == {str(old)},
+    )
+    assert "rollback to" in shop.flotilla("history").splitlines()[-1]
+    replicas = {(one["service"], one["image"]) for one in json.loads(shop.flotilla("ps --format=json"))}
+    assert replicas == {("db", "shop-db:1"), ("web", f"shop-web:{old}")}
 
 
 def test_a_broken_version_is_rolled_back_and_fails_no_request(shop: Shop) -> None:
@@ -227,7 +258,7 @@ def test_a_broken_version_is_rolled_back_and_fails_no_request(shop: Shop) -> Non
     with customers(shop) as traffic:
         said = words(shop.deploy("broken", fails=True))
     assert "its new version did not come up, and the old one still runs" in said
-    assert "The units were rolled back." in said
+    assert " was rolled back: " in said
     assert traffic.failures == []
     assert traffic.versions == {str(shop.version)}
     assert shop.lab.fleetctl(units) == before

@@ -145,7 +145,7 @@ def test_an_update_goes_from_copy_to_copy_and_back_when_it_fails(lab: Lab) -> No
     assert asked.most_down <= 1
     failed = lab.play(EXAMPLES / "rolling.yml", version="3", page="/missing", service_timeout=30, fails=True)
     assert "its journal ends with:" in failed
-    assert "The units were rolled back." in failed
+    assert " was rolled back: " in failed
     assert shown(addresses) == ["Version 2"] * 3
     assert changes(lab.play(EXAMPLES / "rolling.yml", version="2")) == 0
     lab.play(EXAMPLES / "rolling.yml", gone=True)

@@ -107,12 +107,12 @@ def test_what_gets_no_certificate_changes_nothing(lab: Lab, pebble: Authority) -
     before, processes = lab.unit_files(), main_processes(lab)
     failed = lab.play(EXAMPLES / "https.yml", fails=True, **variables(pebble, "typo.example"))
     assert "docs.typo.example has no address in DNS: point its DNS records" in words(failed)
-    assert "Submit the units" not in failed
+    assert "rolled back" not in failed
     failed = lab.play(EXAMPLES / "https.yml", fails=True, **variables(pebble, BLOCKED))
     said = words(failed)
     assert f"no certificate for {BLOCKED}: rejectedIdentifier :: " in said, said[-3000:]
     assert ": use another authority (directory_url), or a certificate of your own" in said
-    assert "The units were rolled back." in failed
+    assert " was rolled back: " in failed
     assert lab.unit_files() == before
     assert main_processes(lab) == processes
     wait("both sites on all machines", 10, lambda: is_served(lab, lab.hosts, pebble.roots))
@@ -161,9 +161,9 @@ def test_a_deployment_that_fails_leaves_the_certificates(lab: Lab, pebble: Autho
     broken.write_text(text.replace('"docs.{{ domain }}"', "new.shop.example"))
     tls = own(tmp_path)
     failed = lab.play(broken, fails=True, **variables(pebble, tls=tls))
-    assert "The units were rolled back." in failed
+    assert " was rolled back: " in failed
     assert "role service" not in lab.on(lab.hosts[0], "head -qn1 /run/fleet/files/https-tls/*")
-    assert lab.fleetctl("list-files") == files
+    wait("the files of the failed release to go", 30, lambda: lab.fleetctl("list-files") == files)
     wait("both sites on all machines", 10, lambda: is_served(lab, lab.hosts, pebble.roots))
 
 

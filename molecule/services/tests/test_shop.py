@@ -71,7 +71,7 @@ def test_a_version_that_does_not_come_up_touches_nothing(lab: Lab, example: Shop
         broken = lab.play(deaf, password="first-word", version="3", fails=True)
         time.sleep(1)
     assert "its new version did not come up, and the old one still runs" in broken
-    assert "The units were rolled back." in broken
+    assert " was rolled back: " in broken
     assert client.failures == []
     assert {text for _begun, text in client.answers} == {"Shop 2"}
     assert changes(lab.play(EXAMPLES / "shop.yml", password="first-word", version="2")) == 0
@@ -115,9 +115,7 @@ def test_a_changed_password_is_rolled_out(lab: Lab, example: Shop) -> None:
     assert wait("the shop", 10, lambda: page(lab.address(entrance(lab)), 8093, path=STOCK)) == "The shop has apples"
     (machine,) = lab.active("shop@1.service")
     assert lab.on(machine, "docker exec shop-1 cat /run/secrets/goods").strip() == "second-word"
-    after = lab.fleetctl("list-files")
-    assert after != before
-    assert len(after.splitlines()) == len(before.splitlines()), "old versions are still there"
+    assert {*lab.fleetctl("list-files").split()} > {*before.split()}, "the old versions stay, for a rollback"
 
 
 def test_a_name_leads_to_where_the_service_is_now(lab: Lab, example: Shop) -> None:

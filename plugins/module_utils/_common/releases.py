@@ -177,6 +177,16 @@ class ReleaseStatus:
             return ""
         return f"; the migration {', '.join(self.migrations)} has run, and was not undone"
 
+    def summary(self, application: str) -> str:
+        """Return what the release does in a few words, such as ``update web (image)``."""
+        if self.rollback_to:
+            return f"rollback to {self.rollback_to}"
+        changes = [
+            f"{one.action} {one.service.removeprefix(f'{application}-')}" + (f" ({one.detail})" if one.detail else "")
+            for one in self.changes
+        ]
+        return ", ".join(changes) or ("waited for units that were not up" if self.created else "adopted")
+
     def in_progress(self, application: str) -> str:
         """Return the sentence with which a second deployment is refused while this release changes units."""
         cancel = f", or cancel it with 'flotilla -p {application} rollback'" if self.state == DEPLOYING else ""

@@ -9,7 +9,7 @@
     proxies: "{{ service_proxies }}"
     state: "{{ service_state }}"
     pull: "{{ service_pull }}"
-    replica_timeout: "{{ service_timeout }}"
+    timeout: "{{ service_timeout }}"
     monitor: "{{ service_monitor }}"
     wait: "{{ service_wait }}"
     rollback: "{{ service_rollback }}"

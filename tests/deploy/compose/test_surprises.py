@@ -84,12 +84,10 @@ def test_files_that_others_bring_in_are_read_and_named(files: Files, text: str) 
     sub.mkdir()
     (sub / "between.yaml").write_text("include: [c.yaml]")
     (sub / "on.yaml").write_text("services: {c: {extends: {file: c.yaml, service: a}}}")
-    (sub / "c.yaml").write_text(
-        "services: {a: {image: x, entrypoint: a&b, environment: {V: 1.10}, isolation: process}}"
-    )
-    plan = files.read(text)
-    assert plan.problems[0].startswith("shop/sub/c.yaml: services.a.isolation: ")
-    places = [warning.split(": ")[:2] for warning in plan.warnings if "services.a." in warning]
+    (sub / "c.yaml").write_text("services: {a: {image: x, isolation: process}}")
+    assert files.read(text).problems[0].startswith("shop/sub/c.yaml: services.a.isolation: ")
+    (sub / "c.yaml").write_text("services: {a: {image: x, entrypoint: a&b, environment: {V: 1.10}}}")
+    places = [warning.split(": ")[:2] for warning in files.read(text).warnings if "services.a." in warning]
     assert places == [["shop/sub/c.yaml", f"services.a.{key}"] for key in ("entrypoint", "environment.V")]
 
 

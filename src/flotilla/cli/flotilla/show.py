@@ -100,16 +100,6 @@ def ls_command(context: Context) -> int:
     return 0
 
 
-def _what(application: str, status: ReleaseStatus) -> str:
-    if status.rollback_to:
-        return f"rollback to {status.rollback_to}"
-    changes = [
-        f"{one.action} {short_name(application, one.service)}{f' ({one.detail})' * bool(one.detail)}"
-        for one in status.changes
-    ]
-    return ", ".join(changes) or ("waited for units that were not up" if status.created else "adopted")
-
-
 def history_command(context: Context) -> int:
     history = context.state.application
     records = [
@@ -126,7 +116,7 @@ def history_command(context: Context) -> int:
             _when(one),
             one.author,
             one.commit[:8] + one.commit[40:],
-            _what(history.name, one),
+            one.summary(history.name),
         ]
         for one in history.releases
     ]

@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 
+from ...common.releases import Application
 from ...common.unit.file import requirements
 from ...common.unit.option import UnitOption
 from ...common.unit.progress import standing
@@ -18,7 +19,7 @@ from ...common.unit.records import Unit
 from ...etcd import KV, WatchEvent
 from ..engine import notices
 from ..keys import Keys
-from ..model import decode_machine
+from ..model import decode_machine, decode_record
 from .answers import Json, filled, machine_json
 
 
@@ -54,11 +55,23 @@ def _notices(kv: KV) -> Json:
     return {"etcd": dict(record.etcd), "machines": dict(record.machines), "notices": told}
 
 
+def _application(kv: KV) -> Json:
+    """``releases`` are in the order of their numbers; ``current`` is the number of the one that runs, or 0."""
+    history = decode_record(Application, kv.key, kv.value)
+    fields = ("number", "state", "created", "author", "commit", "message")
+    releases = [
+        {"summary": one.summary(history.name), **{field: getattr(one, field) for field in fields}}
+        for one in history.releases
+    ]
+    return {"current": history.base[1], "releases": releases}
+
+
 def _text(kv: KV) -> str:
     return kv.value.decode("utf-8", "replace")
 
 
 _RECORDS: dict[str, Callable[[KV], Json | str]] = {
+    "application": _application,
     "drain": _text,
     "metadata": _text,
     "notices": _notices,

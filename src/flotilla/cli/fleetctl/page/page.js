@@ -41,7 +41,7 @@ let session = { name: "", write: false };
 let records = empty();
 
 function empty() {
-  return { presence: new Map(), drain: new Map(), metadata: new Map(), unit: new Map(), target: new Map(), state: new Map(), notices: { etcd: {}, machines: {}, notices: [] } };
+  return { application: new Map(), presence: new Map(), drain: new Map(), metadata: new Map(), unit: new Map(), target: new Map(), state: new Map(), notices: { etcd: {}, machines: {}, notices: [] } };
 }
 
 /** Enter a change; the units and machines that it is about. */
@@ -238,6 +238,27 @@ function drawTroubles() {
   section.querySelector("ul").replaceChildren(...rows);
 }
 
+function releaseRow({ number, state, created, author, commit, summary, message }, current) {
+  const when = created ? new Date(created * 1000).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" }) : "";
+  const origin = [when, author, commit.slice(0, 8) + commit.slice(40)].filter(Boolean).join(" · ");
+  return h("span", { className: `release${message ? " failed" : ""}` },
+    h("span", { textContent: `release ${number}${number === current ? ", current" : ""}` }), h("em", { textContent: state }),
+    h("span", { textContent: message ? `${summary}: ${message}` : summary }), h("small", { textContent: origin }));
+}
+
+/** Each application with its latest release; the earlier ones unfold. */
+function drawApplications() {
+  const all = [...records.application].sort(([one], [other]) => byName(one, other)), text = JSON.stringify(all), section = $("applications");
+  if (section.shown === text) return;
+  section.shown = text;
+  section.hidden = !all.length;
+  const unfolded = new Set([...section.querySelectorAll("details[open] b")].map((name) => name.textContent));
+  section.lastElementChild.replaceChildren(...all.map(([name, { current, releases }]) => {
+    const [latest, ...earlier] = releases.map((release) => releaseRow(release, current)).reverse();
+    return h("details", { open: unfolded.has(name) }, h("summary", {}, h("b", { textContent: name }), latest), ...earlier);
+  }));
+}
+
 /** Show only what has all the words of the filter, and names as long as there is room for them. */
 function filter() {
   const words = $("filter").value.toLowerCase().split(/\s+/).filter(Boolean);
@@ -422,6 +443,7 @@ function draw() {
   for (const id of machines) drawMachine(id);
   facts();
   drawTroubles();
+  drawApplications();
   filter();
   drawDetail();
 }
@@ -429,7 +451,7 @@ function draw() {
 function take(changes) {
   for (const change of changes) {
     for (const id of change.kind === "notices" ? [...Object.keys(records.notices.machines), ...Object.keys(change.record?.machines ?? {})] : [change.machine]) if (id) changed.machines.add(id);
-    if (change.name && change.kind !== "metadata") changed.units.add(change.name);
+    if (change.name && change.kind !== "metadata" && change.kind !== "application") changed.units.add(change.name);
     enter(records, change);
   }
   // Changes that come together are drawn together.

@@ -1,0 +1,65 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Which image a tag stands for in a release."""
+
+from __future__ import annotations
+
+from flotilla.common.machine_requests import Image
+from flotilla.deploy.images import resolve
+
+TAG = "shop/web:1"
+
+
+def image(number: int, *repositories: str, content: str = "") -> Image:
+    digests = tuple(f"{repository}@sha256:{str(number) * 64}" for repository in repositories)
+    return Image(f"sha256:{str(number) * 12}", digests, f"2026-01-0{number}", content or str(number))
+
+
+OLD, NEW = image(1, "shop/web"), image(2, "shop/web")
+
+
+def pinned(*found: Image, before: Image | None = None, pulled: Image | None = None) -> tuple[str, str]:
+    """What units run, and the warning."""
+    previous = resolve(TAG, None, {"a": before})[0] if before else None
+    pin, warning = resolve(TAG, previous, {f"host-{place}": one for place, one in enumerate(found)}, pulled)
+    return pin.pinned if pin else "nothing", warning
+
+
+def test_a_digest_is_taken_only_from_the_repository_of_the_tag() -> None:
+    """No machine could pull one that podman has made up for an image that it has loaded."""
+    assert pinned(OLD, OLD) == (OLD.digests[0], "")
+    assert pinned(image(1, "localhost/shop/web", "other")) == (OLD.id, "")
+
+
+def test_architectures_share_a_digest() -> None:
+    assert pinned(OLD, Image("sha256:arm", OLD.digests)) == (OLD.digests[0], "")
+
+
+def test_the_release_before_knows_an_image_that_no_machine_at_hand_has() -> None:
+    assert pinned() == ("nothing", "")
+    assert pinned(before=OLD) == (OLD.digests[0], "")
+
+
+def test_a_pulled_image_stays_although_other_machines_have_the_old_one_under_its_tag() -> None:
+    pin, _warning = resolve(TAG, resolve(TAG, None, {"a": OLD})[0], {"a": OLD, "b": OLD}, pulled=NEW)
+    assert pin is not None
+    assert pin.pinned == NEW.digests[0]
+    assert resolve(TAG, pin, {"a": NEW, "b": OLD}) == resolve(TAG, pin, {"b": OLD}) == (pin, "")
+
+
+def test_an_image_that_one_machine_has_replaced_changes_nothing_and_is_reported() -> None:
+    runs, warning = pinned(OLD, NEW, before=OLD)
+    assert runs == OLD.digests[0]
+    assert "111111111111 on host-0, 222222222222 on host-1" in warning
+    assert pinned(NEW, NEW, before=OLD) == (NEW.digests[0], "")
+
+
+def test_of_different_images_the_newest_is_taken_if_all_machines_can_pull_it() -> None:
+    assert pinned(NEW, OLD) == (NEW.digests[0], "")
+    runs, warning = pinned(image(1), image(2))
+    assert (runs, warning.endswith("until then replicas may differ")) == ("", True)
+
+
+def test_what_each_machine_has_imported_by_itself_runs_by_its_tag() -> None:
+    assert pinned(image(1, content="same"), image(2, content="same")) == ("", "")

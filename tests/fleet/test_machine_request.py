@@ -1,0 +1,80 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a machine reports to a deployment, with docker and the other programs played by scripts."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, cast
+
+import pytest
+
+from flotilla.client.errors import CtlError
+from flotilla.common.machine_requests import ForeignContainer, Listener, MachineReport, MachineRequest
+from flotilla.node import machine_request
+
+Play = Callable[[str, str], None]
+# as docker does, it lists the images that it has and fails for the others
+INSPECT = """shift 3; status=0; comma=; printf '['
+for name; do
+    case $name in no*) echo "Error: No such image: $name" >&2; status=1 ;;
+    *) printf '%s{"Id": "sha256:%s"}' "$comma" "$name"; comma=, ;; esac
+done; echo ']'; exit $status"""
+
+
+@pytest.fixture
+def play(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Play:
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+
+    def program(name: str, script: str) -> None:
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o755)
+
+    return program
+
+
+def answer(**request: Any) -> MachineReport:
+    return machine_request.answer(cast(Any, None), MachineRequest(**request), {})
+
+
+def test_a_missing_image_does_not_shift_the_others(play: Play) -> None:
+    play("docker", INSPECT)
+    found = answer(images=("a", "none", "b")).images
+    assert {name: image.id for name, image in found.items()} == {"a": "sha256:a", "b": "sha256:b"}
+
+
+@pytest.mark.parametrize("wanted", [{"images": ("a",)}, {"resources": True}])
+def test_an_engine_that_does_not_answer_is_not_taken_for_an_empty_one(play: Play, wanted: dict[str, Any]) -> None:
+    play("docker", "echo Cannot connect to the Docker daemon >&2; exit 1")
+    with pytest.raises(CtlError, match="Cannot connect"):
+        answer(**wanted)
+
+
+def test_a_volume_that_stays_is_an_error_and_one_that_is_gone_is_none(play: Play) -> None:
+    play("docker", 'case $4 in used) echo volume is in use ;; *) echo "$4: no such volume" ;; esac >&2; exit 1')
+    assert answer(remove_volumes=("gone", "used")).errors == ("cannot remove the volume used: volume is in use",)
+
+
+def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> None:
+    def container(name: str, port: int, **labels: str) -> dict[str, Any]:
+        return {
+            "Name": f"/{name}",
+            "State": {"Running": True},
+            "Config": {"Labels": labels},
+            "Mounts": [{"Name": "data", "RW": True}, {"Name": "read", "RW": False}, {"RW": True}],
+            "NetworkSettings": {"Ports": {"80/tcp": [{"HostPort": str(port)}], "53/udp": [{"HostPort": "53"}]}},
+        }
+
+    known = json.dumps([container("theirs", 8080), container("ours", 8081, flotilla="")])
+    play("docker", f"case $1 in ps) echo 1 2 ;; inspect) echo '{known}' ;; volume) echo data ;; esac")
+    play("ss", """echo 'LISTEN 0 511 [::]:80 [::]:* users:(("nginx",pid=7,fd=6))'""")
+    play("systemctl", "echo LoadState=loaded ActiveState=failed")
+    report = answer(resources=True)
+    assert (report.firewall, report.volumes) == ("inactive", ("data",))
+    assert report.containers == (ForeignContainer("theirs", ("data",)),)
+    held = (Listener(80, "nginx"), Listener(8080, container="theirs"), Listener(8081, container="ours"))
+    assert report.listeners == held

@@ -1,0 +1,69 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Plays that speak to a fleet whose API listens on a socket of the test."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+ROOT = Path(__file__).resolve().parents[2]
+Host = dict[str, Any]
+LOST = {"ansible_host": "127.0.0.1", "ansible_port": 1, "ansible_connection": "ssh"}
+LOCAL = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}
+
+
+@dataclass
+class Plays:
+    """Runs ansible-playbook with files in ``folder``."""
+
+    folder: Path
+    socket: Path
+
+    def play(
+        self,
+        play: dict[str, Any],
+        hosts: dict[str, Host],
+        members: dict[str, Host] | None = None,
+        flags: tuple[str, ...] = (),
+        **variables: Any,
+    ) -> tuple[int, str]:
+        """The exit status and the output of a play; ``members`` are of etcd alone."""
+        groups = {"machines": {"hosts": hosts}, "etcd": {"hosts": members or {}}}
+        (self.folder / "hosts.json").write_text(json.dumps({"all": {"children": groups}}))
+        endpoint = {"endpoint": f"unix://{self.socket}", "timeout": 60}
+        defaults = {"group/flotilla.cluster.fleet": endpoint, "flotilla.cluster.fleet_machine": {"machine": "{{ id }}"}}
+        (self.folder / "play.yml").write_text(json.dumps([{**play, "module_defaults": defaults}]))
+        program = str(Path(sys.executable).with_name("ansible-playbook"))
+        done = subprocess.run(
+            [
+                program,
+                "-i",
+                str(self.folder / "hosts.json"),
+                str(self.folder / "play.yml"),
+                "-e",
+                json.dumps(variables),
+                *flags,
+            ],
+            cwd=ROOT,
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
+        return done.returncode, done.stdout + done.stderr
+
+    def playbook(self, name: str, *hosts: dict[str, Host], **variables: Any) -> tuple[int, str]:
+        """The same of one of our playbooks."""
+        for folder in ("tasks", "templates"):
+            if not (self.folder / folder).exists():
+                (self.folder / folder).symlink_to(ROOT / "playbooks" / folder)
+        _check, play = yaml.safe_load((ROOT / "playbooks" / f"{name}.yml").read_text())
+        return self.play(play, *hosts, **variables)
