@@ -28,6 +28,7 @@ from ...src.flotilla.deploy.follow import Observer
 from ...src.flotilla.deploy.plan import Policy, ReleasePlan, differs
 from ..plugin_utils import _variables
 from ..plugin_utils._output import hidden, progress
+from ..plugin_utils._plan.preflight import strategy_refusal
 
 CONNECTION = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout")
 ARGUMENTS: dict[str, dict[str, t.Any]] = {
@@ -46,6 +47,7 @@ ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "allow_downtime": {"type": "bool", "default": False},
     "new_volumes": {"type": "bool", "default": False},
     "builds": {"type": "str", "choices": ["refuse", "report", "done"], "default": "refuse"},
+    "unavailable": {"type": "str", "choices": ["fail", "report"], "default": "fail"},
     # the module fleet_request checks these
     **{name: {"type": "raw"} for name in CONNECTION},
 }
@@ -115,6 +117,8 @@ class ActionModule(ActionBase):
         result, variables = super().run(tmp, task_vars), task_vars or {}
         action: t.Any = self  # ansible-core's plugins have no annotations
         _validation, asked = action.validate_argument_spec(argument_spec=ARGUMENTS)
+        if self._task.run_once and (refused := strategy_refusal(action._task.get_play().strategy)):
+            return {**result, "failed": True, "msg": refused}
         transport = ModuleTransport(
             action, {key: asked[key] for key in CONNECTION if asked[key] is not None}, variables
         )
@@ -127,7 +131,7 @@ class ActionModule(ActionBase):
             # arguments of a build may be passwords
             return hidden({**result, "builds": [dataclasses.asdict(build) for build in error.builds]})
         except UnreachableError as error:
-            return {**result, "failed": True, "unavailable": True, "msg": str(error)}
+            return {**result, "failed": asked["unavailable"] == "fail", "unavailable": True, "msg": str(error)}
         except (CtlError, OSError) as error:
             return {**result, "failed": True, "msg": str(error)}
         finally:

@@ -16,6 +16,7 @@ description:
   - Role P(flotilla.cluster.service#role) calls it, and also builds images and falls back to other machines.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
+  - flotilla.cluster._attributes.actiongroup_fleet
   - flotilla.cluster._fleet
 attributes:
   check_mode:
@@ -90,6 +91,12 @@ options:
     type: str
     choices: [refuse, report, done]
     default: refuse
+  unavailable:
+    description: What to do if the host or its fleetd does not answer. V(report) returns RV(unavailable) without failing,
+      so that another host can be asked.
+    type: str
+    choices: [fail, report]
+    default: fail
 seealso:
   - module: flotilla.cluster.fleet_unit
 """
@@ -142,7 +149,7 @@ builds:
   sample: [{name: "shop-web:0123456789ab", src: /srv/shop, dockerfile: Dockerfile, inline: "", options: []}]
 unavailable:
   description: That the host's fleetd did not answer, so that another machine may do better.
-  returned: failure for that reason
+  returned: if that is so
   type: bool
   sample: true
 """

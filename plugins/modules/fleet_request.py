@@ -14,7 +14,9 @@ description:
   - It sends the requests in their order, up to the first that is answered with an error.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
+  - flotilla.cluster._attributes.actiongroup_fleet
   - flotilla.cluster._fleet
+  - flotilla.cluster._fleet.retry
 attributes:
   check_mode:
     support: partial
@@ -57,7 +59,7 @@ from contextlib import closing
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils._fleet.client import FLEET_ARGUMENTS, fleet_client
+from ..module_utils._fleet.client import FLEET_ARGUMENTS, RETRY_ARGUMENTS, fleet_client
 from ..module_utils._http import answer, check_seconds
 from ..module_utils._http_errors import OptionError
 
@@ -74,7 +76,8 @@ def send(params: dict[str, t.Any]) -> str:
         raise OptionError("requests is not a JSON list of [METHOD, PATH, BODY, SECONDS]; correct it") from None
     answers = []
     for method, path, body, seconds in requests:
-        with closing(fleet_client({**params, "request_timeout": max(seconds, params["request_timeout"])})) as client:
+        patient = {**params, "request_timeout": max(seconds, params["request_timeout"])}
+        with closing(fleet_client(patient, params["timeout"])) as client:
             answers.append(client.exchange(method, path, body))
         if answers[-1][0] >= 300:
             break
@@ -82,7 +85,7 @@ def send(params: dict[str, t.Any]) -> str:
 
 
 def main() -> None:
-    spec = {**FLEET_ARGUMENTS, "requests": {"type": "str", "required": True, "no_log": True}}
+    spec = {**FLEET_ARGUMENTS, **RETRY_ARGUMENTS, "requests": {"type": "str", "required": True, "no_log": True}}
     module = AnsibleModule(argument_spec=spec, supports_check_mode=True)
     answer(module, lambda: {"answers": send(module.params)})
 

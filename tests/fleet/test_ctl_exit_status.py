@@ -80,11 +80,13 @@ CASES = [
 CHANGE_NOTHING = {
     *("cat", "check", "completion", "events", "explain", "help", "journal", "notices", "status", "top", "version"),
     *("list-announced", "list-files", "list-machines", "list-unit-files", "list-units", "verify", "__complete"),
+    "kept-images",
 }
 JUDGED_ELSEWHERE = {
     **dict.fromkeys(("exec", "ssh", "fd-forward"), "the status is that of the remote command"),
     **dict.fromkeys(("acme", "announce", "follow", "from-git", "web"), "runs until it is stopped"),
     "cluster": "writes a local file: test_ctl_clusters.py",
+    "machine-request": "test_machine_request.py",
     "volumes": "test_volumes.py",
 }
 

@@ -30,7 +30,7 @@ from flotilla.fleetd.daemon import Daemon
 
 ALONE = """
 import sys
-from flotilla import daemon
+from flotilla.fleetd import daemon
 daemon.read_machine_id = lambda: "a" * 32
 sys.exit(daemon.main(["-config", sys.argv[1]]))
 """

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import fcntl
-import io
 import json
 import os
 import re
@@ -217,9 +216,12 @@ class Machine:
         self.record = {key: value for key, value in {**self.record, **changes}.items() if value}
         return self.record
 
-    def command(self, *words: str) -> None:
+    def session(self) -> Any:
         client = SimpleNamespace(unit=lambda _name: SimpleNamespace(machine_id=self.holder), backup=self.remember)
-        volumes.volumes(SimpleNamespace(client=client), list(words))  # type: ignore[arg-type]
+        return SimpleNamespace(client=client)
+
+    def command(self, *words: str) -> None:
+        volumes.volumes(self.session(), list(words))
 
     def call(self, action: str) -> str:
         """What the replica's data are after an action of its units."""
@@ -595,16 +597,12 @@ def test_only_files_that_were_deleted_may_be_missing_from_a_backup(saved: Machin
         ("unlock", "read-only file system", "repair backup.target: read-only file system"),
     ],
 )
-def test_settings_with_which_backups_would_fail_are_refused(
-    saved: Machine, monkeypatch: pytest.MonkeyPatch, broken: str, said: str, told: str
-) -> None:
-    asked = json.dumps([{"unit": "db@1.service", "container": "db-1", "settings": saved.settings, "anywhere": True}])
-    monkeypatch.setattr("sys.stdin", io.StringIO(asked))
-    saved.command("check", "here")
+def test_settings_with_which_backups_would_fail_are_refused(saved: Machine, broken: str, said: str, told: str) -> None:
+    asked = [{"unit": "db@1.service", "container": "db-1", "settings": saved.settings, "anywhere": True}]
+    volumes.check_settings(saved.session(), asked, elsewhere=False)
     saved.broken, saved.error = broken, ProgramError("restic", 1, said)
-    monkeypatch.setattr("sys.stdin", io.StringIO(asked))
     with pytest.raises(CtlError, match=told):
-        saved.command("check", "here")
+        volumes.check_settings(saved.session(), asked, elsewhere=False)
 
 
 # -- paths that a container controls --------------------------------------------

@@ -88,7 +88,7 @@ def start(tmp_path: Path) -> Iterator[Callable[..., Page]]:
 
         def run(*flags: str) -> Page:
             command = [sys.executable, "-m", "flotilla.cli.fleetctl.main", f"--endpoint=unix://{server.path}", "web"]
-            folder = Path(web.__file__).parents[2]
+            folder = Path(web.__file__).parents[3]
             process = subprocess.Popen(
                 [*command, "--no-browser", *flags], cwd=folder, stdout=subprocess.PIPE, text=True
             )

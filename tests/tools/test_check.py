@@ -18,13 +18,13 @@ LAYERS = check.CONVENTIONS["*.py"]
 TREE = {
     "plugins/module_utils/_common/unit/file.py": "",
     "plugins/module_utils/_unused.py": "",
-    "plugins/plugin_utils/_plan/units.py": "from ...module_utils._unit import (\n    file,\n)",
+    "plugins/plugin_utils/_plan/units.py": "from ...module_utils._common.unit import (\n    file,\n)",
     "plugins/plugin_utils/_plan/other.py": 'FOLDER = f"{ROOT}/roles/etcd/defaults"',
     "plugins/modules/etcd_kv.py": "",
     "roles/etcd/defaults/main.yml": "",
     "roles/fleet/tasks/main.yml": "",
-    "src/flotilla/fleetd/agent.py": "def run():\n    from .unit.file import parse",
-    "tests/fleet/test_agent.py": "from flotilla import agent",
+    "src/flotilla/fleetd/agent.py": "def run():\n    from ..common.unit.file import parse",
+    "tests/fleet/test_agent.py": "from flotilla.fleetd import agent",
     "tests/unit/conftest.py": f"import {PLUGINS}.plugin_utils._plan.units\n@pytest.fixture\ndef plan(): ...",
     "tests/unit/test_units.py": "def test_it(plan): ...",
     "tests/unit/test_other.py": f"from {PLUGINS}.plugin_utils._plan import other, deleted",
@@ -42,8 +42,8 @@ def write(root: Path, files: dict[str, str]) -> None:
 
 def choice(root: Path, changed: str) -> check.Choice:
     write(root, TREE)
-    (root / "src/flotilla/unit").symlink_to("../../plugins/module_utils/_common/unit")
-    files = [*TREE, "src/flotilla/unit"]
+    (root / "src/flotilla/common").symlink_to("../../plugins/module_utils/_common")
+    files = [*TREE, "src/flotilla/common"]
     return check.choose(Graph(root, files), files, [changed])
 
 

@@ -306,7 +306,7 @@ def test_images_go_a_week_after_their_last_container(docker: Docker) -> None:
     assert not note.exists()
 
 
-def test_an_image_that_was_built_stays_while_a_unit_of_the_cluster_names_it(docker: Docker) -> None:
+def test_an_image_stays_while_a_unit_or_a_release_names_it(docker: Docker) -> None:
     """Nobody could pull it when the unit moves here."""
     script = docker.root / "docker-images"
     script.write_text(IMAGES_SCRIPT.read_text().replace("/var/lib/flotilla", str(docker.root)))
@@ -319,12 +319,14 @@ def test_an_image_that_was_built_stays_while_a_unit_of_the_cluster_names_it(dock
             note.write_text("unused")
             os.utime(note, (0, time.time() - 8 * 86400))
         docker._play("fleetctl", f"#!/bin/sh\n{fleetctl}\n")
+        (docker.root / "calls").write_text("")
         subprocess.run(["sh", script], check=True, env=path, timeout=30)
         return {call.split()[2] for call in docker.calls() if call.startswith("image rm ")}
 
-    assert removed("exit 1") == removed('[ "$1" != cat ] && echo 1f web@1.service') == {"sha256:ab"}
-    units = 'case "$*" in "cat web@1.service") echo \'ExecStart=x "shop/web:0b"\' ;; *) echo 1f web@1.service ;; esac'
-    assert removed(units) == {"sha256:ab", "shop/web:0a"}
+    assert removed("exit 1") == removed('[ "$1" != cat ] && echo 1f web@1.service') == set()
+    units = '"cat web@1.service") echo \'ExecStart=x "shop/web:0b"\' ;; *) echo 1f web@1.service'
+    assert removed(f'case "$*" in kept-images) echo sha256:ab ;; {units} ;; esac') == {"shop/web:0a"}
+    assert removed(f'case "$*" in {units} ;; esac') == {"sha256:ab"}
 
 
 def test_it_is_ready_when_it_is_healthy_and_a_late_one_is_told_of_once(engine: Engine) -> None:

@@ -33,8 +33,10 @@ PACKAGES = {
 STARTS_PROGRAMS = {
     "playbooks/quadlets.yml": {"bash", "gzip", "tar"},
     "plugins/inventory/vagrant.py": set(),  # Vagrant, which is of no use in an execution environment
-    "plugins/plugin_utils/_compose/program.py": {"docker compose"},
     "plugins/plugin_utils/_plan/controller.py": {"ssh-keygen"},
+    "src/flotilla/deploy/checkout.py": set(),  # without git a release has no commit
+    "src/flotilla/deploy/compose/install.py": {"docker compose"},
+    "src/flotilla/deploy/compose/program.py": {"docker compose"},
 }
 """Files that start programs on the controller by ``subprocess`` or the lookup ``pipe``, and those programs."""
 FOR_MOLECULE = ("plugins/plugin_utils/_localhosts/", "plugins/plugin_utils/_molecule/")
@@ -54,7 +56,8 @@ def imports(path: Path) -> set[str]:
     return {name.partition(".")[0] for name in names}
 
 
-IMPORTS = {str(path.relative_to(ROOT)): imports(path) for path in ROOT.glob("plugins/**/*.py")}
+ON_CONTROLLER = (*ROOT.glob("plugins/**/*.py"), *ROOT.glob("src/flotilla/deploy/**/*.py"))
+IMPORTS = {str(path.relative_to(ROOT)): imports(path) for path in ON_CONTROLLER}
 
 
 def test_the_python_packages_are_those_that_plugins_import() -> None:
@@ -62,7 +65,7 @@ def test_the_python_packages_are_those_that_plugins_import() -> None:
 
 
 def test_all_files_that_start_programs_are_known() -> None:
-    on_hosts = ("plugins/modules/", "plugins/module_utils/")
+    on_hosts = ("plugins/modules/", "plugins/module_utils/", "src/flotilla/deploy/git.py")
     python = {name for name, used in IMPORTS.items() if "subprocess" in used}
     found = {name for name in python if not name.startswith((*on_hosts, *FOR_MOLECULE))}
     found |= {str(step.file.relative_to(ROOT)) for step in steps() if "ansible.builtin.pipe" in str(step.own)}

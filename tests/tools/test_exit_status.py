@@ -132,10 +132,9 @@ def test_every_play_is_linear_whatever_ansible_is_configured_to_be() -> None:
 
 @pytest.mark.parametrize(("role", "strategy"), [("etcd", "free"), ("service", "host_pinned")])
 def test_a_role_that_plans_for_all_hosts_refuses_another_strategy(tmp_path: Path, role: str, strategy: str) -> None:
-    entry_point = {"etcd": "read_inventory", "service": "read"}[role]
+    entry_point = {"etcd": "read_inventory", "service": "deploy"}[role]
     included = {"name": f"flotilla.cluster.{role}", "tasks_from": entry_point, "rolespec_validate": False}
-    variables = {"__service_stored": {"units": []}, "__service_present": {"machines": []}}
-    tasks = [{"ansible.builtin.include_role": included, "vars": variables}]
+    tasks = [{"ansible.builtin.include_role": included}]
     (tmp_path / "play.yml").write_text(json.dumps([{"hosts": "all", "strategy": strategy, "tasks": tasks}]))
     code, output = run(tmp_path, tmp_path / "play.yml", {"etcd": {"hosts": {"one": LOST, "two": LOST}}})
     assert code == 2, output

@@ -17,6 +17,8 @@ ROOT = Path(__file__).resolve().parents[2]
 FLEET = ROOT / "src/flotilla"
 #: The folders of the package, from the top down. Each imports only those of later layers.
 LAYERS = (("cli",), ("deploy", "node", "fleetd"), ("client", "etcd"), ("common",))
+#: The files of fleetd that build on its folders, whereas those beside them are what the folders build on.
+ON_TOP = (FLEET / "fleetd/daemon.py", FLEET / "fleetd/exported_metrics.py")
 
 
 def imported(path: Path) -> Iterator[Path]:
@@ -65,7 +67,7 @@ def test_no_circle(folder: str) -> None:
 
 def test_no_circle_between_folders() -> None:
     assert circle(ROOT / "plugins", package) == []
-    assert circle(FLEET, lambda path: path.parent if path.parent != FLEET / "deploy" else path) == []
+    assert circle(FLEET, lambda path: path if path in ON_TOP or path.parent.name == "deploy" else path.parent) == []
 
 
 def test_imports_run_downwards() -> None:

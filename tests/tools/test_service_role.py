@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -127,7 +128,7 @@ def test_no_rollback_may_be_asked_for_on_the_command_line(fleet: Fleet) -> None:
 
 
 def test_a_replica_that_waits_for_its_machine_fails_the_play_and_rolls_nothing_back(fleet: Fleet) -> None:
-    database, cluster = {"name": "db", "volumes": ["data:/data"]}, fleet.cluster
+    database, cluster = {"name": "db", "constraints": {"sticky": True}}, fleet.cluster
     assert fleet.deploy(database)[0] == 0
     (holder,) = (machine for machine in cluster.machines if "db@1.service" in machine.systemd.active)
     cluster.run(holder.die())
@@ -143,9 +144,14 @@ def test_a_replica_that_waits_for_its_machine_fails_the_play_and_rolls_nothing_b
     assert fleet.deploy(database, {"name": "web"}, service_allow_downtime=True)[0] == 0
 
 
-def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(fleet: Fleet) -> None:
+def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(
+    fleet: Fleet, monkeypatch: pytest.MonkeyPatch
+) -> None:
     assert fleet.deploy({"name": "db"})[0] == 0
     fleet.cluster.fail("db:2")
+    for machine in fleet.cluster.machines:
+        # the old version was stopped for the new one, so the machine does not try again by itself
+        monkeypatch.setattr(machine.systemd, "reload_failure", AsyncMock(return_value="failed"))
     assert fleet.deploy({"name": "db", "image": "db:2"}, service_rollback=False)[0] == 2
     for machine in fleet.cluster.machines:
         machine.systemd.failing.clear()
@@ -154,7 +160,7 @@ def test_a_version_that_was_given_up_is_tried_again_when_it_is_deployed_again(fl
 
 
 def test_check_mode_shows_the_difference_and_a_second_run_changes_nothing(fleet: Fleet) -> None:
-    web = {"name": "web", "environment": {"PASSWORD": "canary"}}
+    web = {"name": "web", "secret_environment": {"PASSWORD": "canary"}}
     assert "changed=1" in fleet.deploy(web, service_monitor=1)[1]
     assert fleet.cluster.states() == ["deployed"], "the role waits for the end of the watch"
     assert "changed=0" in fleet.deploy(web)[1]

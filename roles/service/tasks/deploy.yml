@@ -16,10 +16,7 @@
     allow_downtime: "{{ service_allow_downtime }}"
     new_volumes: "{{ service_new_volumes }}"
     builds: "{{ __service_builds | default('report' if service_builds | bool else 'refuse') }}"
+    unavailable: report  # the role asks other hosts then, and fails if none answers
   register: __service_result
   run_once: true
   delegate_to: "{{ __service_delegate | default(inventory_hostname) }}"
-  # the role asks other hosts then, and fails if none answers
-  failed_when:
-    - __service_result.failed | default(false)
-    - __service_result.unavailable is not defined

@@ -40,9 +40,13 @@ _NO_IMAGE = re.compile(r"no such (image|object)|image not known|failed to find i
 
 
 def _run(*words: str) -> subprocess.CompletedProcess[str]:
-    # each caller judges the exit status
     return subprocess.run(
-        words, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", check=False
+        words,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        errors="replace",
+        check=False,  # each caller judges the exit status
     )
 
 

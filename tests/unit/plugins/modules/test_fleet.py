@@ -11,8 +11,10 @@ import threading
 import time
 import typing as t
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import actions as _actions
 from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import events as _events
 from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit import progress as _progress
 from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.file import parse_unit, unit_hash
@@ -293,7 +295,7 @@ def test_time_out_names_unit_state_and_reason(run_module, api, monkeypatch):
 
 
 def test_a_unit_that_no_machine_can_take_ends_the_wait_with_fleets_reason(run_module, api, monkeypatch):
-    monkeypatch.setattr(_fleet_unit, "_UNPLACED_SECONDS", 0.005)
+    monkeypatch.setattr(_actions, "_UNPLACED_SECONDS", 0.005)
     reason = "none of 1 machines fits: 1 runs web-1.service, which conflicts"
     there = get("web-2.service", unit("web-2.service", currentState="inactive", reason=reason))
     server = api(
@@ -306,7 +308,7 @@ def test_a_unit_that_no_machine_can_take_ends_the_wait_with_fleets_reason(run_mo
 
 
 def test_a_unit_whose_machine_is_drained_names_it_and_the_cure(run_module, api, monkeypatch):
-    monkeypatch.setattr(_fleet_unit, "_UNPLACED_SECONDS", 0.005)
+    monkeypatch.setattr(_actions, "_UNPLACED_SECONDS", 0.005)
     drained = machines({}, draining=1)
     drained.answer["machines"][0]["name"] = "core-01"
     reason = f"has to be on machine {drained.answer['machines'][0]['id']}, which is being drained"
@@ -318,7 +320,7 @@ def test_a_unit_whose_machine_is_drained_names_it_and_the_cure(run_module, api, 
 
 
 def test_a_unit_that_had_no_machine_before_either_does_not_hold_up_the_others(run_module, api, monkeypatch):
-    monkeypatch.setattr(_fleet_unit, "_UNPLACED_SECONDS", 0.005)
+    monkeypatch.setattr(_actions, "_UNPLACED_SECONDS", 0.005)
     reason = "none of 1 machines fits: 1 runs web-1.service, which conflicts"
     there = get("web-2.service", unit("web-2.service", currentState="inactive", reason=reason))
     server = api(*[there, there, states("web-2.service"), no_events(), there, states("web-2.service")] * 2)
@@ -333,21 +335,11 @@ def test_the_time_begins_anew_whenever_one_more_is_there(run_module, api, monkey
     """Copies that are updated one after the other take as long as there are copies."""
     now = 0.0
 
-    class Turned(_fleet_unit.Deadline):
-        """On a clock that only pauses turn."""
-
-        def __init__(self, seconds: float) -> None:
-            super().__init__(seconds)
-            self._end = now + seconds
-
-        def left(self) -> float:
-            return max(0.0, self._end - now)
-
     def pause(*_wanted: t.Any) -> None:
         nonlocal now
         now += 6.0
 
-    monkeypatch.setattr(_fleet_unit, "Deadline", Turned)
+    monkeypatch.setattr(_fleet_unit, "time", SimpleNamespace(monotonic=lambda: now))
     monkeypatch.setattr(_events.Events, "pause", pause)
     names = ["a.service", "b.service", "c.service"]
     there = [get(name, placed(name, "launched", "launched")) for name in names]

@@ -7,19 +7,21 @@
 from __future__ import annotations
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.actions import (
+    Action,
+    Observation,
+    WantedUnit,
+    judge,
+    steps,
+)
 from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.file import parse_unit, unit_hash
 from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.option import UnitOption
 from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.progress import DONE, ENDED, WAITING
 from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.records import Machine, Unit, UnitState
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet.units import (
-    Action,
-    Observation,
-    WantedUnit,
-    judge,
     names_to_fetch,
     parse_units,
     plan,
-    steps,
 )
 
 ONE = tuple(parse_unit("[Service]\nExecStart=/bin/one\n"))

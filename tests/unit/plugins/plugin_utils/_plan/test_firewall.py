@@ -158,7 +158,9 @@ def test_the_rules_can_go_whatever_else_is_asked():
 
 def test_switched_off_it_is_removed_from_hosts_that_have_it():
     for seen, due in (({}, False), (having(firewall_rules="table"), True)):
-        plan = plans.plan(three(seen, firewall_enabled=False), Memory(), SITE).hosts["core-01"]
+        plan = plans.plan(three(seen, firewall_enabled=False, fleet_service_packages=[]), Memory(), SITE).hosts[
+            "core-01"
+        ]
         assert ("firewall" in plan.due, plan.firewall.service) == (due, firewall.REMOVED)
         assert firewall.REMOVED not in plan.services
         assert "nftables" not in plan.packages

@@ -80,8 +80,6 @@ def test_a_playbook_of_the_repository_gets_no_variables_of_ours():
         ),
         ({"signed": True}, "the file of git_signers is empty"),
         ({"rollback": "True"}, "give the commit that runs and the one to deploy"),
-        ({"docker_compose": ""}, "core-01 has no docker compose 2 or later"),
-        ({"docker_compose": "1.29.2"}, "core-01 has no docker compose 2 or later"),
     ],
 )
 def test_what_cannot_work_is_refused(given, problem):
@@ -128,14 +126,19 @@ def test_machines_get_the_whole_collection():
     """What is packed is all that plays need."""
     from ansible_collections.flotilla.cluster.plugins.module_utils._host.spec import _unpack
 
-    files = _unpack(planned().service["trees"][0]["packed"], "")
+    files = _unpack(planned(paths={"playbook": "deploy.yml"}).service["trees"][0]["packed"], "")
     for name in (
         "meta/runtime.yml",
         "playbooks/compose.yml",
         "plugins/action/decision.py",
-        "roles/service/files/images.sh",
+        "src/flotilla/deploy/apply.py",
     ):
         assert name in files
+
+
+def test_only_a_playbook_needs_ansible_on_the_machines():
+    assert (planned().ansible, "python3-venv" in planned().packages) == ("", False)
+    assert planned(paths={"playbook": "deploy.yml"}).ansible
 
 
 def test_another_state_is_refused():
