@@ -92,7 +92,7 @@ options:
     choices: [refuse, report, done]
     default: refuse
   unavailable:
-    description: What to do if the host or its fleetd does not answer. V(report) returns RV(unavailable) without failing,
+    description: What to do if the host or its fleetd does not answer. V(report) returns RV(unavailable) and succeeds,
       so that another host can be asked.
     type: str
     choices: [fail, report]

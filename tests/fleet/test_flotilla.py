@@ -201,6 +201,7 @@ def test_a_release_that_follows_at_once_does_not_end_the_watch(shop: Shop) -> No
 def test_a_second_deployment_is_refused_and_the_first_goes_on(shop: Shop) -> None:
     shop.up(1)
     with shop.deploying(2) as first:
+        assert json.loads(shop.ok("ps", "--format=json"))[1]["state"] == "outdated"
         shop.write(3)
         for command in ("up", "down"):
             assert "release 2 of shop, by " in shop.refused(command)

@@ -15,6 +15,7 @@ from typing import Any
 from unittest.mock import AsyncMock
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import PROGRAMS
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "fleet"))
 
@@ -180,12 +181,15 @@ def test_the_role_and_the_command_store_the_same(fleet: Fleet, capfd: pytest.Cap
     assert json.loads(capfd.readouterr().out)["changes"] == []
 
 
-def test_the_collection_works_without_its_link(fleet: Fleet, monkeypatch: pytest.MonkeyPatch) -> None:
-    """ansible-galaxy drops it when it installs from a relative path."""
+def test_the_role_works_as_the_git_job_has_it(fleet: Fleet, monkeypatch: pytest.MonkeyPatch) -> None:
+    """That is without the link src/flotilla/common, which ansible-galaxy drops too if it gets a relative path."""
     installed = fleet.folder / "collections/ansible_collections/flotilla/cluster"
-    for name in ("src", "plugins", "roles", "meta"):
-        shutil.copytree(ROOT / name, installed / name, ignore=shutil.ignore_patterns("common", "__pycache__"))
-    shutil.copy(ROOT / "galaxy.yml", installed)
+    for place, (folder, *patterns) in PROGRAMS["collection"].items():
+        source = ROOT / "roles" / folder
+        for path in (path for pattern in patterns for path in source.glob(pattern)):
+            copy = installed / place / path.relative_to(source)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(path, copy)
     monkeypatch.setenv("ANSIBLE_COLLECTIONS_PATH", str(fleet.folder / "collections"))
     code, output = fleet.deploy({"name": "web"}, flags=("-vv",))
     assert code == 0, output

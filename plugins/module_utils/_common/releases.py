@@ -245,12 +245,17 @@ class Submission:
 
 @dataclass(frozen=True)
 class Replica:
-    """What systemd says of a unit on the machine with this id; ``error`` is why fleetd cannot run it there."""
+    """What systemd says of a unit on the machine with this id.
+
+    :ivar error: why fleetd cannot run it there
+    :ivar outdated: whether it still has an earlier version of the unit
+    """
 
     machine: str
     active: str = ""
     sub: str = ""
     error: str = ""
+    outdated: bool = False
 
 
 @dataclass(frozen=True)

@@ -29,7 +29,10 @@ from .secrets import LENGTH, directory
 
 #: Programs that run on hosts: folders with their files, which are all but compiled ones, by where these go.
 PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
-    "collection": {"": ("..", "meta/*.yml", "playbooks/**/*.yml", "plugins/**/*.py", "roles/**/*.*[!c]")},
+    "collection": {
+        "": ("..", "meta/*.yml", "playbooks/**/*.yml", "plugins/**/*.py", "roles/**/*.*[!c]"),
+        "src/flotilla/": ("../src/flotilla", "__init__.py", "client/*.py", "deploy/**/*.py"),
+    },
     "container": {"container/": ("../src/flotilla/node/container", "*.py")},
     "fleet": {
         "": ("../src", "flotilla/**/*.*[!c]"),

@@ -29,19 +29,14 @@ def _print(context: Context, records: Sequence[Mapping[str, object]], rows: Sequ
 
 
 def _state(unit: StoredUnit, replica: Replica) -> str:
+    ended = "completed" if unit.state == "launched" else "stopped"
     if not replica.machine:
-        return (
-            "completed"
-            if unit.up and unit.state == "launched"
-            else "waiting"
-            if unit.state == "launched"
-            else "stopped"
-        )
+        return "waiting" if unit.state == "launched" and not unit.up else ended
     if replica.active == "deactivating" or replica.sub == "exited":
         return "exited" if replica.sub == "exited" else "stopping"
-    return _STATES.get(
-        standing(replica.active, replica.sub, replica.error), "completed" if unit.state == "launched" else "stopped"
-    )
+    if replica.outdated and replica.active in ("active", "reloading"):
+        return "outdated"  # it does not run the image beside which it is listed
+    return _STATES.get(standing(replica.active, replica.sub, replica.error), ended)
 
 
 def ps_command(context: Context) -> int:

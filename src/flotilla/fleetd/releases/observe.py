@@ -96,7 +96,9 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
                 up=step.kind in (DONE, ENDED),
                 unplaced=record.has_no_place,
                 reason=with_names(image, record.reason) if record.reason else "",
-                replicas=tuple(Replica(one.machine_id, one.active, one.sub, one.error) for one in own),
+                replicas=tuple(
+                    Replica(one.machine_id, one.active, one.sub, one.error, one.hash != record.hash) for one in own
+                ),
             )
         units.append(stored)
     return tuple(units)
