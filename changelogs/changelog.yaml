@@ -483,6 +483,13 @@ releases:
           ``pull``, ``down``, ``ls``, ``history`` and ``rollback``. It is installed
           with ``fleetctl``.
       minor_changes:
+        - compose files - ``network_mode``, ``pid`` and ``ipc`` may name a service,
+          as may the new key ``namespaces`` of role service.
+        - compose files - a built image goes from machine to machine without the layers
+          that the receiver has, also to one that joins later. The git job builds
+          images too.
+        - compose files - files may have 16 MB, and those of a folder without ``:ro``
+          are writable (key ``writable`` of ``files``).
         - compose files - docker compose is downloaded on Linux if there is none of
           version 2 or later.
         - deployments from git - compose files and Quadlets need no Ansible on the

@@ -23,11 +23,11 @@ from ...src.flotilla.client.errors import CtlError, UnreachableError
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.application import Application, Sources
 from ...src.flotilla.deploy.apply import Options, Outcome, apply
-from ...src.flotilla.deploy.errors import BuildsNeededError
 from ...src.flotilla.deploy.follow import Observer
 from ...src.flotilla.deploy.plan import Policy, ReleasePlan, differs
 from ..plugin_utils import _variables
-from ..plugin_utils._output import hidden, progress
+from ..plugin_utils._build import build_on_host
+from ..plugin_utils._output import progress
 from ..plugin_utils._plan.preflight import strategy_refusal
 
 CONNECTION = ("endpoint", "ca_cert", "client_cert", "client_key", "request_timeout")
@@ -46,7 +46,7 @@ ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "rollback": {"type": "bool", "default": True},
     "allow_downtime": {"type": "bool", "default": False},
     "new_volumes": {"type": "bool", "default": False},
-    "builds": {"type": "str", "choices": ["refuse", "report", "done"], "default": "refuse"},
+    "build": {"type": "bool", "default": True},
     "unavailable": {"type": "str", "choices": ["fail", "report"], "default": "fail"},
     # the module fleet_request checks these
     **{name: {"type": "raw"} for name in CONNECTION},
@@ -125,11 +125,6 @@ class ActionModule(ActionBase):
         try:
             with progress(self._task, variables):
                 result |= self._result(self._deploy(asked, variables, Cluster(transport)), variables)
-        except BuildsNeededError as error:
-            if asked["builds"] != "report":
-                return {**result, "failed": True, "msg": str(error)}
-            # arguments of a build may be passwords
-            return hidden({**result, "builds": [dataclasses.asdict(build) for build in error.builds]})
         except UnreachableError as error:
             return {**result, "failed": asked["unavailable"] == "fail", "unavailable": True, "msg": str(error)}
         except (CtlError, OSError) as error:
@@ -155,7 +150,7 @@ class ActionModule(ActionBase):
             allow_downtime=asked["allow_downtime"],
             firewall=boolean(template(variables.get("firewall_enabled", True)), strict=False),
             probe_image=str(template(variables.get("docker_probe_image", Options.probe_image))),
-            built=asked["builds"] == "done",
+            builder=(lambda build, _machine: build_on_host(self, build, temporary=True)) if asked["build"] else None,
             check=lambda plan: removed_by_misspelling(asked, variables, plan),
         )
         if asked["state"] == "absent":

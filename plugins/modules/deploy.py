@@ -13,7 +13,7 @@ description:
   - Plans a release on the controller, submits it through the host's fleetd, and waits until it is up. The cluster
     rolls it out, and rolls it back if it fails, also if the play is interrupted.
   - It stores what C(flotilla up) stores. Run it on one machine of the cluster, with C(run_once).
-  - Role P(flotilla.cluster.service#role) calls it, and also builds images and falls back to other machines.
+  - Role P(flotilla.cluster.service#role) calls it, and also falls back to other machines.
 extends_documentation_fragment:
   - flotilla.cluster._attributes
   - flotilla.cluster._attributes.actiongroup_fleet
@@ -84,13 +84,12 @@ options:
     description: Whether new services may start with empty volumes while machines that may have their data are away.
     type: bool
     default: false
-  builds:
+  build:
     description:
-      - What to do if machines lack an image that the files build. V(refuse) fails.
-      - V(report) returns RV(builds), and deploys nothing. V(done) deploys to the machines that have the images.
-    type: str
-    choices: [refuse, report, done]
-    default: refuse
+      - Whether the images that the files describe with C(build) may be built. That happens on the task's host, if no
+        machine has them; the other machines fetch the layers that they lack from there.
+    type: bool
+    default: true
   unavailable:
     description: What to do if the host or its fleetd does not answer. V(report) returns RV(unavailable) and succeeds,
       so that another host can be asked.
@@ -141,12 +140,6 @@ addresses:
   type: list
   elements: str
   sample: [shop-web answers at https://shop.example]
-builds:
-  description: Images that machines lack, with the options of M(flotilla.cluster.image_build). The result is hidden.
-  returned: with O(builds=report), if there are any
-  type: list
-  elements: dict
-  sample: [{name: "shop-web:0123456789ab", src: /srv/shop, dockerfile: Dockerfile, inline: "", options: []}]
 unavailable:
   description: That the host's fleetd did not answer, so that another machine may do better.
   returned: if that is so

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from flotilla.common.machine_requests import Image
 from flotilla.deploy.images import resolve
 
@@ -55,9 +57,10 @@ def test_an_image_that_one_machine_has_replaced_changes_nothing_and_is_reported(
     assert pinned(NEW, NEW, before=OLD) == (NEW.digests[0], "")
 
 
-def test_of_different_images_the_newest_is_taken_if_all_machines_can_pull_it() -> None:
+def test_of_different_images_the_newest_is_taken_if_all_machines_can_run_it() -> None:
     assert pinned(NEW, OLD) == (NEW.digests[0], "")
-    runs, warning = pinned(image(1), image(2))
+    assert pinned(image(1), image(2)) == (image(2).id, "")
+    runs, warning = pinned(image(1), replace(image(2), architecture="arm64"))
     assert (runs, warning.endswith("until then replicas may differ")) == ("", True)
 
 

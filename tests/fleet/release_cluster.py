@@ -25,7 +25,7 @@ from flotilla.common.releases import Application
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.files import Cipher, FileStore
-from flotilla.fleetd.releases import rollout
+from flotilla.fleetd.releases import images, rollout
 from flotilla.fleetd.releases.store import ReleaseStore
 from flotilla.fleetd.remote_exec import Answer, Request, machine_request
 from flotilla.fleetd.systemd import ActiveState
@@ -39,6 +39,7 @@ class ReleaseCluster:
 
     :ivar images: what each machine has, by name; a name that is not here is an image whose id is made of that name
     :ivar registry: what a pull brings
+    :ivar built: the built images on each machine, by its letter
     :ivar volumes: those on each machine, by its letter
     """
 
@@ -48,6 +49,8 @@ class ReleaseCluster:
         self.images: dict[str, Image | None] = {}
         self.registry: dict[str, Image] = {}
         self.volumes: dict[str, set[str]] = {letter: set() for letter in "abc"}
+        self.unhealthy: tuple[str, ...] = ()
+        self.built: dict[str, set[str]] = {letter: set() for letter in "abc"}
         self.journal = "it says why\n"
         self.machines: list[FakeMachine] = []
         self._url, self._folder = etcd_url, folder
@@ -70,6 +73,7 @@ class ReleaseCluster:
         machine.agent.files.store = files
         machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version="2.1.0")
         machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files)).run)
+        machine.engine.leader_jobs.append(images.ImageCopies(machine.engine, machine.etcd, machine.keys).run)
         await machine.start()
 
     async def start(self) -> None:
@@ -98,10 +102,15 @@ class ReleaseCluster:
     def _report(self, letter: str, request: MachineRequest) -> MachineReport:
         self.images |= {name: self.registry[name] for name in request.pull if name in self.registry}
         self.volumes[letter] -= {*request.remove_volumes}
-        images = {name: self.images.get(name, Image(f"sha256:{name.encode().hex()}")) for name in request.images}
+        found = {name: self.images.get(name, Image(f"sha256:{name.encode().hex()}")) for name in request.images}
+        self.built[letter] |= {
+            one.name for one in request.fetch if any(one.name in self.built[at[0]] for at in one.sources)
+        }
+        found |= {name: None for name in found if name.startswith("shop-") and name not in self.built[letter]}
         return MachineReport(
+            unhealthy=self.unhealthy if request.health else (),
             errors=tuple(f"cannot pull {name}: no such image" for name in request.pull if name not in self.registry),
-            images={name: image for name, image in images.items() if image},
+            images={name: image for name, image in found.items() if image},
             firewall="active",
             volumes=tuple(sorted(self.volumes[letter])),
         )
@@ -161,7 +170,8 @@ class ReleaseCluster:
 @contextmanager
 def release_cluster(etcd_url: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ReleaseCluster]:
     cluster = ReleaseCluster(etcd_url, folder)
-    monkeypatch.setattr(rollout, "execute", lambda _etcd, _keys, machine, request: cluster.execute(machine, request))
+    for module in (rollout, images):
+        monkeypatch.setattr(module, "execute", lambda _etcd, _keys, machine, request: cluster.execute(machine, request))
     thread = threading.Thread(target=cluster.loop.run_forever, daemon=True)
     thread.start()
     cluster.run(cluster.start())

@@ -23,6 +23,7 @@ from support import docker_compose
 from support.etcd import EtcdProcess
 from support.wait import wait
 
+from flotilla.cli.flotilla import releases
 from flotilla.cli.flotilla.main import main
 from flotilla.common.machine_requests import Image
 from flotilla.common.unit.file import parse_unit, serialize
@@ -169,6 +170,34 @@ def test_a_version_that_fails_later_is_rolled_back_with_a_notice(shop: Shop) -> 
     assert notice.startswith("release 2 of shop was rolled back: Unit shop-web@2.service failed on machine core-")
     assert "the migration shop-migrate has run, and was not undone" in notice
     assert sum(machine.systemd.starts["shop-migrate.service"] for machine in shop.cluster.machines) == 2
+
+
+def test_a_version_that_is_unhealthy_at_the_end_of_the_watch_is_rolled_back(shop: Shop) -> None:
+    shop.up(1)
+    shop.cluster.unhealthy = (WEB[1], "other.service")
+    shop.write(2, monitor=1)
+    assert f"was rolled back: Unit {WEB[1]} turned unhealthy on machine core-" in shop.refused("up", "--wait")
+    assert set(shop.cluster.running().values()) == {"web:1"}
+
+
+def test_a_built_image_reaches_all_machines_and_one_that_lacks_it_later(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    built = shop.cluster.built
+    monkeypatch.setattr(releases, "_build", lambda _context, build, machine: built[machine.id[0]].add(build.name))
+    (shop.folder / "Dockerfile").write_text("FROM x")
+    assert shop.up(1, "api: {build: .}").count("Building shop-api:") == 1
+    assert built["a"] == built["b"] == built["c"] != set()
+    late = shop.cluster.machines[2].id
+
+    def labels() -> list[str]:
+        return [key for one in shop.cluster.run(shop.cluster.api.machines()) if one.id == late for key in one.metadata]
+
+    (label,) = labels()
+    built["c"].clear()
+    shop.cluster.run(shop.cluster.api.patch_metadata([(late, label, "")]))
+    wait("the machine's label", SECONDS, labels, pause=0.05)
+    assert built["c"] == built["a"]
 
 
 def test_wait_returns_when_the_watch_is_over(shop: Shop) -> None:

@@ -137,16 +137,16 @@ def test_another_machine_goes_on_in_the_middle_of_a_deployment(lab: Lab) -> None
     lab.revive()
 
 
-def test_what_machines_cannot_do_alone_is_refused(lab: Lab, page: str) -> None:
-    file = lab.folder / "clone/compose.yaml"
-    file.write_text("services: {web: {build: .}}")
-    (lab.folder / "clone/Dockerfile").write_text("FROM flotilla/busybox:1")
+@pytest.mark.usefixtures("page")
+def test_an_image_is_built_from_the_commit_and_reaches_all_machines(lab: Lab) -> None:
+    web = {"build": ".", "command": "httpd -f -p 8080 -h /www", "ports": [f"{PORT}:8080"], "stop_grace_period": "1s"}
+    (lab.folder / "clone/compose.yaml").write_text(json.dumps({"services": {"web": web}}))
+    (lab.folder / "clone/Dockerfile").write_text("FROM flotilla/busybox:1\nRUN echo built s3cret >/www/index.html")
     git(lab, "add", ".")
     git(lab, "commit", "--quiet", "--message=Build")
     git(lab, "push", "--quiet")
-    refusal = "shop-web would be built, and reach one machine only"
-    wait("the reason", 300, lambda: refusal in job_of(lab)["reason"])
-    assert lab.get(PORT) == page
+    wait("the new page", 300, lambda: says(lab, "built"))
+    assert all(lab.on_all("docker image ls --quiet shop-web").values())
 
 
 def test_a_service_that_comes_back_has_its_data(lab: Lab) -> None:

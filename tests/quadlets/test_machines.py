@@ -19,26 +19,13 @@ from typing import Any
 
 import pytest
 from support.lab import PROGRAMS, Lab, unchanged, words
+from support.podman import PODMAN
 from support.wait import wait
 
 PHOTOS = Path(__file__).resolve().parent / "photos"
 SHOP = Path(__file__).resolve().parents[2] / "examples/services/shop.yml"
 CONTAINERS = len(list(PHOTOS.glob("*.container")))
 CLUSTER = os.environ.get("QUADLETS_CLUSTER", "quadlets")
-PODMAN = {
-    "docker_engine": "podman",
-    "docker_packages": [
-        *("podman", "podman-docker", "iptables", "nftables", "aardvark-dns", "catatonit"),
-        *("busybox-static", "runc"),
-    ],
-    # a host in a container has not all powers
-    "docker_podman_settings": {"containers": {"pids_limit": 0}, "engine": {"runtime": "runc"}},
-    "docker_podman_storage": {
-        "driver": "overlay",
-        "graphroot": "/var/lib/docker/podman",
-        "runroot": "/run/containers/storage",
-    },
-}
 POD = r"""
 mkdir -p one && cd one
 echo '[Pod]' > one.pod

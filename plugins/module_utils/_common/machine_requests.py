@@ -8,11 +8,15 @@ fleetd passes a request on to each machine, where ``fleetctl machine-request`` a
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 QUICK_SECONDS = 8
 SLOW_SECONDS = 1800
+_SETTINGS = ("Cmd", "Entrypoint", "Env", "ExposedPorts", "Healthcheck", "StopSignal", "User", "Volumes", "WorkingDir")
 
 
 @dataclass(frozen=True)
@@ -30,12 +34,38 @@ class BackupCheck:
 
 
 @dataclass(frozen=True)
+class ImageFetch:
+    """An image to copy from another machine, unless it is there. ``sources`` are ids of machines that have it."""
+
+    name: str
+    sources: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class ImageDelivery:
+    """An image to send to a machine that waits for it at this address and port, for one connection.
+
+    :ivar fingerprint: the SHA-256 of the certificate that the receiver must show, in hexadecimal
+    :ivar token: by which the receiver knows the sender
+    """
+
+    name: str
+    address: str
+    port: int
+    fingerprint: str
+    token: str = field(repr=False)
+
+
+@dataclass(frozen=True)
 class MachineRequest:
     """What machines are to do and report.
 
     :ivar machines: ids of those to ask; empty for all that are present
     :ivar images: names of images to describe
     :ivar pull: names of images to pull first
+    :ivar fetch: images to copy from other machines first
+    :ivar deliver: images to send to other machines
+    :ivar health: whether to list the units whose containers are unhealthy
     :ivar resources: whether to list programs, volumes, containers and listening ports, and the firewall's state
     :ivar hosts: host names to resolve
     :ivar probe_image: an image with ``nc``, with which to test that containers reach their machine; "" for no test
@@ -46,6 +76,9 @@ class MachineRequest:
     machines: tuple[str, ...] = ()
     images: tuple[str, ...] = ()
     pull: tuple[str, ...] = ()
+    fetch: tuple[ImageFetch, ...] = ()
+    deliver: tuple[ImageDelivery, ...] = ()
+    health: bool = False
     resources: bool = False
     hosts: tuple[str, ...] = ()
     probe_image: str = ""
@@ -57,7 +90,7 @@ class MachineRequest:
     @property
     def seconds(self) -> int:
         """How long a machine may take to answer."""
-        if self.pull or self.backups or self.remove_volumes:
+        if self.pull or self.fetch or self.deliver or self.backups or self.remove_volumes:
             return SLOW_SECONDS
         return 60 if self.resources or self.hosts or self.probe_image else QUICK_SECONDS
 
@@ -79,6 +112,24 @@ class Image:
     content: str = ""
     ports: tuple[str, ...] = ()
     volumes: tuple[str, ...] = ()
+    architecture: str = ""
+
+    @classmethod
+    def from_inspection(cls, known: Mapping[str, Any]) -> Image:
+        """Return the image that ``docker image inspect`` describes, or ``GET /images/NAME/json`` of docker's API."""
+        config, digests = known.get("Config") or {}, known.get("RepoDigests") or []
+        # podman lists the digest of this architecture's manifest too; Digest is the one that was pulled
+        digests = sorted(digests, key=lambda digest: not digest.endswith(known.get("Digest") or "@"))
+        content = [(known.get("RootFS") or {}).get("Layers"), *(config.get(key) or None for key in _SETTINGS)]
+        return cls(
+            f"sha256:{known['Id'].removeprefix('sha256:')}",
+            tuple(digests),
+            known.get("Created") or "",
+            hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest(),
+            tuple(sorted(config.get("ExposedPorts") or ())),
+            tuple(sorted(config.get("Volumes") or ())),
+            known.get("Architecture") or "",
+        )
 
 
 @dataclass(frozen=True)
@@ -105,6 +156,8 @@ class MachineReport:
     :ivar unreachable: why there is no answer; all that follows is empty then
     :ivar errors: what it could not do, a sentence each
     :ivar images: those that it has, by the names asked for
+    :ivar fetched_bytes: how many it has received for the images that it was to fetch
+    :ivar unhealthy: units whose containers fail their health checks
     :ivar firewall: active, inactive, or absent if the cluster's firewall is not installed
     :ivar blocks_containers: whether a firewall drops what containers send to the machine
     :ivar outdated: units that were started before one of their environment files changed
@@ -115,6 +168,8 @@ class MachineReport:
     unreachable: str = ""
     errors: tuple[str, ...] = ()
     images: Mapping[str, Image] = field(default_factory=dict)
+    fetched_bytes: int = 0
+    unhealthy: tuple[str, ...] = ()
     missing_programs: tuple[str, ...] = ()
     firewall: str = ""
     volumes: tuple[str, ...] = ()

@@ -14,11 +14,13 @@ A client plans a :class:`Release` and submits it. The leader rolls it out, and r
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from .codec import SHARED
+from .unit.records import BUILT
 
 DEPLOYING, MONITORING, DEPLOYED = "deploying", "monitoring", "deployed"
 ROLLING_BACK, ROLLED_BACK, FAILED = "rolling-back", "rolled-back", "failed"
@@ -36,6 +38,11 @@ APPLICATION_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 def certificates_group(application: str) -> str:
     """Return the name of the group of files that holds an application's TLS certificates."""
     return f"{application}-tls"
+
+
+def image_label(application: str, image: str) -> str:
+    """Return the metadata key of the machines that have an image which was built for an application."""
+    return f"{BUILT}{application}.{hashlib.sha256(image.encode()).hexdigest()[:8]}"
 
 
 @dataclass(frozen=True)

@@ -203,7 +203,7 @@ def plan(
     settings = {
         "files": {key: f"{text.rstrip()}\n" for key, text in texts.items() if text},
         # A failed play makes the job roll back, which brings no lost machine back.
-        "variables": {"service_builds": False, "service_allow_downtime": True, **own, **variables},
+        "variables": {"service_allow_downtime": True, **own, **variables},
         **({"rollback": rollback} if rollback else {}),
     }
     words = [FLEETCTL, "from-git", f"--branch={branch}", f"--interval={interval:g}", repository, playbook]

@@ -34,8 +34,7 @@ argument_specs:
         elements: dict
         default: []
       service_builds:
-        description: Whether images of these files may be built; V(false) where a play does not reach all machines, as in a
-          deployment from git.
+        description: Whether the images that these files describe with C(build) may be built.
         type: bool
         default: true
       service_new_volumes:
@@ -150,7 +149,7 @@ argument_specs:
             required: true
           content:
             description: >-
-              Its content, at most 500,000 bytes.
+              Its content, at most 16 MB.
             type: str
             required: true
             no_log: true
@@ -159,6 +158,13 @@ argument_specs:
               Its mode. It belongs to root.
             type: str
             default: "0444"
+          writable:
+            description: >-
+              Whether it is copied into the volume that holds C(path), where it belongs to the container's user, who may
+              change it. New content replaces it; a version that the container has changed is then kept in
+              C(.flotilla/replaced) of that volume.
+            type: bool
+            default: false
       schedule:
         description: >-
           A systemd calendar event, such as V(daily) or V(*-*-* 03:30:00), at which the container runs to completion, on
@@ -383,6 +389,12 @@ argument_specs:
           Seconds for which the cluster watches new replicas once all are up; if one fails, the release is rolled back.
           The default is C(service_monitor).
         type: int
+      namespaces:
+        description: >-
+          Maps V(network), V(pid) or V(ipc) to another service of the deployment, the same for all three, whose first
+          replica shares that namespace with this service's containers. They run on its machine, and restart with it. It
+          is updated by a restart. With V(network), C(ports), C(announce) and C(uses) belong to that service.
+        type: dict
   service_proxies:
     short_description: Keys of a proxy in service_proxies
     description: >-

@@ -11,10 +11,6 @@
   run_once: true
   when: __service_result.unavailable is defined
 
-- name: Build images, and deploy with them
-  ansible.builtin.include_tasks: build.yml
-  when: __service_result.builds is defined
-
 - name: Fail if fleet answers on no host
   ansible.builtin.fail:
     msg: "fleet does not answer on any of {{ ansible_play_batch[:5] | join(', ') }}: {{ __service_result.msg }}"

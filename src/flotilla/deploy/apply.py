@@ -15,18 +15,19 @@ from dataclasses import dataclass, field, replace
 from ..client.applications import Cluster
 from ..client.errors import CtlError
 from ..common import releases
-from ..common.machine_requests import Image, MachineReport, MachineRequest
-from ..common.releases import DEPLOYING, ClusterMachine, ClusterState, ImagePin, ReleaseStatus
+from ..common.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
+from ..common.releases import DEPLOYING, ClusterState, ImagePin, ReleaseStatus
 from . import images, preflight
 from .application import Application
-from .errors import BuildsNeededError, RefusedError
+from .build import Builder
+from .errors import RefusedError
 from .follow import Observer, check_unlocked, follow, local_author, submit
 from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
 from .render import backup, files
 from .spec.deployment import Build, Deployment
 
-#: Builds an image, or copies it from one of the first machines, which have it, to the second ones, which lack it.
-Builder = Callable[[Build, Sequence[ClusterMachine], Sequence[ClusterMachine]], None]
+#: How many machines fetch an image at a time, for each one that has it.
+COPIES_PER_SOURCE = 3
 
 
 @dataclass(frozen=True)
@@ -39,8 +40,7 @@ class Options:
     :ivar allow_downtime: whether it succeeds although a replica that was waiting for its machine still does
     :ivar firewall: whether the user expects the cluster's firewall on the machines
     :ivar probe_image: an image with ``nc`` that machines have
-    :ivar builder: None if the caller cannot build
-    :ivar built: whether the caller has just built and copied images, as far as it reaches machines
+    :ivar builder: None if builds are switched off
     :ivar check: returns more errors of a plan
     """
 
@@ -54,7 +54,6 @@ class Options:
     author: str = ""
     commit: str = ""
     builder: Builder | None = None
-    built: bool = False
     check: Callable[[ReleasePlan], Iterable[str]] = lambda _plan: ()
 
 
@@ -127,38 +126,60 @@ class _Run:
 
     def _build(self) -> None:
         """Have the built images on all machines that answer, and label those that have them."""
-        options, answering = self._options, {report.machine for report in self._reports if not report.unreachable}
-        missing = [build for build in self._draft.builds if {*self._having(build.name)} != answering]
-        if missing and options.dry_run:
-            self._other_changes += [f"the image {build.name} is built or copied" for build in missing]
-        elif missing and options.builder:
-            for build in missing:
-                having, machines = (
-                    self._having(build.name),
-                    [one for one in self._state.machines if one.id in answering],
-                )
-                options.builder(
-                    build,
-                    [one for one in machines if one.id in having],
-                    [one for one in machines if one.id not in having],
-                )
+        labels: dict[str, list[str]] = {}
+        for build in self._draft.builds:
+            if self._lacking(self._having(build.name)):
                 self._other_changes.append(f"the image {build.name} is built or copied")
-            self._reports = self._cluster.ask(self._image_request)
-        elif missing and not options.built:
-            raise BuildsNeededError(missing)
-        labels = {
-            machine.id: keys
-            for machine in self._state.machines
-            if (
-                keys := [
-                    one.key
-                    for one in self._draft.builds
-                    if machine.id in self._having(one.name) and one.key not in machine.metadata
-                ]
-            )
-        }
-        if labels and not options.dry_run:
+                if not self._options.dry_run:
+                    self._provide(build)
+            for machine in self._state.machines:
+                if machine.id in self._having(build.name) and build.key not in machine.metadata:
+                    labels.setdefault(machine.id, []).append(build.key)
+        if labels and not self._options.dry_run:
             self._cluster.label(labels)
+
+    def _provide(self, build: Build) -> None:
+        """Build an image unless a machine has it, and copy it to all others. Raises CtlError."""
+        if not self._having(build.name):
+            if self._options.builder is None:
+                hint = "allow builds (service_builds), or push the image to a registry and remove build"
+                raise RefusedError([f"no machine has the image {build.name}, and builds are switched off: {hint}"])
+            # always the same machine, which has the cache of the builds before
+            lacking = self._lacking(())
+            machine = min((one for one in self._state.machines if one.id in lacking), key=lambda one: one.draining)
+            self._observer.note(f"Building {build.name}")
+            self._options.builder(build, machine)
+            self._reports = self._cluster.ask(self._image_request)
+        if not self._having(build.name):
+            raise RefusedError([f"{build.name} was built, and no machine that answers has it: deploy on a machine"])
+        self._copy(build.name, self._having(build.name))
+        self._reports = self._cluster.ask(self._image_request)
+
+    def _lacking(self, having: Sequence[str]) -> list[str]:
+        """Return the ids of the machines that answer and are not among these."""
+        return [one.machine for one in self._reports if not one.unreachable and one.machine not in having]
+
+    def _copy(self, image: str, having: Sequence[str]) -> None:
+        """Have all machines that answer fetch an image from those that have it. Raises RefusedError."""
+        reports: list[MachineReport] = []
+        while now := self._lacking(having)[: COPIES_PER_SOURCE * len(having)]:
+            reports += self._cluster.ask(MachineRequest(tuple(now), fetch=(ImageFetch(image, tuple(having)),)))
+            errors = [f"{one.name} {error}" for one in reports for error in one.errors]
+            errors += [f"{one.name} did not fetch {image}: {one.unreachable}" for one in reports if one.unreachable]
+            if errors:
+                raise RefusedError(errors)
+            having = [*having, *now]
+        if sizes := [one.fetched_bytes for one in reports if one.fetched_bytes]:
+            machines = f"{len(sizes)} machine{'s' * (len(sizes) > 1)}"
+            self._observer.note(f"Copied {image} to {machines}, {sum(sizes) / 1e6:.2f} MB in all")
+
+    def _copy_loaded(self, pins: Iterable[ImagePin]) -> None:
+        """Copy the images that are new in a release and in no registry, so that a failover finds them."""
+        known = {pin.pinned for pin in self._state.release.images}
+        for pin in pins:
+            if pin.pinned.startswith("sha256:") and pin.pinned not in known:
+                found = ((one.machine, one.images.get(pin.reference)) for one in self._reports)
+                self._copy(pin.pinned, [machine for machine, image in found if image and image.id == pin.pinned])
 
     def _having(self, image: str) -> list[str]:
         return [report.machine for report in self._reports if image in report.images]
@@ -268,6 +289,7 @@ class _Run:
                 self._cluster.acknowledge(self._name, latest.number)
             return None
         self._check_backups(deployment, new_files)
+        self._copy_loaded(plan.release.images)
         origin = ReleaseStatus(
             author=self._options.author or local_author(), commit=self._options.commit or self._application.commit()
         )

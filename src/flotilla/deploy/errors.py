@@ -5,11 +5,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from ..client.errors import CtlError
 from ..common.releases import FAILED, ReleaseStatus
-from .spec.deployment import Build
 
 
 class RefusedError(CtlError):
@@ -18,16 +17,6 @@ class RefusedError(CtlError):
     def __init__(self, errors: Iterable[str]) -> None:
         self.errors = list(dict.fromkeys(errors))
         super().__init__("\n- ".join(["Nothing was changed. Preflight failed:", *self.errors]))
-
-
-class BuildsNeededError(RefusedError):
-    """Images have to be built or copied first, and the caller cannot do that."""
-
-    def __init__(self, builds: Sequence[Build]) -> None:
-        names = ", ".join(sorted({build.name.rpartition(":")[0] for build in builds}))
-        hint = "push the image to a registry, and give image with its name there in place of build"
-        super().__init__([f"{names} would be built, and reach one machine only: {hint}"])
-        self.builds = builds
 
 
 class ReleaseFailedError(CtlError):

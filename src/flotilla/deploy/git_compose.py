@@ -14,6 +14,7 @@ from ..client.applications import Cluster
 from ..client.session import tell
 from .application import Application, Sources
 from .apply import Options, apply
+from .build import run_build
 from .errors import RefusedError
 from .follow import Observer
 from .plan import Policy, ReleasePlan
@@ -38,6 +39,7 @@ class _Variables:
     service_monitor: int = key("", default=Policy.monitor)
     service_rollback: bool = key("", default=Policy.rollback)
     service_new_volumes: bool = key("", default=Policy.new_volumes)
+    service_builds: bool = key("", default=True)
     service_pull: str = key("", default="", choices=("", "missing", "always", "never"))
     service_allow_downtime: bool = key("", default=True)
     firewall_enabled: bool = key("", default=False)
@@ -81,6 +83,7 @@ def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Pa
         pull=given.service_pull,
         allow_downtime=given.service_allow_downtime,
         firewall=given.firewall_enabled,
+        builder=(lambda build, _machine: run_build(build)) if given.service_builds else None,
         author=f"git job on {socket.gethostname()}",
         commit=commit,
     )

@@ -74,9 +74,9 @@ def resolve(
     warning = f"{reference} is not the same image on all machines ({differing}): pull or load it on all of them"
     if previous and previous.pinned and not ids.isdisjoint(previous.ids):
         return previous, f"{warning}; until then the release before keeps its image"
-    # a machine can pull an image with a digest; one without runs only where it was loaded or built
+    # a machine pulls an image with a digest, and fetches one without from another machine
     newest = max(current, key=lambda image: image.created)
-    if all(_digest(reference, [image]) for image in current):
+    if all(_digest(reference, [image]) for image in current) or len({one.architecture for one in current}) == 1:
         return _pin_of(reference, [newest], ids), ""
     return ImagePin(reference), f"{warning}; until then replicas may differ"
 

@@ -13,7 +13,6 @@ from collections import Counter
 
 from ..common.releases import APPLICATION_NAME
 from ..common.reserved_ports import NAMES_PORT, REPLICA_PORTS
-from ..common.unit.records import FILE_MAX
 from . import ports as _ports
 from .render import backup as _backup
 from .render import command_line as _command_line
@@ -22,6 +21,7 @@ from .render import names as _names
 from .render import proxy as _proxy
 from .render import units as _units
 from .render.replica import run_arguments
+from .spec import namespaces
 from .spec import order as _order
 from .spec.deployment import Deployment
 from .spec.proxy import Proxy
@@ -174,8 +174,12 @@ def _file_problems(service: Service) -> list[str]:
         if not MODE.fullmatch(file.mode):
             problems.append(f'file {file.path} has the mode {file.mode}: give one in quotes, such as "0440"')
         size = len(file.content.encode("utf-8", "replace"))
-        if size > FILE_MAX:
-            problems.append(f"file {file.path} has {size} bytes, and {FILE_MAX} are allowed: put it into the image")
+        if size > _files.JOINED_MAX:
+            hint = "put it into the image"
+            problems.append(f"file {file.path} has {size} bytes, and {_files.JOINED_MAX} are allowed: {hint}")
+        folders = (volume.split(":")[1].rstrip("/") for volume in service.data_volumes)
+        if file.writable and not any(file.path.startswith(f"{folder}/") for folder in folders):
+            problems.append(f"file {file.path} is writable, and lies in none of volumes: add one for its folder")
     return problems
 
 
@@ -257,7 +261,7 @@ def validate(deployment: Deployment, now: float) -> list[str]:
         sentences += _name_problems("proxy", proxy.name)
         own = _proxy.problems_of(proxy, now) + _metadata_problems("metadata", proxy.metadata)
         sentences += [f"proxy {proxy.name}: {problem}" for problem in own]
-    sentences += _names.problems(services) + _order.problems(services)
+    sentences += _names.problems(services) + namespaces.errors(services) + _order.problems(services)
     return sentences or [
         *_clashes(deployment),
         *_file_clashes(services, group),

@@ -46,6 +46,7 @@ from .keys import Keys
 from .model import Machine
 from .presence import LeaseLost, Presence, booted, now, trusted_until
 from .reboot import Members, Rebooter
+from .releases.images import ImageCopies
 from .releases.rollout import Rollouts
 from .releases.store import ReleaseStore
 from .remote_exec import Executor
@@ -230,6 +231,7 @@ class Daemon:
         self.engine.presence = self.presence
         self.files = FileStore(self.registry.etcd, keys, Cipher())
         self.engine.leader_jobs.append(Rollouts(self.engine, ReleaseStore(self.files)).run)
+        self.engine.leader_jobs.append(ImageCopies(self.engine, self.registry.etcd, keys).run)
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
         self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
         login = Path(config.state_directory).parent / "motd"

@@ -19,15 +19,15 @@ import secrets
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from contextlib import aclosing, suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from .. import etcd as e
 from ..common import codec
-from ..common.machine_requests import MachineRequest
+from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.unit.name import UnitNameError, validate_unit_name
 from ..common.unit.quadlet import restart_command, service_of
-from . import usage
+from . import docker_api, usage
 from .files import Cipher, FileError, FileStore
 from .keys import Keys
 from .presence import Lease
@@ -237,7 +237,11 @@ class Executor:
     async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
         """Run ``fleetctl machine-request``. Its input is the request, and the decrypted files that it names."""
         try:
-            names = {check.file for check in machine_request(request).backups}
+            wanted = machine_request(request)
+            if report := await docker_api.answer(wanted):
+                yield Answer(json.dumps(codec.encode(report)), 0)
+                return
+            names = {check.file for check in wanted.backups}
             files = await FileStore(self.etcd, self.keys, Cipher()).read(names)
         except (RequestError, FileError) as exc:
             yield Answer(f"{exc}\n", 2)
@@ -317,6 +321,22 @@ async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request)
         # the lease expires by itself
         with suppress(e.EtcdError):
             await client.lease_revoke(lease.id)
+
+
+async def ask_machine(
+    run_there: Callable[[str, Request], AsyncIterator[Answer]], machine_id: str, wanted: MachineRequest
+) -> MachineReport:
+    """Return a machine's report, without its id and name; that of one which does not answer says why."""
+    request = Request("machine", "", body=json.dumps(codec.encode(replace(wanted, machines=()))))
+    try:
+        async with asyncio.timeout(wanted.seconds + 5):
+            answers = [answer async for answer in run_there(machine_id, request)]
+        text = "".join(answer.text for answer in answers)
+        if answers[-1].code:
+            return MachineReport(unreachable=text.strip()[-300:] or f"it did not answer in {wanted.seconds} s")
+        return codec.decode(MachineReport, json.loads(text))
+    except (e.EtcdError, TimeoutError, ValueError) as error:
+        return MachineReport(unreachable=str(error) or "it did not answer")
 
 
 async def _answers(client: e.Etcd, prefix: str, revision: int, machine_id: str) -> AsyncIterator[Answer]:

@@ -22,6 +22,7 @@ from support.planning import report, service_plan
 from flotilla.common.machine_requests import Image, Listener
 from flotilla.deploy.compose import install
 from flotilla.deploy.compose.keys import KEYS, above
+from flotilla.deploy.stored import command_of
 from flotilla.fleetd.files import check as check_file
 
 
@@ -51,11 +52,11 @@ def test_what_is_built_runs_only_on_machines_that_have_it(files: Files) -> None:
     assert plan.planned.cluster.labels == {"a": [plan.builds[0].key]}
 
 
-def test_images_are_not_built_where_only_one_machine_would_get_them(files: Files) -> None:
+def test_a_missing_image_is_refused_if_builds_are_switched_off(files: Files) -> None:
     (files.folder / "Dockerfile").write_text("FROM x")
     lacking = [report("a", images={"x": Image("")})]
     (problem,) = files.read("services: {web: {build: .}, other: {image: x}}", reports=lacking).problems
-    assert problem.startswith("shop-web would be built, and reach one machine only: push the image to a registry")
+    assert "and builds are switched off: allow builds (service_builds)" in problem
 
 
 def test_compose_file_in_the_env_file_chooses_the_files(files: Files) -> None:
@@ -269,11 +270,55 @@ def test_a_file_that_is_not_there(files: Files) -> None:
     assert f"{files.folder}/none.yaml: no such file or directory" in plan.problems[0]
 
 
+def test_a_large_file_is_stored_in_parts_that_may_split_a_character(files: Files) -> None:
+    content = ("x" + "é" * 600_000).encode()
+    (files.folder / "large").write_bytes(content)
+    planned = files.read("services: {a: {image: x, volumes: ['./large:/large:ro']}}").planned
+    parts = [file.content.encode("utf-8", "surrogateescape") for file in planned.cluster.files]
+    assert (b"".join(parts), len(parts)) == (content, 3)
+    for file, part in zip(planned.cluster.files, parts, strict=True):
+        check_file(file.name, file.mode, len(part))
+    (option,) = (word for word in command_of(planned.units[-1]["content"]) if word.startswith("--joined-file="))
+    assert [name.split("@")[0][-6:] for name in option.split(":")[1:]] == ["part-1", "part-2", "part-3"]
+
+
+def test_a_service_in_the_network_of_another_runs_beside_it_with_its_names(files: Files) -> None:
+    plan = files.read(
+        "services:\n  db: {image: x}\n  vpn: {image: y, ports: ['8080:80']}\n"
+        "  web: {image: z, network_mode: 'service:vpn', environment: {DB: 'db:5432'}, volumes: [data:/data]}\n"
+        "volumes: {data: }"
+    )
+    units = {unit["name"]: unit for unit in plan.planned.units}
+    vpn, web = (units[f"shop-{name}@1.service"]["content"] for name in ("vpn", "web"))
+    assert "shop-vpn@1.service" in units["shop-web@1.service"]["after"]
+    assert {"PartOf=shop-vpn@1.service", "MachineOf=shop-vpn@1.service"} <= {*web.splitlines()}
+    assert {"Wants=shop-web@1.service", "Sticky=true"} <= {*vpn.splitlines()}
+    assert "UpdateBy" not in vpn
+    # docker refuses --add-host beside another container's network; the port is that of the one that starts last
+    assert [command_of(text)[2] for text in (vpn, web)] == ["up", "up:80"]
+    assert ["--add-host=db:" in text for text in (vpn, web)] == [True, False]
+    assert "--network=container:shop-vpn-1" in command_of(web)
+
+
+@pytest.mark.parametrize(
+    ("web", "problem"),
+    [
+        ("network_mode: 'container:theirs'", "write service:NAME for a service of this file"),
+        ("network_mode: 'service:a', pid: 'service:b'", "shares namespaces with shop-a and shop-b"),
+        ("network_mode: 'service:a', ports: ['80:80']", "give ports, announce and uses to that service"),
+        ("pid: 'service:a', deploy: {mode: global}", "make both global"),
+    ],
+)
+def test_namespaces_that_cannot_be_shared(files: Files, web: str, problem: str) -> None:
+    text = f"services: {{a: {{image: x}}, b: {{image: x}}, web: {{image: x, {web}}}}}"
+    assert problem in "".join(files.read(text).problems)
+
+
 def test_a_secret_that_is_too_large(files: Files) -> None:
-    (files.folder / "large").write_text("x" * 500_001)
+    (files.folder / "large").write_text("x" * 16_000_001)
     (problem,) = files.read("services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./large}}").problems
     assert "secrets.s: " in problem
-    assert "500001 bytes, over the limit of 500000" in problem
+    assert "16000001 bytes, over the limit of 16000000" in problem
 
 
 def test_all_that_has_no_counterpart_is_in_one_message(files: Files) -> None:

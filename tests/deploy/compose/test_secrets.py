@@ -11,8 +11,7 @@ from pathlib import Path
 from unittest import mock
 
 import pytest
-from ansible.errors import AnsibleActionFail
-from ansible_collections.flotilla.cluster.plugins.action import image_build
+from ansible_collections.flotilla.cluster.plugins.plugin_utils import _build
 from support.compose_files import Files
 from support.planning import service_plan
 
@@ -87,5 +86,5 @@ def test_a_variable_in_our_own_keys_for_the_unit_is_told(files: Files) -> None:
 
 def test_a_failed_build_does_not_show_its_arguments() -> None:
     action = mock.Mock(**{"_low_level_execute_command.return_value": {"rc": 1, "stdout": "", "stderr": "no space"}})
-    with pytest.raises(AnsibleActionFail, match=r"docker build --build-arg=TOKEN=\.\.\. - failed:\nno space"):
-        image_build.ActionModule._call(action, "docker build '--build-arg=TOKEN=a canary' - </tmp/context")
+    with pytest.raises(_build.CtlError, match=r"^The build failed:\nno space$"):
+        _build.run_on_host(action, "The build", "docker build '--build-arg=TOKEN=a canary' - </tmp/context")

@@ -220,7 +220,9 @@ def test_files_beside_the_compose_file_are_brought_along(tmp_path: pathlib.Path)
     }
 
 
-@pytest.mark.parametrize(("content", "told"), [(None, ""), (b"text", "are read-only"), (b"\xff", "is not a text file")])
+@pytest.mark.parametrize(
+    ("content", "told"), [(None, ""), (b"text", "are copied into"), (b"\xff", "is not a text file")]
+)
 def test_a_folder_that_is_written_to_is_a_volume(tmp_path: pathlib.Path, content: bytes | None, told: str) -> None:
     if content is not None:
         (tmp_path / "data").mkdir()
@@ -229,20 +231,20 @@ def test_a_folder_that_is_written_to_is_a_volume(tmp_path: pathlib.Path, content
     assert imported.problems == []
     assert imported.services[0]["volumes"] == ["shop_data:/d"]
     assert imported.services[0]["constraints"] == {"sticky": True}
-    assert bool(imported.services[0].get("files")) == (content == b"text")
+    assert [file["writable"] for file in imported.services[0].get("files", ())] == [True] * (content == b"text")
     assert [told in warning for warning in imported.warnings] == [True] * bool(told)
 
 
 def test_what_cannot_be_brought_along_is_refused(tmp_path: pathlib.Path) -> None:
-    (tmp_path / "logo.png").write_bytes(b"\xff")
-    (tmp_path / "large").write_text("x" * 500_001)
+    (tmp_path / "data.db").write_bytes(b"\xff")
+    (tmp_path / "large").write_text("x" * 16_000_001)
     mounts = [
         {"type": "bind", "source": f"./{name}", "target": "/x", "read_only": name == "large"}
-        for name in ("logo.png", "large")
+        for name in ("data.db", "large")
     ]
     binary, large = read({"a": {"volumes": mounts}}, str(tmp_path)).problems
-    assert "/x is not a text file, and only those are copied without :ro" in binary
-    assert "large is 500001 bytes, over the limit" in large
+    assert "/x is not a text file, and may be a database: add :ro" in binary
+    assert "large is 16000001 bytes, over the limit" in large
 
 
 @pytest.mark.parametrize("mode", ["0440", 0o440])

@@ -250,6 +250,7 @@ COMMANDS = {
         example="fleetctl journal -f web",
         completes="placed",
     ),
+    "fetch-image": Command("...node.image_transfer:fetch_image", "", "NAME"),
     "kept-images": Command("...node.machine_request:kept_images", ""),
     "list-announced": Command(
         ".show:list_announced",

@@ -5,18 +5,23 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import asdict
+from functools import partial
 
 from ...client.errors import CtlError, UsageError
-from ...client.session import err, out
+from ...client.session import err, local_machine_id, out
+from ...client.ssh import AS_ROOT, Ssh
 from ...common.machine_requests import MachineRequest
-from ...common.releases import MONITORING, ROLLED_BACK
+from ...common.releases import MONITORING, ROLLED_BACK, ClusterMachine
 from ...deploy import operations
 from ...deploy.apply import Options, Outcome, apply
+from ...deploy.build import run_build
 from ...deploy.follow import Observer
 from ...deploy.plan import Policy
+from ...deploy.spec.deployment import Build
 from ...deploy.stored import claims_of
 from ..fleetctl.table import to_json
 from .context import Context
@@ -74,9 +79,16 @@ def _verdict(name: str, outcome: Outcome) -> str:
     return f"Release {status.number} of {name} is up."
 
 
-def up_command(context: Context) -> int:
-    from .build import SshBuilder
+def _build(context: Context, build: Build, machine: ClusterMachine) -> None:
+    def command(words: Sequence[str]) -> list[str]:
+        if machine.id == local_machine_id():
+            return [*AS_ROOT, *words]
+        return Ssh.from_options(context.session.options).command(machine.address, [shlex.join([*AS_ROOT, *words])])
 
+    run_build(build, command)
+
+
+def up_command(context: Context) -> int:
     given, default = context.arguments, Policy()
     policy = Policy(
         timeout=given.wait_timeout or default.timeout,
@@ -90,7 +102,7 @@ def up_command(context: Context) -> int:
         wait=given.wait,
         pull=given.pull,
         allow_downtime=given.allow_downtime,
-        builder=SshBuilder(context.session),
+        builder=partial(_build, context),
     )
     application = context.application
     _release(context, lambda observer: apply(application, context.cluster, options, observer))

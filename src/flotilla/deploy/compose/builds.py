@@ -6,11 +6,10 @@
 
 from __future__ import annotations
 
-import hashlib
 import re
 import typing as t
 
-from ...common.unit.records import BUILT
+from ...common.releases import image_label
 from ..spec.deployment import Build
 from . import options
 from .context import INLINE, Context
@@ -25,11 +24,6 @@ _OPTIONS = {
     "target": "--target",
     "ulimits": "--ulimit",
 }
-
-
-def _key_of(image: str, deployment: str) -> str:
-    """The key in the metadata of machines that have an image. It says which deployment may take it away."""
-    return f"{BUILT}{deployment}.{hashlib.sha256(image.encode()).hexdigest()[:8]}"
 
 
 def read(name: str, project: Project, report: Report) -> Build | None:
@@ -52,4 +46,4 @@ def read(name: str, project: Project, report: Report) -> Build | None:
         return None
     base = re.sub(r"[:@][^/]*$", "", service.get("image") or project.named(name))
     image = f"{base}:{digest}"
-    return Build(image, _key_of(image, project.model["name"]), context.folder, context.dockerfile, inline, words)
+    return Build(image, image_label(project.model["name"], image), context.folder, context.dockerfile, inline, words)

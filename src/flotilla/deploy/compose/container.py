@@ -25,6 +25,7 @@ _EVERYWHERE = re.compile(r"\s*node\.(role\s*==\s*\w+|platform\.os\s*==\s*linux)\
 _EACH_HAS = {"": False, "0.0.0.0": False, "::": False, "127.0.0.1": True, "::1": True}
 _ANY = ("", "0.0.0.0", "::")
 _SHARED = ("--ipc", "--network", "--pid", "--uts")
+_NAMESPACES = {"network_mode": "network", "pid": "pid", "ipc": "ipc"}
 # between two health checks, and for one, where a file says nothing; role service itself takes 5
 _DOCKERS_SECONDS = 30
 _DOCKERS_RETRIES = 3
@@ -52,7 +53,14 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     if not health and "--no-healthcheck" not in checks and not once and _has_to_be_healthy(name, project):
         health = {"from_image": True}
     environment, secret = _environment(service)
-    arguments = [*spans, *mounts.arguments, *_arguments(name, service, report), *entrypoint, *limits, *checks]
+    arguments = [
+        *spans,
+        *mounts.arguments,
+        *_arguments(name, project.model["services"], report),
+        *entrypoint,
+        *limits,
+        *checks,
+    ]
     # without a value, docker takes the variable out of the image's environment
     arguments += [f"--env={key}" for key, value in (service.get("environment") or {}).items() if value is None]
     texts = {
@@ -78,6 +86,7 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         "once": once,
         "schedule": service.get(jobs.SCHEDULE),
         "after": list(dict.fromkeys(map(project.named, waits_for))),
+        "namespaces": {kind: project.named(other) for kind, other in joined(name, project.model["services"]).items()},
         "constraints": _constraints(name, deploy.get("placement") or {}, report),
         "resources": resources,
         "parallel": None if once or parallel is None else int(parallel) or replicas,
@@ -93,7 +102,7 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
 
 def outline(draft: Model) -> Service:
     """When and where a description runs, before x-flotilla has added what may be of any type."""
-    fields = {key: draft[key] for key in ("name", "image", "once", "schedule", "after", "ports")}
+    fields = {key: draft[key] for key in ("name", "image", "once", "schedule", "after", "ports", "namespaces")}
     return Service(is_global=draft["global"], **fields)
 
 
@@ -127,14 +136,26 @@ def _command(service: Model) -> tuple[list[str], list[str]]:
     return [f"--entrypoint={entrypoint[0] if entrypoint else ''}"], [*entrypoint[1:], *command]
 
 
-def _arguments(name: str, service: Model, report: Report) -> list[str]:
+def joined(name: str, services: Model) -> dict[str, str]:
+    """Map the namespaces that a service shares (network, pid, ipc) to the services of the file that own them."""
+    owners = {
+        f"container:{one['container_name']}": other for other, one in services.items() if one.get("container_name")
+    }
+    owners |= {f"service:{other}": other for other in services}
+    return {kind: owners[services[name][key]] for key, kind in _NAMESPACES.items() if services[name].get(key) in owners}
+
+
+def _arguments(name: str, services: Model, report: Report) -> list[str]:
     """Options of ``docker run`` that take the values of keys as they are."""
     arguments: list[str] = []
-    for place in keys.places({"services": {name: service}}):
+    for place in keys.places({"services": {name: services[name]}}):
         option = keys.KEYS[place.key].option if place.key else ""
         if option in _SHARED and ":" in str(place.value):
-            hint = "connect to it by name over the network"
-            report.refuse(place.path, f"{place.value} refers to a container that may run on another machine: {hint}")
+            if option[2:] not in joined(name, services):
+                hint = "write service:NAME for a service of this file"
+                report.refuse(
+                    place.path, f"{place.value} refers to a container that may run on another machine: {hint}"
+                )
         elif option and place.value != "bridge":
             arguments += options.words(option, place.value)
     return list(dict.fromkeys(arguments))

@@ -12,14 +12,18 @@ import os
 import re
 import typing as t
 
-from ...common.unit.records import FILE_MAX, SYSTEM_FOLDERS
+from ...common.unit.records import SYSTEM_FOLDERS
 from .. import validation as _service_problems
+from ..render.files import JOINED_MAX
 from . import options
 from .report import Model, Project, Report
 from .source import inner
 
 # files that a folder may have to be brought to machines one by one
 _FILES_MAX = 100
+_FOLDER_BYTES_MAX = 50_000_000
+# binary files that programs read and do not write; any other one in a writable folder may be a database
+_ASSETS = re.compile(r"(?i).*\.(avif|bmp|eot|gif|ico|jar|jpe?g|mo|mp[34]|ogg|otf|pdf|png|ttf|wasm|web[mp]|woff2?)")
 _DRIVE = re.compile(r"([A-Za-z]):(/.*)")
 # folders whose content programs make again
 _SCRATCH = re.compile(r"(/var)?/(run|log)(/.*)?|.*/\.?(tmp|temp|cache|node_modules|venv|next|__pycache__)(/.*)?")
@@ -41,7 +45,7 @@ class Mounts:
 
     volumes: list[str] = dataclasses.field(default_factory=list)
     arguments: list[str] = dataclasses.field(default_factory=list)
-    files: list[dict[str, str]] = dataclasses.field(default_factory=list)
+    files: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     data: set[str] = dataclasses.field(default_factory=set)
     origins: list[tuple[str, str]] = dataclasses.field(default_factory=list)
 
@@ -61,8 +65,8 @@ def _text(path: str) -> str:
     """Return a file's content; bytes that are not UTF-8 become surrogates. Raises UnfitError."""
     try:
         size = os.path.getsize(path)
-        if size > FILE_MAX:
-            raise UnfitError(f"{path} is {size} bytes, over the limit of {FILE_MAX}")
+        if size > JOINED_MAX:
+            raise UnfitError(f"{path} is {size} bytes, over the limit of {JOINED_MAX}")
         with open(path, encoding="utf-8", errors="surrogateescape", newline="") as file:
             return file.read()
     except OSError as error:
@@ -85,19 +89,21 @@ def _unreadable(error: OSError) -> None:
     raise UnfitError(f"{error.filename}: {error.strerror}")
 
 
-def _brought(path: str, target: str) -> list[dict[str, str]]:
+def _brought(path: str, target: str) -> list[dict[str, t.Any]]:
     """Entries of ``files`` for a file or a folder of the controller."""
     if not os.path.isdir(path):
         return [_entry(path, target)]
-    entries: list[dict[str, str]] = []
+    entries: list[dict[str, t.Any]] = []
     for name in _files_of(path):
         if len(entries) == _FILES_MAX:
             raise UnfitError(f"{path} has more than {_FILES_MAX} files")
         entries.append(_entry(os.path.join(path, name), os.path.join(target, name)))
+        if sum(len(entry["content"]) for entry in entries) > _FOLDER_BYTES_MAX:
+            raise UnfitError(f"{path} has more than {_FOLDER_BYTES_MAX} bytes")
     return entries
 
 
-def _entry(path: str, target: str) -> dict[str, str]:
+def _entry(path: str, target: str) -> dict[str, t.Any]:
     if not _service_problems.FILE.fullmatch(target):
         raise UnfitError(f'"{target}" is invalid: file names may contain only letters, digits and _.@+-')
     return {"path": target, "content": _text(path), "mode": _mode(path)}
@@ -144,9 +150,9 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
         files = _brought(path, target) if os.path.exists(path) else []
     except UnfitError as error:
         files, problem = [], str(error)
-    # Files are mounted read-only. A binary one in a writable place is mostly a database, which would break so.
-    if not read_only and (binary := [file["path"] for file in files if re.search("[\udc80-\udcff]", file["content"])]):
-        files, problem = [], f"{binary[0]} is not a text file, and only those are copied without :ro"
+    binary = [file["path"] for file in files if re.search("[\udc80-\udcff]", file["content"])]
+    if not read_only and (data := [name for name in binary if not _ASSETS.fullmatch(name)]):
+        files, problem = [], f"{data[0]} is not a text file, and may be a database: add :ro if it is none"
     if read_only or os.path.isfile(path):
         if not problem and not files:
             # docker compose creates a folder that is missing
@@ -161,14 +167,14 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
     volume = f"{project.model['name']}_{_word(source)}"
     mounts.keep(volume, target, path)
     files = [file for file in files if os.path.relpath(file["path"], target) not in _PLACEHOLDERS]
-    mounts.files += files
+    mounts.files += [{**file, "writable": True} for file in files]
     if problem:
         report.warn(place, f"{source} is not copied, so the service starts with an empty volume {volume}: {problem}")
     elif files:
         report.warn(
             place,
-            f"the files from {source} are read-only. New files go to the volume {volume}, which pins the service to"
-            " one machine: add :ro if it writes nothing there",
+            f"the files from {source} are copied into the volume {volume}, which pins the service to one machine: add"
+            " :ro if it writes nothing there",
         )
 
 
@@ -244,8 +250,8 @@ def _content(kind: str, name: str, project: Project) -> str:
         text = str(project.variables[variable])
     else:
         text = str(definition.get("content") or "")
-    if len(text.encode()) > FILE_MAX:
-        raise UnfitError(f"the content is {len(text.encode())} bytes, over the limit of {FILE_MAX}")
+    if len(text.encode()) > JOINED_MAX:
+        raise UnfitError(f"the content is {len(text.encode())} bytes, over the limit of {JOINED_MAX}")
     return text
 
 

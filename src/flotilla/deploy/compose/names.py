@@ -54,6 +54,12 @@ def others(name: str, services: Model) -> dict[str, str]:
     return names
 
 
+def told_to(owner: Model, service: Model) -> Model:
+    """Return ``owner`` with all that a container of ``service`` is told, which is in the owner's network."""
+    own = ("networks", "hostname", "container_name", "extra_hosts")
+    return {**service, **{key: owner.get(key) for key in own}}
+
+
 def _texts(service: Model, files: t.Iterable[str]) -> t.Iterator[str]:
     """All that a container is told."""
     for variable, value in (service.get("environment") or {}).items():

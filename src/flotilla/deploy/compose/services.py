@@ -95,7 +95,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     _keep_together(drafts, {name: mount.data for name, mount in mounted.items()}, known.settled)
     for name, draft in drafts.items():
         secret_arguments.hide(name, draft, project, source)
-        if draft["health"] or {*draft["announce"]} <= {*draft["wait_for_ports"]}:
+        if draft["health"] or ({*draft["announce"]} <= {*draft["wait_for_ports"]} and not draft["namespaces"]):
             del draft["wait_for_ports"]  # the default does no harm
     secret_arguments.warn_of_unit_keys(OURS, ours, report)
     _add_ours(ours, drafts)
@@ -165,6 +165,13 @@ def _served(draft: Model, titles: t.Iterable[str]) -> set[int]:
     return ports - {0} if draft["everywhere"] or not ports else ports | {0}
 
 
+def _network_owner(name: str, services: Model) -> str:
+    """The service whose network a service's containers are in, which is mostly itself."""
+    for _step in services:  # docker compose refuses a cycle of service:NAME, but not one of container:NAME
+        name = container.joined(name, services).get("network", name)
+    return name
+
+
 def _connect(
     services: Model, drafts: Model, images: t.Mapping[str, Image], served: t.Mapping[str, set[int]], report: Report
 ) -> None:
@@ -176,9 +183,15 @@ def _connect(
     used: dict[str, list[names.Use]] = {}
     for name in services:
         files = [entry["content"] for entry in drafts[name]["files"]]
-        drafts[name]["arguments"] += names.of_itself(name, services, files)
-        uses = names.uses(name, services, files)
-        used[name] = [use for use in uses if not container.outline(drafts[use.service]).ends]
+        # a container in another one's network has that one's names and /etc/hosts
+        owner = _network_owner(name, services)
+        seen = {**services, owner: names.told_to(services[owner], services[name])}
+        drafts[owner]["arguments"] += [
+            word for word in names.of_itself(owner, seen, files) if word not in drafts[owner]["arguments"]
+        ]
+        uses = names.uses(owner, seen, files)
+        used.setdefault(name, [])
+        used.setdefault(owner, []).extend(use for use in uses if not container.outline(drafts[use.service]).ends)
     running = {name: service for name, service in services.items() if not container.outline(drafts[name]).ends}
     names.add_unnamed(running, {name: draft["image"] for name, draft in drafts.items()}, used)
     for use in itertools.chain.from_iterable(used.values()):
@@ -192,7 +205,14 @@ def _connect(
         if name in asked and 0 not in asked[name] and not services[name].get("expose"):
             ports.discard(0)  # its port stands beside its name, which counts more than those of the image
         image = images.get(drafts[name]["image"]) or Image("")
-        announced = drafts[name]["announce"] = sorted(names.ports(services[name], ports, image.ports))
+        guests = [other for other in running if other != name and _network_owner(other, services) == name]
+        exposed = [port for one in (name, *guests) for port in (images.get(drafts[one]["image"]) or image).ports]
+        announced = drafts[name]["announce"] = sorted(names.ports(services[name], ports, exposed))
+        if guests:
+            # its ports may be theirs, and they start after it; of several, any may be the one that listens
+            listened = drafts[name]["wait_for_ports"]
+            drafts[name]["wait_for_ports"] = []
+            drafts[guests[0]]["wait_for_ports"] = listened if len(guests) == 1 else []
         if served.get(name) == {0} and len(announced) > 1:
             own, listed = drafts[name]["name"], ", ".join(map(str, announced))
             sentence = f"a proxy reaches {own} at {announced[0]}, the first of its ports {listed}"
@@ -227,13 +247,18 @@ def _tell_split_data(name: str, draft: Model, data: t.Collection[str], report: R
 
 
 def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Collection[str]) -> None:
-    """Keep services where their data are, and those that share data on one machine.
+    """Keep services where their data are, and those that share data or a namespace on one machine.
 
     Of these one chooses the machine: the one that did so before, or that is started first.
     """
-    level_of = _service_order.levels([container.outline(draft) for draft in drafts.values()])
+    outlines = [container.outline(draft) for draft in drafts.values()]
+    # a cycle is refused later
+    level_of = {} if _service_order.problems(outlines) else _service_order.levels(outlines)
     groups: list[tuple[set[str], set[str]]] = []
-    for name, volumes in data.items():
+    joins = [(draft["name"], owner) for draft in drafts.values() for owner in draft["namespaces"].values()]
+    for name, own in data.items():
+        # a shared namespace ties as a shared volume does
+        volumes = own | {f":{pair[1]}" for pair in joins if drafts[name]["name"] in pair}
         if volumes and not drafts[name]["global"]:
             shared = [group for group in groups if group[1] & volumes]
             groups = [group for group in groups if group not in shared]
@@ -243,10 +268,11 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Col
 
         def rank(name: str) -> tuple[bool, int, str]:
             own = drafts[name]["name"]
-            return own not in settled, level_of[own], name
+            return own not in settled, level_of.get(own, 0), name
 
         first = min(members, key=rank)
-        drafts[first]["constraints"]["sticky"] = True
+        if any(data[name] for name in members):
+            drafts[first]["constraints"]["sticky"] = True
         for name in members - {first}:
             drafts[name]["constraints"]["machine_of"] = container.outline(drafts[first]).unit("1")
 

@@ -9,9 +9,10 @@ import hashlib
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ...common.releases import certificates_group
+from ...common.unit.records import FILE_MAX
 from ..spec.deployment import Deployment
 from ..spec.service import File, Service
 
@@ -19,6 +20,8 @@ from ..spec.service import File, Service
 ENVIRONMENT = "-environment"
 #: Bytes of a value that docker can read from a file; a line has less than 64 KiB with its name.
 LINE_MAX = 65_000
+#: Bytes of a service's file. One above ``FILE_MAX`` is stored in parts, and etcd keeps those of ten releases.
+JOINED_MAX = 16_000_000
 _NAME_MAX = 128
 
 
@@ -55,6 +58,22 @@ def file_name(application: str, service: Service, file: File) -> str:
     return f"{application}/{name}"
 
 
+def parts_of(application: str, service: Service, file: File) -> list[ClusterFile]:
+    """Return the files of the cluster that hold a file of a container: one, or several if it is large."""
+    # a quarter of the limit in characters is within it in bytes, so most files need not be encoded
+    data = file.content.encode("utf-8", "surrogateescape") if len(file.content) > FILE_MAX // 4 else b""
+    if len(data) <= FILE_MAX or file.path == ENVIRONMENT:
+        return [ClusterFile(file_name(application, service, file), file.content, file.mode)]
+    return [
+        ClusterFile(
+            file_name(application, service, replace(file, path=f"{file.path}/part-{start // FILE_MAX + 1}")),
+            data[start : start + FILE_MAX].decode("utf-8", "surrogateescape"),
+            file.mode,
+        )
+        for start in range(0, len(data), FILE_MAX)
+    ]
+
+
 def backup_file(application: str, service: Service) -> ClusterFile | None:
     """Return the file with the settings of a service's backup, which has its password; None without a backup."""
     backup = service.backup
@@ -86,9 +105,7 @@ def files_of(deployment: Deployment) -> list[ClusterFile]:
     name, services = deployment.name, deployment.services
     files = [file for service in services if (file := backup_file(name, service))]
     files += [
-        ClusterFile(file_name(name, service, file), file.content, file.mode)
-        for service in services
-        for file in container_files(service)
+        part for service in services for file in container_files(service) for part in parts_of(name, service, file)
     ]
     entries = (entry for proxy in deployment.proxies for entry in proxy.listen)
     for host, tls in {entry.host: entry.tls for entry in entries if isinstance(entry.tls, Mapping)}.items():

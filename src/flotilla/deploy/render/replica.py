@@ -10,7 +10,7 @@ import json
 
 from .. import claims
 from ..claims import Claims
-from ..spec.service import Health, Service
+from ..spec.service import Health, PlacedFile, Service
 from . import command_line as _command_line
 from .unit_file import FLEETCTL, NO_START_LIMIT, Sections, own_section, serialize
 
@@ -56,6 +56,15 @@ def _health(health: Health | None) -> list[str]:
     ]
 
 
+def _file_option(file: PlacedFile, adopted: bool) -> str:
+    """A mount, or an option of the program "container" for what one mount cannot give."""
+    if file.writable and not adopted:
+        return f"--writable-file={':'.join([file.path, *file.parts])}"
+    if len(file.parts) > 1:
+        return f"--joined-file={':'.join([file.path, *file.parts])}"
+    return f"--volume={file.parts[0]}:{file.path}:ro"
+
+
 def run_arguments(service: Service) -> list[str]:
     """Return the arguments of ``docker run``: options, image, command."""
     resources = service.resources
@@ -64,6 +73,9 @@ def run_arguments(service: Service) -> list[str]:
     arguments += [f"--env={key}={value}" for key, value in sorted(service.environment.items())]
     arguments += [f"--env-file={path}" for path in service.environment_files]
     arguments += [f"--volume={volume}" for volume in service.volumes]
+    arguments += [_file_option(file, service.adopted) for file in service.placed_files]
+    if service.namespace_owner:
+        arguments += [f"--{kind}=container:{service.namespace_owner[1]}" for kind in sorted(service.namespaces)]
     arguments += [f"--memory={resources.memory}"] if resources.memory else []
     arguments += [f"--cpus={resources.cpus:g}"] if resources.cpus is not None else []
     # a digest needs no registry where the machine has it
@@ -108,7 +120,8 @@ def _readiness(service: Service) -> str:
     if service.adopted or service.ends:
         return "started"
     ports = service.wait_for_ports
-    if ports is None:
+    # its ports may be those of a container that joins its network, and that starts only once this one is up
+    if ports is None and not service.joined_by:
         ports = [
             *(int(port["container"]) for port in service.published if port["protocol"] in (None, "tcp")),
             *service.announce,
@@ -122,7 +135,7 @@ def _metadata(service: Service) -> list[tuple[str, str]]:
 
 def _moves(service: Service) -> list[tuple[str, str]]:
     """A replica is up on its new machine before the old one stops it, unless it writes to a volume."""
-    if service.ends or service.constraints.single:
+    if service.ends or service.constraints.single or service.namespaces or service.joined_by:
         return []
     held = claims_of(service)
     return [] if held.has_data or held.host_network else [("StartFirst", "true")]
@@ -153,7 +166,8 @@ def _fleet(service: Service) -> list[tuple[str, str]]:
     options += [("MemoryReservation", resources.memory.upper().rstrip("B"))] if resources.memory else []
     options += [("CPUReservation", f"{resources.cpus:g}")] if resources.cpus is not None else []
     options.append(("RollingUpdate", str(service.parallel or 1)))
-    return options if service.ends else [*options, ("UpdateBy", "reload")]
+    # a restart reaches the units in its namespaces, which end with its container
+    return options if service.ends or service.joined_by else [*options, ("UpdateBy", "reload")]
 
 
 def _life(service: Service) -> list[tuple[str, str]]:
@@ -189,9 +203,10 @@ def render(service: Service, application: str) -> str:
     # the names of other services lead there, from before the container starts until it has stopped
     proxy = f"{application}-names.service"
     names = [("Wants", proxy), ("After", proxy)] if service.hosts else []
+    owner = [(name, unit) for unit in service.namespace_owner[:1] for name in ("PartOf", "After")]
     # two containers cannot have one port of the machine, and must not write to one volume
     held = claims_of(service)
-    alone = held.is_exclusive or service.constraints.single
+    alone = held.is_exclusive or service.constraints.single or "network" in service.namespaces
     # restores what is missing, or asked for by hand
     prepares = [("ExecStartPre", volumes_command("prepare", service))] if service.backup else []
     # The final backup, for the next machine. Unlike ExecStop, this also runs for a container that never became healthy.
@@ -212,12 +227,14 @@ def render(service: Service, application: str) -> str:
                 NO_START_LIMIT,
                 *sidekicks,
                 *names,
+                *owner,
+                *(("Wants", unit) for unit in service.joined_by),
             ],
             "Service": [
                 *kind,
                 *prepares,
                 ("ExecStart", command),
-                *([] if service.ends else [update]),
+                *([] if service.ends or service.joined_by else [update]),
                 # "-": the container may have ended by itself
                 ("ExecStop", f"-/usr/bin/docker stop --time={grace} {container}"),
                 # "-": the next start removes what is left, and the final backup refuses a container that still runs

@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from ...common.releases import ReleaseUnit
 from ...common.unit.records import FILES
 from ..claims import Claims
-from ..spec import order
+from ..spec import namespaces, order
 from ..spec.deployment import Deployment
-from ..spec.service import Service
+from ..spec.service import PlacedFile, Service
 from . import backup, files, names, proxy
 from .replica import beside, render, sidekick_of
 from .unit_file import FLEETCTL, NO_START_LIMIT, Sections, own_section, serialize
@@ -76,7 +76,7 @@ def service_units(service: Service, application: str) -> list[ReleaseUnit]:
 
 
 def resolve(deployment: Deployment, block: str, versions: Mapping[str, str]) -> Deployment:
-    """Return the deployment with the addresses of the services that each one uses, and with its files mounted.
+    """Return the deployment with the addresses of the services that each one uses, its files and its namespaces.
 
     :param block: the first three numbers of the application's addresses
     :param versions: the name of each file in the cluster with its version, by its name without
@@ -87,15 +87,18 @@ def resolve(deployment: Deployment, block: str, versions: Mapping[str, str]) -> 
         return f"{FILES}/{versions.get(name, name)}"
 
     def resolved(service: Service) -> Service:
-        sources = {
-            file.path: path(files.file_name(deployment.name, service, file)) for file in files.container_files(service)
-        }
-        variables = [sources.pop(files.ENVIRONMENT)] if files.ENVIRONMENT in sources else []
+        placed = [
+            PlacedFile(
+                file.path, [path(one.name) for one in files.parts_of(deployment.name, service, file)], file.writable
+            )
+            for file in files.container_files(service)
+        ]
+        variables = [file.parts[0] for file in placed if file.path == files.ENVIRONMENT]
         settings = files.backup_file(deployment.name, service)
         return dataclasses.replace(
-            service,
+            namespaces.resolve(service, deployment.services),
             hosts=names.hosts(service, addresses),
-            volumes=[*service.volumes, *(f"{source}:{target}:ro" for target, source in sources.items())],
+            placed_files=[file for file in placed if file.path != files.ENVIRONMENT],
             environment_files=[*service.environment_files, *variables],
             backup_file=path(settings.name) if settings else "",
         )
@@ -124,7 +127,7 @@ def units_of(deployment: Deployment, block: str) -> list[ReleaseUnit]:
     units = _proxy_units(application, NAMES, of_names, Claims(address_block=block))
     launched: dict[str, list[str]] = {}
     for service in order.in_order(services):
-        after = tuple(name for other in service.after for name in launched[other])
+        after = tuple(name for other in service.waits_for for name in launched[other])
         own = service_units(service, application)
         units += [dataclasses.replace(unit, after=after) for unit in own]
         launched[service.name] = [unit.name for unit in own if unit.state == "launched"]

@@ -38,7 +38,7 @@ def once_problems(service: Service) -> list[str]:
 def _waits(services: t.Sequence[Service]) -> dict[str, list[str]]:
     """Names of services with those that they wait for."""
     names = {service.name for service in services}
-    return {service.name: [x for x in service.after if x in names] for service in services}
+    return {service.name: [x for x in service.waits_for if x in names] for service in services}
 
 
 def problems(services: t.Sequence[Service]) -> list[str]:

@@ -27,8 +27,23 @@ class File:
     """A file in the containers of a service."""
 
     path: str = key("Where containers see it, such as V(/run/secrets/db).")
-    content: str = key("Its content, at most 500,000 bytes.", secret=True)
+    content: str = key("Its content, at most 16 MB.", secret=True)
     mode: str = key("Its mode. It belongs to root.", default="0444")
+    writable: bool = key(
+        "Whether it is copied into the volume that holds C(path), where it belongs to the container's user, who may"
+        " change it. New content replaces it; a version that the container has changed is then kept in"
+        " C(.flotilla/replaced) of that volume.",
+        default=False,
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class PlacedFile:
+    """A file of a container, with the paths at which machines have its content, in one or more parts."""
+
+    path: str
+    parts: Sequence[str]
+    writable: bool = False
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -246,7 +261,20 @@ class Service:
         default=None,
     )
 
+    namespaces: Mapping[str, object] = key(
+        "Maps V(network), V(pid) or V(ipc) to another service of the deployment, the same for all three, whose first"
+        " replica shares that namespace with this service's containers. They run on its machine, and restart with it."
+        " It is updated by a restart. With V(network), C(ports), C(announce) and C(uses) belong to that service.",
+        default_factory=dict,
+    )
+
     # What the planner adds.
+    placed_files: Sequence[PlacedFile] = ()
+    """Where machines have the content of its ``files``."""
+    namespace_owner: tuple[str, ...] = ()
+    """The unit and the container of the replica whose namespaces it joins; empty without ``namespaces``."""
+    joined_by: Sequence[str] = ()
+    """The units that run all the time in the namespaces of its first replica."""
     hosts: Sequence[str] = ()
     """``NAME:ADDRESS`` of the services that it uses."""
     backup_file: str = ""
@@ -259,6 +287,16 @@ class Service:
     """The digest or id that its containers run; "" if they run ``image`` by its name."""
     adopted: bool = False
     """Whether it has not changed since before release 2.1. It keeps its command line, so that nothing restarts."""
+
+    @property
+    def joins(self) -> str:
+        """The name of the service whose namespaces it shares, or ""."""
+        return str(next(iter(self.namespaces.values()), ""))
+
+    @property
+    def waits_for(self) -> list[str]:
+        """The names of the services that have to be up before it is deployed."""
+        return list(dict.fromkeys([*self.after, *filter(None, [self.joins])]))
 
     @property
     def ends(self) -> bool:

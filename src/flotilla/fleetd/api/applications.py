@@ -29,12 +29,11 @@ from ...common.releases import (
 )
 from ...common.unit.file import check_options, check_requirements, parse_unit
 from ...common.unit.name import quote, validate_unit_name
-from ...etcd import EtcdError
 from ..files import File, FileError, FileStore
 from ..model import JOB_STATES, Machine
 from ..releases import history
 from ..releases.store import ConflictError, ReleaseStore
-from ..remote_exec import Request
+from ..remote_exec import ask_machine
 from .answers import ApiError, json_answer
 from .connections import CONNECTION
 from .handlers import read_body
@@ -201,20 +200,8 @@ class Applications:
 
         async def ask(machine: Machine) -> MachineReport:
             async with limit:
-                report = await self._ask(machine.id, wanted)
+                report = await ask_machine(self._registry.execute, machine.id, wanted)
             return replace(report, machine=machine.id, name=machine.name or machine.id[:8])
 
         reports = await asyncio.gather(*map(ask, machines))
         return _answer(MachineReports(tuple(sorted(reports, key=lambda report: report.name))))
-
-    async def _ask(self, machine: str, wanted: MachineRequest) -> MachineReport:
-        request = Request("machine", "", body=json.dumps(codec.encode(replace(wanted, machines=()))))
-        try:
-            async with asyncio.timeout(wanted.seconds + 5):
-                answers = [answer async for answer in self._registry.execute(machine, request)]
-            text = "".join(answer.text for answer in answers)
-            if answers[-1].code:
-                return MachineReport(unreachable=text.strip()[-300:] or f"it did not answer in {wanted.seconds} s")
-            return codec.decode(MachineReport, json.loads(text))
-        except (EtcdError, TimeoutError, ValueError) as error:
-            return MachineReport(unreachable=str(error) or "it did not answer")

@@ -41,6 +41,11 @@ def application_of(unit: Unit) -> str:
     return _mark(unit.options, "Group")
 
 
+def image_of(unit: Unit) -> str:
+    """Return the name of the image that a unit of an application runs, or ""."""
+    return _mark(unit.options, "Image")
+
+
 def _record(image: Image, unit: Unit) -> records.Unit:
     target = image.targets.get(unit.name, Target())
     state = image.states.get((target.machine, unit.name))

@@ -15,9 +15,11 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any, cast
 
 from ... import etcd as e
+from ...common.machine_requests import MachineRequest
 from ...common.releases import (
     DEPLOYED,
     DEPLOYING,
@@ -44,7 +46,7 @@ from ...common.unit.actions import (
 from ...common.unit.file import parse_unit
 from ..engine.engine import Engine
 from ..model import LAUNCHED, JobState, RecordError, Unit, encode_unit
-from ..remote_exec import Request, execute
+from ..remote_exec import Request, ask_machine, execute
 from . import history
 from .observe import observe, with_names
 from .store import ReleaseStore
@@ -170,10 +172,23 @@ class Phase:
                     return await self._fail(release, Failure(text, name, machine))
             if time.monotonic() < end:
                 await self._pause(end)
+            elif failure := await self._unhealthy(allowed):
+                return await self._fail(release, failure)
             elif not failures:
                 return await self._succeed(release)
             else:
                 return await self._await_recovery(release, failures)
+
+    async def _unhealthy(self, names: Collection[str]) -> Failure | None:
+        """Ask the machines of these replicas for one that fails its health check; its unit runs on all the same."""
+        machines = sorted({machine for machine, name in self._engine.image.states if name in names})
+        run_there = partial(execute, self._store.etcd, self._store.keys)
+        reports = await asyncio.gather(*(ask_machine(run_there, one, MachineRequest(health=True)) for one in machines))
+        # a machine that does not answer says nothing about the release
+        for machine, report in zip(machines, reports, strict=True):
+            if name := next((name for name in report.unhealthy if name in names), ""):
+                return Failure(f"Unit {name} turned unhealthy on machine {machine} after it had come up", name, machine)
+        return None
 
     async def _await_recovery(self, release: Release, names: Collection[str]) -> None:
         """A replica that keeps failing rests for up to half a minute before each start, and may be resting now."""

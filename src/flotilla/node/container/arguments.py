@@ -1,11 +1,12 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Completes the arguments of "docker run" with what only the machine knows: free ports, and secrets."""
+"""Completes the arguments of "docker run" with what only the machine knows: free ports, files, and secrets."""
 
 from __future__ import annotations
 
 import fcntl
+import os
 from _socket import AF_INET, SOCK_STREAM, socket
 
 from .system import STATE
@@ -14,6 +15,9 @@ from .system import STATE
 WORDS = '--health-cmd=["'
 # An option of this program among those of "docker run": some arguments hold placeholders for secrets.
 SECRETS = "--secret-arguments"
+# Options of this program for large files and for writable ones; see files.py.
+JOINED, WRITABLE = "--joined-file=", "--writable-file="
+JOINED_FILES = f"{STATE}/joined"
 # Host ports at which other machines reach replicas. Role firewall closes them to everybody else.
 REPLICA_PORTS = range(62100, 63000)
 
@@ -23,6 +27,7 @@ def next_replica_port() -> int:
 
     They are handed out in turn, so that containers which start at the same time get different ones.
     """
+    os.makedirs(STATE, mode=0o755, exist_ok=True)
     with open(f"{STATE}/last-port", "a+") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         file.seek(0)
@@ -54,6 +59,15 @@ def with_replica_ports(arguments: list[str]) -> list[str]:
         if option == "--publish" and port.isdigit():
             words[number] = f"--publish={next_replica_port()}:{port}"
     return words
+
+
+def with_files(arguments: list[str]) -> list[str]:
+    """The arguments without the options JOINED and WRITABLE, which docker does not know. Raises OSError."""
+    if not any(word.startswith((JOINED, WRITABLE)) for word in arguments):
+        return arguments
+    from .files import for_docker  # it loads much that most containers do not need
+
+    return for_docker(arguments)
 
 
 def with_secrets(arguments: list[str]) -> list[str]:

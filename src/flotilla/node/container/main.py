@@ -28,7 +28,7 @@ from __future__ import annotations
 import os
 
 from . import run
-from .arguments import with_secrets
+from .arguments import JOINED_FILES, with_files, with_secrets
 
 
 def main(words: list[str]) -> int:
@@ -38,10 +38,14 @@ def main(words: list[str]) -> int:
 
         return update(*words[1:])
     if words[0] == "--once":
-        os.execvp("docker", ["docker", "run", "--rm", "--label=flotilla", *with_secrets(words[1:])])
+        os.execvp("docker", ["docker", "run", "--rm", "--label=flotilla", *with_secrets(with_files(words[1:]))])
     if words[0] == "--remove":
         # systemd kills an update that takes too long: its container would have the volumes beside the next one
         run.Container(f"{words[1]}.new").remove()
         run.Container(words[1]).remove()
+        if os.path.exists(JOINED_FILES):
+            from .files import remove_unused_joined
+
+            remove_unused_joined()
         return 0
     return run.main(words[0], words[1], words[2:])

@@ -12,7 +12,7 @@ import select
 import sys
 import time
 
-from .arguments import WORDS, with_replica_ports, with_secrets
+from .arguments import WORDS, WRITABLE, with_files, with_replica_ports, with_secrets
 from .engines import SOCKET, Docker, Podman
 from .system import STATE, docker, notify, spawn, write
 
@@ -22,8 +22,11 @@ if TYPE_CHECKING:
     from threading import Thread
     from typing import Any
 
+    from .files import Volume
+
 # A file for each image that was pulled for a unit; docker-images removes them one day.
 IMAGES = "/var/lib/flotilla/images"
+FLEETCTL = "/usr/local/bin/fleetctl"
 # Seconds that docker may not answer, as while it restarts.
 PATIENCE = 300
 # Seconds for which making a container keeps others waiting; one that takes longer waits for its image.
@@ -62,14 +65,42 @@ class Container:
         With "create" it gets its image and is not started.
         """
         problem = self._make(arguments, how)
+        # an image that is pinned by its id is in no registry, and another machine may have it
+        missing = [word for word in arguments if word.startswith("sha256:") and word[7:] in problem]
+        if missing and not os.waitpid(spawn([FLEETCTL, "fetch-image", missing[0]], []), 0)[1]:
+            problem = self._make(arguments, how)
         # to look for it each time would cost more than this
-        if "Conflict" in problem and self.name in problem:
+        if " in use" in problem and f'{self.name}"' in problem:
             if self.remove():
                 problem = self._make(arguments, how)
             else:
                 problem = f"docker: {self.name} is the name of a container that no unit has made: rename or remove it\n"
         write(2, problem.encode(errors="replace"))
         return problem
+
+    def start(self, arguments: list[str]) -> str:
+        """Makes and starts it, with its writable files; why it cannot, or ""."""
+        if not any(word.startswith(WRITABLE) for word in arguments):
+            return self.run(arguments)
+        if problem := self.run(arguments, ("create",)):
+            return problem
+        volumes, problem = self.copy_files(arguments)
+        for volume in volumes:
+            volume.commit()
+        problem = problem or self._call("start", self.name)
+        write(2, problem.encode(errors="replace"))
+        return problem
+
+    def copy_files(self, arguments: list[str]) -> tuple[list[Volume], str]:
+        """Brings its writable files into its volumes before it starts; returns those, and why that failed or ""."""
+        if not any(word.startswith(WRITABLE) for word in arguments):
+            return [], ""
+        from .files import copy_writable
+
+        try:
+            return copy_writable(arguments, self.look(), self.say), ""
+        except OSError as error:
+            return [], f"Error: cannot copy a file into its volume, where no symbolic link is followed: {error}\n"
 
     def remove(self) -> bool:
         """Removes it with its data if a unit has made it, and says whether it did."""
@@ -88,7 +119,7 @@ class Container:
     def _make(self, arguments: list[str], how: tuple[str, ...]) -> str:
         """Why there is no container, "" when it runs."""
         try:
-            arguments = with_secrets(with_replica_ports(arguments))
+            arguments = with_secrets(with_files(with_replica_ports(arguments)))
         except OSError as error:
             return f"Error: {error}\n"
         words = ["--name", self.name, "--label=flotilla", *arguments]
@@ -455,7 +486,7 @@ def main(name: str, ready: str, arguments: list[str]) -> int:
     failures.rest()
     container = Container(name)
     code = 1
-    if problem := container.run(arguments) or container.missing_check(ready):
+    if problem := container.start(arguments) or container.missing_check(ready):
         # who waits for the unit hears of it at once, and need not see it fail again and again
         notify(f"ERRNO=5\nSTATUS={sentence_of(problem)}")
     else:

@@ -12,6 +12,10 @@ import time
 from .run import Container, awaited_ports, health_of, listening, remove_old_images, sentence_of, state_of
 from .system import docker, notify, spawn
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from .files import Volume
+
 # Seconds in which all proxies turn to the new address, also on a busy machine, before the old container stops.
 TOLD = 5
 # Seconds that a new version which listens at one port has for the others: it may have given them up.
@@ -98,13 +102,16 @@ def update(way: str, grace: str) -> int:
         notify(f"STATUS={problem}")
         return 1
     replaced = False
+    volumes: list[Volume] = []
     # the unit's main process waits until it is decided which container is the unit's
     lock = Container(name).updating()
     try:
         ports = listening(Container(name).look())
         if way == "instead":
             docker("stop", f"--time={grace}", name)
-        replaced = docker("start", new.name) == 0 and is_up(new, awaited_ports(ready), ports, end)
+        volumes, problem = new.copy_files(arguments)
+        new.status = problem.strip()
+        replaced = not problem and docker("start", new.name) == 0 and is_up(new, awaited_ports(ready), ports, end)
         if replaced:
             docker("rename", name, old)
             docker("rename", new.name, name)
@@ -112,6 +119,8 @@ def update(way: str, grace: str) -> int:
         if not replaced:
             docker("logs", "--tail=20", new.name, to=2)
             docker("rm", "--force", "--volumes", new.name)
+            for volume in volumes:
+                volume.undo()
             old_one = "the old one still runs"
             again = "did not start again" if docker("start", name) else "was started again"
             if way == "instead":
@@ -121,6 +130,8 @@ def update(way: str, grace: str) -> int:
         os.close(lock)
     if not replaced:
         return os.EX_UNAVAILABLE if way == "instead" else 1  # fleet does not stop it for another try
+    for volume in volumes:
+        volume.commit()
     notify("STATUS=container runs its new version")
     # by a unit of its own, as nobody has to wait for that
     remove = f"docker stop --time={grace} {old}; docker rm --force --volumes {old}"

@@ -1,24 +1,15 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What plays decide beside a deployment: who builds an image, which packages stay, what Quadlets do."""
+"""What plays decide beside a deployment: which packages stay, what Quadlets do."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import build, quadlets, service_packages
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import quadlets, service_packages
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import Disk
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
-
-
-def test_an_image_is_built_only_where_no_host_has_it() -> None:
-    builds = [{"name": name, "key": f"built.{name}"} for name in ("everywhere", "once", "new")]
-    answers = [{"unreachable": True}, {"stdout_lines": ["everywhere"]}, {"stdout_lines": ["everywhere", "once"]}]
-    gathered = {f"core-0{number}": {"__service_has": answer} for number, answer in enumerate(answers, 1)}
-    gathered["failed-before"] = {"__service_has": {"stdout_lines": ["new"]}}
-    plan = build.plan(host(), cluster(host(1), host(2), host(3)), Memory(), gathered, builds)
-    assert [(one["name"], one["host"]) for one in plan.due] == [("once", "core-03"), ("new", "core-02")]
 
 
 def test_machines_remember_packages() -> None:

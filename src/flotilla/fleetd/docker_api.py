@@ -1,0 +1,41 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Answers the one request that every deployment sends to every machine, which images it has, by docker's socket.
+
+That takes a hundredth of the processor time of ``fleetctl machine-request``, which answers all other requests, and
+this one too where podman is the engine or anything goes wrong here.
+"""
+
+from __future__ import annotations
+
+import os
+from urllib.parse import quote
+
+import aiohttp
+
+from ..common.machine_requests import Image, MachineReport, MachineRequest
+
+SOCKET = "/run/docker.sock"
+SECONDS = 3.0
+
+
+def _is_podman() -> bool:
+    return "podman" in os.path.realpath(SOCKET)
+
+
+async def answer(request: MachineRequest) -> MachineReport | None:
+    """Return the report for a request that asks for images alone; None if ``fleetctl`` has to answer it."""
+    if request != MachineRequest(images=request.images) or _is_podman():
+        return None
+    found, timeout = {}, aiohttp.ClientTimeout(SECONDS)
+    try:
+        async with aiohttp.ClientSession(connector=aiohttp.UnixConnector(SOCKET), timeout=timeout) as docker:
+            for name in request.images:
+                async with docker.get(f"http://docker/images/{quote(name)}/json") as response:
+                    if response.status != 404:
+                        response.raise_for_status()
+                        found[name] = Image.from_inspection(await response.json())
+    except (aiohttp.ClientError, OSError, ValueError, KeyError):  # fleetctl tells the reason
+        return None
+    return MachineReport(images=found)

@@ -1,0 +1,84 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The leader's job that brings built images to the machines that lack them, as those that have joined or were away."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from functools import partial
+from typing import NamedTuple
+
+from ... import etcd as e
+from ...common.machine_requests import ImageFetch, MachineRequest
+from ...common.releases import image_label
+from ...common.unit.records import BUILT
+from ..engine.engine import Engine
+from ..engine.image import Image
+from ..keys import Keys
+from ..remote_exec import ask_machine, execute
+from .observe import application_of, image_of
+
+log = logging.getLogger(__name__)
+
+COPIES_AT_ONCE = 4
+LOOK_SECONDS = 1.0  # least time between two looks at the registry
+RETRY_SECONDS = 60.0
+
+
+class Copy(NamedTuple):
+    """An image that a machine lacks, and the metadata key that says so once it has it."""
+
+    machine: str
+    label: str
+    fetch: ImageFetch
+
+
+def missing_copies(registry: Image) -> list[Copy]:
+    """Return what machines lack of the built images that units need, as far as another machine has them."""
+    units = [unit for unit in registry.units.values() if any(key.startswith(BUILT) for key, _ in unit.needs.metadata)]
+    needed = {key for unit in units for key, _values in unit.needs.metadata}
+    names = {image_label(application_of(unit), image_of(unit)): image_of(unit) for unit in units}
+    machines, copies = registry.machines().values(), []
+    for label in sorted(needed.intersection(names)):
+        if sources := tuple(one.id for one in machines if label in one.metadata):
+            copies += [
+                Copy(one.id, label, ImageFetch(names[label], sources)) for one in machines if one.id not in sources
+            ]
+    return copies
+
+
+class ImageCopies:
+    """Has machines fetch the images of :func:`missing_copies`, and labels them, so that replicas may go there."""
+
+    def __init__(self, engine: Engine, client: e.Etcd, keys: Keys) -> None:
+        self._engine, self._etcd, self._keys = engine, client, keys
+        self._retry_at: dict[tuple[str, str], float] = {}
+        """For each machine and label whose copy has failed, the time of the next try (monotonic)."""
+
+    async def run(self) -> None:
+        """Work until it is cancelled, which the engine does when it stops leading."""
+        while True:
+            revision, now = self._engine.revision, time.monotonic()
+            self._retry_at = {key: moment for key, moment in self._retry_at.items() if moment > now}
+            due = [one for one in missing_copies(self._engine.image) if (one.machine, one.label) not in self._retry_at]
+            await asyncio.gather(*map(self._copy, due[:COPIES_AT_ONCE]))
+            if not due and not self._retry_at:
+                await self._engine.changed_since(revision)
+            await asyncio.sleep(LOOK_SECONDS)
+
+    async def _copy(self, copy: Copy) -> None:
+        request = MachineRequest(fetch=(copy.fetch,))
+        report = await ask_machine(partial(execute, self._etcd, self._keys), copy.machine, request)
+        error = "; ".join(report.errors) or report.unreachable
+        try:
+            if not error:
+                await e.write(self._etcd, [e.op_put(self._keys.metadata(copy.machine, copy.label), "yes")])
+                log.info("machine %s has the image %s now", copy.machine, copy.fetch.name)
+                return
+        except e.EtcdError as failure:
+            error = str(failure)
+        log.warning("machine %s lacks the image %s: %s", copy.machine, copy.fetch.name, error)
+        self._retry_at[copy.machine, copy.label] = time.monotonic() + RETRY_SECONDS

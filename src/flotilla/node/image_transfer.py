@@ -1,0 +1,248 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Copies an image from one machine to another, without a registry and without the layers that the other one has.
+
+The receiver listens at one of the ports of replicas, which only the cluster reaches, and has fleetd tell a sender.
+That request names a certificate and a token that were made for this one transfer, so each side knows the other.
+Over TLS, the sender writes the token and the image's layers as one line of JSON. The receiver answers with the number
+of layers to leave out, and loads the archive that follows, which is that of ``docker save``, compressed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import gzip
+import hashlib
+import hmac
+import json
+import posixpath
+import random
+import secrets
+import socket
+import ssl
+import subprocess
+import tarfile
+import tempfile
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import IO, NamedTuple
+
+from ..client.applications import Cluster
+from ..client.errors import CtlError, UsageError
+from ..client.session import Session, local_machine_id
+from ..common.machine_requests import ImageDelivery, ImageFetch, MachineRequest
+from ..common.reserved_ports import REPLICA_PORTS
+from . import images
+from .container.arguments import next_replica_port
+from .programs import output
+
+SPOOL = "/var/tmp"  # on the disk: /tmp may be in memory
+CONNECT_SECONDS = 10
+SOURCES_TRIED = 3
+_LINE_MAX = 65536
+# podman prefers these files of an archive to manifest.json, and then loses the image's health check
+_OCI_INDEX = ("index.json", "oci-layout")
+
+
+class LoadError(CtlError):
+    """The engine has refused an archive that lacked layers; it may take the whole one."""
+
+
+class Receiver(NamedTuple):
+    """The socket at which an image is awaited, and what a sender has to be told."""
+
+    listener: socket.socket
+    context: ssl.SSLContext
+    delivery: ImageDelivery
+
+
+def _keep_alive(connection: socket.socket) -> None:
+    """Wait without a limit, as ``docker save`` may take minutes, but notice within 30 s that the peer is gone."""
+    connection.settimeout(None)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for option, value in ((socket.TCP_KEEPIDLE, 10), (socket.TCP_KEEPINTVL, 5), (socket.TCP_KEEPCNT, 4)):
+        connection.setsockopt(socket.IPPROTO_TCP, option, value)
+
+
+# the sender
+
+
+def write_archive(saved: tarfile.TarFile, target: IO[bytes], skipped: int, with_oci: bool) -> None:
+    """Write an archive of ``docker save`` with empty files in place of its lowest ``skipped`` layers."""
+
+    def stored_as(name: str) -> str:
+        member = saved.getmember(name)  # a layer that is there twice is a link the second time
+        return posixpath.normpath(posixpath.join(posixpath.dirname(name), member.linkname)) if member.issym() else name
+
+    manifest = saved.extractfile("manifest.json")
+    assert manifest is not None
+    layers = [stored_as(name) for name in json.load(manifest)[0]["Layers"]]
+    emptied = {*layers[:skipped]} - {*layers[skipped:]}
+    with tarfile.open(fileobj=target, mode="w|") as archive:
+        for member in saved:
+            if member.name in emptied:
+                archive.addfile(tarfile.TarInfo(member.name))
+            elif with_oci or member.name not in _OCI_INDEX:
+                archive.addfile(member, saved.extractfile(member) if member.isfile() else None)
+
+
+def _connect(delivery: ImageDelivery) -> ssl.SSLSocket:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    # the fingerprint is compared below; to verify the certificate too would need clocks that agree to the second
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    try:
+        connection = context.wrap_socket(socket.create_connection((delivery.address, delivery.port), CONNECT_SECONDS))
+    except OSError as error:
+        hint = f"allow the TCP ports {REPLICA_PORTS[0]} to {REPLICA_PORTS[1]} between the machines"
+        raise CtlError(f"cannot connect to {delivery.address}, port {delivery.port} ({error}): {hint}") from None
+    if hashlib.sha256(connection.getpeercert(binary_form=True) or b"").hexdigest() != delivery.fingerprint:
+        connection.close()
+        raise CtlError(f"what answers at {delivery.address}, port {delivery.port}, is not the machine that has asked")
+    return connection
+
+
+def deliver(delivery: ImageDelivery) -> None:
+    """Send an image to the machine that waits for it. Raises CtlError."""
+    try:
+        with tempfile.TemporaryFile(dir=SPOOL) as spool:
+            layers = images.layers_of(delivery.name)
+            # manifest.json, which says which file is which layer, comes last
+            save = ["docker", "save", "--", delivery.name]
+            if (done := subprocess.run(save, stdout=spool, stderr=subprocess.PIPE, text=True, check=False)).returncode:
+                raise CtlError(f"cannot save {delivery.name} in {SPOOL}: {done.stderr.strip()}")
+            spool.seek(0)
+            with _connect(delivery) as connection, connection.makefile("rwb") as stream:
+                _keep_alive(connection)
+                stream.write(json.dumps({"token": delivery.token, "layers": layers}).encode() + b"\n")
+                stream.flush()
+                wanted = json.loads(stream.readline(_LINE_MAX))
+                with tarfile.open(fileobj=spool) as saved, gzip.open(stream, "wb", compresslevel=1) as packed:
+                    write_archive(saved, packed, wanted["skipped"], wanted["with_oci"])  # type: ignore[arg-type]
+                stream.flush()
+                connection.shutdown(socket.SHUT_WR)
+                # to close with unread data would reset the connection, and lose the end of the archive
+                while connection.recv(4096):
+                    pass
+    except (OSError, ValueError) as error:
+        raise CtlError(f"cannot send {delivery.name} to {delivery.address}: {error}") from None
+
+
+# the receiver
+
+
+@contextlib.contextmanager
+def listening(name: str, address: str) -> Iterator[Receiver]:
+    """Listen for an image, under a new certificate. ``address`` is that of this machine. Raises CtlError, OSError."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    with tempfile.TemporaryDirectory() as folder:
+        key, certificate = Path(folder, "key"), Path(folder, "certificate")
+        kind = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=flotilla image")
+        output("openssl", "req", "-x509", *kind, "-days", "1", "-keyout", str(key), "-out", str(certificate))
+        context.load_cert_chain(certificate, key)
+        fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(certificate.read_text())).hexdigest()
+    delivery = ImageDelivery(name, address, next_replica_port(), fingerprint, secrets.token_hex(16))
+    # not at the address itself, which behind NAT is none of the machine's own
+    with socket.create_server(("", delivery.port), family=socket.AF_INET6 if ":" in address else socket.AF_INET) as one:
+        yield Receiver(one, context, delivery)
+
+
+def _accept(receiver: Receiver) -> tuple[ssl.SSLSocket, list[str]]:
+    """Return the sender's connection and the image's layers. Raises OSError once the listener is shut down."""
+    while True:
+        plain, _peer = receiver.listener.accept()
+        plain.settimeout(CONNECT_SECONDS)
+        # whoever else connects is dropped
+        with contextlib.ExitStack() as stack, contextlib.suppress(OSError, ValueError, KeyError, TypeError):
+            connection = stack.enter_context(receiver.context.wrap_socket(plain, server_side=True))
+            with connection.makefile("rb") as stream:
+                said = json.loads(stream.readline(_LINE_MAX))
+            if hmac.compare_digest(said["token"], receiver.delivery.token):
+                stack.pop_all()
+                return connection, said["layers"]
+
+
+def _load(connection: ssl.SSLSocket) -> tuple[int, str]:
+    """Have the engine load what comes; returns the number of bytes, and the engine's error or ""."""
+    received = 0
+    with tempfile.TemporaryFile() as said:
+        with subprocess.Popen(["docker", "load"], stdin=subprocess.PIPE, stdout=said, stderr=said) as engine:
+            assert engine.stdin is not None
+            # an engine that stops reading says why
+            with contextlib.suppress(BrokenPipeError), engine.stdin:
+                while data := connection.recv(1 << 16):
+                    received += engine.stdin.write(data)
+        said.seek(0)
+        lines = said.read().decode(errors="replace").strip().splitlines() or ["docker load has failed"]
+    return received, lines[-1] if engine.returncode else ""
+
+
+def receive(receiver: Receiver, whole: bool) -> int:
+    """Load the image that a sender brings, and return the number of bytes received. Raises CtlError, OSError.
+
+    :param whole: whether to ask for the layers that this machine has, too
+    """
+    connection, layers = _accept(receiver)
+    with connection:
+        _keep_alive(connection)
+        skipped = 0 if whole else images.shared_layers(layers)
+        is_podman = "podman" in output("docker", "--version")
+        connection.sendall(json.dumps({"skipped": skipped, "with_oci": not is_podman}).encode() + b"\n")
+        received, error = _load(connection)
+    if error:
+        raise (LoadError if skipped else CtlError)(error)
+    return received
+
+
+def _fetch_from(session: Session, name: str, source: str, whole: bool) -> int:
+    errors: list[str] = []
+
+    def request_delivery(receiver: Receiver) -> None:
+        try:
+            with contextlib.closing(Session(session.options)) as own:
+                reports = Cluster(own).ask(MachineRequest((source,), deliver=(receiver.delivery,)))
+            errors.extend(text for one in reports for text in (*one.errors, one.unreachable) if text)
+        except CtlError as error:
+            errors.append(str(error))
+        # this ends the wait for a sender that has failed; after a delivery the listener may be closed already
+        with contextlib.suppress(OSError):
+            receiver.listener.shutdown(socket.SHUT_RDWR)
+
+    try:
+        with listening(name, session.machine(local_machine_id()).primary_ip) as receiver:
+            threading.Thread(target=request_delivery, args=(receiver,), daemon=True).start()
+            return receive(receiver, whole)
+    except OSError as error:
+        raise CtlError("; ".join(errors) or str(error)) from None
+
+
+def fetch(session: Session, wanted: ImageFetch) -> int:
+    """Copy an image from another machine unless it is here; returns the number of bytes received. Raises CtlError."""
+    if images.images([wanted.name]):
+        return 0
+    errors = []
+    for source in random.sample(wanted.sources, min(len(wanted.sources), SOURCES_TRIED)):
+        try:
+            try:
+                received = _fetch_from(session, wanted.name, source, whole=False)
+            except LoadError:
+                received = _fetch_from(session, wanted.name, source, whole=True)
+        except CtlError as error:
+            errors.append(f"{session.host(source) or source[:8]}: {error}")
+            continue
+        if images.images([wanted.name]):
+            images.note(wanted.name)
+            return received
+        errors.append("its engine gives the image another id, so load it on all machines, or push it to a registry")
+    raise CtlError(f"cannot get the image {wanted.name} ({'; '.join(errors) or 'no machine that answers has it'})")
+
+
+def fetch_image(session: Session, arguments: list[str]) -> int:
+    """``fleetctl fetch-image NAME``: copy an image from any machine that has it."""
+    if len(arguments) != 1:
+        raise UsageError("give the name or id of one image")
+    reports = Cluster(session).ask(MachineRequest(images=(arguments[0],)))
+    fetch(session, ImageFetch(arguments[0], tuple(report.machine for report in reports if report.images)))
+    return 0

@@ -1,0 +1,65 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The container images of this machine, by docker's command, which podman has too."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+
+from ..client.errors import CtlError
+from ..common.machine_requests import Image
+from .programs import output, reason, run
+
+NOTE_IMAGES = "/usr/lib/flotilla/docker-images"
+_NO_IMAGE = re.compile(r"no such (image|object)|image not known|failed to find image", re.IGNORECASE)
+
+
+def images(names: Sequence[str]) -> dict[str, Image]:
+    """Return those of the images that this machine has, by name. Raises CtlError if the engine does not answer."""
+    if not names:
+        return {}
+    done = run("docker", "image", "inspect", "--", *names)
+    if not done.returncode and len(found := json.loads(done.stdout)) == len(names):
+        return dict(zip(names, map(Image.from_inspection, found), strict=True))
+    if done.returncode and not _NO_IMAGE.search(done.stderr):
+        raise CtlError(reason(done))
+    if len(names) == 1 or not json.loads(done.stdout or "[]"):
+        return {}
+    # the answer does not say which of the names it is about
+    return {name: image for one in names for name, image in images([one]).items()}
+
+
+def note(name: str) -> None:
+    """Have an image removed when no release has needed it for a week."""
+    run(NOTE_IMAGES, name)  # without the note the image is never removed, which only takes disk space
+
+
+def pull(name: str) -> Iterator[str]:
+    """Pull an image; yields the error, if any."""
+    before = images([name])
+    done = run("docker", "pull", "--quiet", "--", name)
+    if done.returncode:
+        yield f"cannot pull {name}: {reason(done)}"
+    elif (after := images([name])) != before:
+        note(after[name].id)
+
+
+def layers_of(name: str) -> list[str]:
+    """Return the digests of an image's layers, the lowest first. Raises CtlError."""
+    (known,) = json.loads(output("docker", "image", "inspect", "--", name))
+    return list(known["RootFS"].get("Layers") or ())
+
+
+def shared_layers(layers: Sequence[str]) -> int:
+    """Return how many of these layers, from the lowest on, one image of this machine has. Raises CtlError."""
+    ids = sorted(set(output("docker", "image", "ls", "--quiet", "--no-trunc").split()))
+    # it fails for an image that has gone since, and still lists the others
+    found = json.loads(run("docker", "image", "inspect", "--", *ids).stdout or "[]") if ids else []
+    # containerd's image store, whose images have a descriptor, loads an archive that lacks layers without an error
+    stacks = (list(known["RootFS"].get("Layers") or ()) for known in found if "Descriptor" not in known)
+    pairs = (zip(stack, layers, strict=False) for stack in stacks)
+    return max((len(list(takewhile(lambda pair: pair[0] == pair[1], some))) for some in pairs), default=0)

@@ -1,0 +1,35 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Runs other programs of the machine, and puts their failures into words."""
+
+from __future__ import annotations
+
+import subprocess
+
+from ..client.errors import CtlError
+
+
+def run(*words: str) -> subprocess.CompletedProcess[str]:
+    """Run a program without input, and return its status and output, whether it fails or not."""
+    return subprocess.run(
+        words,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        errors="replace",
+        check=False,  # each caller judges the exit status
+    )
+
+
+def reason(done: subprocess.CompletedProcess[str]) -> str:
+    """Return the last line that a failed program has written to its standard error."""
+    return (done.stderr.strip().splitlines() or [f"{done.args[0]} ended with {done.returncode}"])[-1]
+
+
+def output(*words: str) -> str:
+    """Return what a program prints. Raises CtlError if it fails: an empty list could be taken for the truth."""
+    done = run(*words)
+    if done.returncode:
+        raise CtlError(reason(done))
+    return done.stdout

@@ -1,0 +1,182 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""``flotilla up`` on three machines, of which one has podman: built images, files, shared namespaces, the watch."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support import docker_compose
+from support.lab import PROGRAMS, Lab
+from support.podman import PODMAN
+from support.shared import shared
+from support.wait import wait
+
+BUSYBOX = "flotilla/busybox:1"
+PORT = 8080
+QUICK = {"image": BUSYBOX, "stop_grace_period": "1s"}
+HTTPD = "httpd -f -p 80 -h /www"
+
+
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, "release", "rl-", 3, packages="installed") as made:
+        made.on(made.hosts[2], "apt-get purge --yes --quiet docker.io")
+        (folder / "host_vars").mkdir()
+        (folder / f"host_vars/{made.hosts[2]}.yml").write_text(json.dumps(PODMAN))
+        made.play("site.yml")
+        yield made
+
+
+class Project:
+    """A folder with a compose file, and the command in it."""
+
+    def __init__(self, lab: Lab, folder: Path) -> None:
+        self.lab, self.folder = lab, folder
+
+    def write(self, files: Mapping[str, str | bytes]) -> None:
+        for name, content in files.items():
+            (self.folder / name).parent.mkdir(exist_ok=True)
+            (self.folder / name).write_bytes(content.encode() if isinstance(content, str) else content)
+
+    def flotilla(self, *words: str, fails: bool = False) -> str:
+        cluster = {"PATH": docker_compose.path(), "FLEETCTL_CLUSTER": str(self.lab.folder / "pki/fleetctl.conf")}
+        done = subprocess.run(
+            [PROGRAMS / "flotilla", "-p", "shop", *words],
+            cwd=self.folder,
+            env={**os.environ, **cluster},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=600,
+            check=False,
+        )
+        assert bool(done.returncode) == fails, done.stdout
+        return done.stdout
+
+    def up(self, *words: str, fails: bool = False, **services: Any) -> str:
+        if services:
+            self.write({"compose.yaml": json.dumps({"services": services})})
+        return self.flotilla("up", *(words or ["--monitor=0"]), fails=fails)
+
+    def serves(self, text: str, path: str = "/") -> None:
+        wait(f"the page to say {text!r}", 30, lambda: self.lab.get(PORT, path).strip() == text)
+
+
+@pytest.fixture
+def project(lab: Lab, tmp_path: Path) -> Iterator[Project]:
+    lab.revive()
+    yield (made := Project(lab, tmp_path))
+    lab.revive()
+    if "shop" in made.flotilla("ls"):
+        made.flotilla("down", "--volumes", "--yes")
+
+
+def megabytes(said: str) -> float:
+    return float(re.findall(r"Copied .*, ([0-9.]+) MB in all", said)[0])
+
+
+def running(lab: Lab, name: str) -> list[str]:
+    """The hosts that run a container whose name begins so."""
+    return [host for host, said in lab.on_all(f"docker ps --quiet --filter name={name}").items() if said]
+
+
+def test_machines_fetch_the_layers_that_they_lack_also_after_they_were_away(lab: Lab, project: Project) -> None:
+    steps = f"FROM {BUSYBOX}\nCOPY large /large\nCOPY index.html /www/\nHEALTHCHECK --interval=2s CMD true\n"
+    project.write({"Dockerfile": steps, "large": os.urandom(20_000_000), "index.html": "one"})
+    web = {"build": ".", "command": HTTPD, "ports": [f"{PORT}:80"], "deploy": {"mode": "global"}}
+    assert megabytes(project.up(web={**web, "stop_grace_period": "1s"})) > 40
+    project.serves("one")
+
+    project.write({"index.html": "two"})
+    assert megabytes(project.up()) < 0.1
+    assert running(lab, "shop-web") == lab.hosts
+    assert all(map(json.loads, lab.on_all("docker inspect -f '{{json .Config.Healthcheck}}' shop-web").values()))
+
+    lab.stop(away := lab.hosts[1])
+    project.write({"index.html": "three"})
+    project.up()
+    lab.start(away)
+    page = "docker exec shop-web cat /www/index.html"
+    wait("the machine to run the new image", 90, lambda: lab.on(away, page, check=False) == "three")
+
+
+def test_an_image_that_one_machine_has_loaded_runs_on_all(lab: Lab, project: Project) -> None:
+    lab.on(lab.hosts[0], "docker build --tag loaded:1 -", stdin=f"FROM {BUSYBOX}\nENV WORD=loaded\n")
+    lab.stop(away := lab.hosts[2])
+    said = project.up(web={**QUICK, "image": "loaded:1", "command": "sleep 1000", "deploy": {"mode": "global"}})
+    assert "to 1 machine," in said
+    lab.start(away)
+    wait("all machines to run it", 90, lambda: running(lab, "shop-web") == lab.hosts)
+
+
+def test_a_container_changes_the_files_of_a_writable_folder_and_reads_a_large_one(project: Project) -> None:
+    large = os.urandom(600_000).hex()
+    project.write({"site/index.html": "one @", "site/old.html": "old", "site/logo.png": b"\x89PNG", "large": large})
+    script = "sed -i s/@/edited/ /www/index.html && grep -qv broken /www/index.html && exec httpd -f -p 8000 -h /www"
+    web = {
+        **QUICK,
+        "command": ["sh", "-c", script],
+        "user": "1000:1000",
+        "ports": [f"{PORT}:8000"],
+        "volumes": ["./site:/www", "./large:/large:ro"],
+    }
+    project.up(web=web)
+    project.serves("one edited")
+    assert project.flotilla("exec", "web", "cat", "/large") == large
+    assert project.flotilla("run", "--rm", "web", "cat", "/large") == large
+
+    project.flotilla("exec", "web", "sh", "-c", "echo mine >/www/index.html")
+    project.flotilla("restart")
+    project.serves("mine")
+
+    project.write({"site/index.html": "two @"})
+    (project.folder / "site/old.html").unlink()
+    project.up()
+    project.serves("two edited")
+    assert project.flotilla("exec", "web", "sh", "-c", "cat /www/.flotilla/replaced/*; ls /www").split() == [
+        *("mine", "index.html", "logo.png")
+    ]
+
+    project.write({"site/index.html": "broken"})
+    assert "was rolled back" in project.up(fails=True)
+    project.serves("two edited")
+
+
+def test_a_service_in_the_network_of_another_follows_its_updates_and_crashes(lab: Lab, project: Project) -> None:
+    def services(version: int) -> dict[str, Any]:
+        page = f"wget -q -O /www/index.html http://db:80/ && exec {HTTPD}"
+        return {
+            "db": {**QUICK, "command": ["sh", "-c", f"echo rows >/www/index.html; exec {HTTPD}"]},
+            "vpn": {**QUICK, "command": f"sleep 100{version}", "ports": [f"{PORT}:80"]},
+            "web": {**QUICK, "command": ["sh", "-c", page], "network_mode": "service:vpn", "depends_on": ["db"]},
+        }
+
+    project.up(**services(1))
+    project.serves("rows")
+    project.up("--wait", "--monitor=5", **services(2))
+    project.serves("rows")
+    (host,) = running(lab, "shop-vpn")
+    before = lab.on(host, "docker kill shop-vpn-1 >/dev/null; docker ps --quiet --filter name=shop-web")
+    now = "docker ps --quiet --filter name=shop-web"
+    wait("a new container", 60, lambda: lab.on(host, now) not in (before, ""))
+    project.serves("rows")
+
+
+def test_a_version_that_turns_unhealthy_during_the_watch_is_rolled_back(project: Project) -> None:
+    def web(script: str) -> dict[str, Any]:
+        check = {"test": "test -e /well", "interval": "1s", "retries": 1}
+        return {**QUICK, "command": ["sh", "-c", f"touch /well; {script}; exec sleep 1000"], "healthcheck": check}
+
+    project.up(web=web(":"))
+    said = project.up("--wait", "--monitor=10", fails=True, web=web("sleep 5; rm /well"))
+    assert "was rolled back: Unit shop-web@1.service turned unhealthy on machine rl-0" in said

@@ -1,0 +1,117 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""An image goes from one machine to another over loopback, with docker played by a script."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import socket
+import tarfile
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from flotilla.client.errors import CtlError
+from flotilla.common.machine_requests import ImageDelivery
+from flotilla.node import image_transfer
+from flotilla.node.container import arguments
+
+DOCKER = """#!/bin/sh
+cd "$(dirname "$0")"
+case "$1 $2 $4" in
+"save "*) cat saved.tar ;;
+"load "*) cat >loaded.tar.gz; test ! -e refuses || { echo layer is missing >&2; exit 1; } ;;
+"--version "*) cat version ;;
+"image ls "*) echo own ;;
+"image inspect own") cat own.json ;;
+*) echo '[{"RootFS": {"Layers": ["base", "lib", "app", "base"]}}]' ;;
+esac
+"""
+LAYERS = ["1/layer.tar", "2/layer.tar", "3/layer.tar", "4/layer.tar"]
+
+
+@pytest.fixture
+def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The folder of the script. The image's last layer is its first one again, which docker saves as a link."""
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setattr(arguments, "STATE", str(tmp_path))
+    (tmp_path / "last-port").write_text(str(arguments.REPLICA_PORTS[os.getpid() % 800]))
+    (tmp_path / "docker").write_text(DOCKER)
+    (tmp_path / "docker").chmod(0o755)
+    (tmp_path / "version").write_text("Docker version 20.10")
+    (tmp_path / "own.json").write_text('[{"RootFS": {"Layers": ["base", "lib", "other"]}}]')
+    contents = {
+        **dict.fromkeys(LAYERS[:3], "data"),
+        "index.json": "{}",
+        "manifest.json": json.dumps([{"Layers": LAYERS}]),
+    }
+    with tarfile.open(tmp_path / "saved.tar", "w") as saved:
+        link = tarfile.TarInfo(LAYERS[3])
+        link.type, link.linkname = tarfile.SYMTYPE, f"../{LAYERS[0]}"
+        saved.addfile(link)
+        for name, text in contents.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(text)
+            saved.addfile(member, io.BytesIO(text.encode()))
+    return tmp_path
+
+
+@pytest.fixture
+def waiting(engine: Path) -> Iterator[tuple[ImageDelivery, Future[int]]]:
+    """What a sender is told, and the receiver's result."""
+    with ThreadPoolExecutor() as pool, image_transfer.listening("app:1", "127.0.0.1") as receiver:
+        yield receiver.delivery, pool.submit(image_transfer.receive, receiver, False)
+        receiver.listener.shutdown(socket.SHUT_RDWR)
+
+
+def loaded(engine: Path) -> list[str]:
+    """The files with content that the engine was given."""
+    with tarfile.open(engine / "loaded.tar.gz") as archive:
+        return [member.name for member in archive if member.size]
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "sent"),
+    [
+        ("version", "Docker version 20.10", [LAYERS[0], LAYERS[2], "index.json"]),
+        ("version", "podman version 5.4.2", [LAYERS[0], LAYERS[2]]),
+        ("own.json", '[{"RootFS": {"Layers": ["lib"]}}]', [*LAYERS[:3], "index.json"]),
+        ("own.json", '[{"RootFS": {"Layers": ["base", "lib"]}, "Descriptor": {}}]', [*LAYERS[:3], "index.json"]),
+    ],
+)
+def test_only_layers_that_the_engine_can_reuse_are_left_out(
+    engine: Path, waiting: tuple[ImageDelivery, Future[int]], file: str, text: str, sent: list[str]
+) -> None:
+    (engine / file).write_text(text)
+    image_transfer.deliver(waiting[0])
+    assert waiting[1].result(10) == (engine / "loaded.tar.gz").stat().st_size
+    assert loaded(engine) == [*sent, "manifest.json"]
+
+
+def test_an_engine_that_misses_a_layer_may_be_sent_all(
+    engine: Path, waiting: tuple[ImageDelivery, Future[int]]
+) -> None:
+    (engine / "refuses").touch()
+    image_transfer.deliver(waiting[0])
+    with pytest.raises(image_transfer.LoadError, match="layer is missing"):
+        waiting[1].result(10)
+
+
+def test_each_side_refuses_a_stranger_and_the_right_sender_still_gets_through(
+    engine: Path, waiting: tuple[ImageDelivery, Future[int]]
+) -> None:
+    delivery, result = waiting
+    socket.create_connection((delivery.address, delivery.port)).close()
+    with pytest.raises(CtlError, match="cannot send app:1"):
+        image_transfer.deliver(replace(delivery, token="0" * 32))
+    with pytest.raises(CtlError, match="is not the machine that has asked"):
+        image_transfer.deliver(replace(delivery, fingerprint="0" * 64))
+    assert not (engine / "loaded.tar.gz").exists()
+    image_transfer.deliver(delivery)
+    assert result.result(10)
