@@ -488,10 +488,10 @@ releases:
         - compose files - a built image goes from machine to machine without the layers
           that the receiver has, also to one that joins later. The git job builds
           images too.
-        - compose files - files may have 16 MB, and those of a folder without ``:ro``
-          are writable (key ``writable`` of ``files``).
         - compose files - docker compose is downloaded on Linux if there is none of
           version 2 or later.
+        - compose files - files may have 16 MB, and those of a folder without ``:ro``
+          are writable (key ``writable`` of ``files``).
         - deployments from git - compose files and Quadlets need no Ansible on the
           machines, and the job sees the volumes of all machines.
         - fleetctl web - the page lists applications and their releases.

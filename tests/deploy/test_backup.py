@@ -107,5 +107,5 @@ def test_the_password_is_in_no_unit_and_another_one_restarts_nothing() -> None:
     ],
 )
 def test_what_is_wrong_with_a_backup(change: dict[str, t.Any], sentence: str) -> None:
-    (problem,) = service_plan([{**DB, **change}], [], "shop").problems
+    (problem,) = service_plan([{**DB, **change}], [], "shop").errors
     assert sentence in problem

@@ -54,7 +54,7 @@ def own(*names: str, days: int = 9, key: t.Any = None) -> dict[str, str]:
 
 def test_hosts_share_a_port_and_have_services_of_their_own() -> None:
     plan = planned(SHOP, {**SHOP, "service": "docs", "host": "Docs.example"}, {"service": "rest", "port": 443})
-    assert plan.problems == []
+    assert plan.errors == []
     port = frontends(plan)["port-443"]
     assert any(line.startswith("bind :443 ssl crt /run/fleet/files/shop-tls/ strict-sni ") for line in port)
     assert "use_backend web-443 if { req.hdr(host),host_only -i shop.example }" in port
@@ -97,7 +97,7 @@ def test_one_unit_of_the_cluster_obtains_certificates() -> None:
 def test_a_certificate_of_ones_own_is_a_file_of_the_cluster() -> None:
     tls = own("*.example")
     plan = planned({**SHOP, "tls": tls}, acme=None)
-    assert plan.problems == []
+    assert plan.errors == []
     (file,) = plan.files
     assert file == {
         "name": "shop-tls/shop.example.pem",
@@ -155,13 +155,13 @@ def test_certificates_of_hosts_that_come_stay_and_go() -> None:
 def test_what_is_wrong_with_hosts(entries: list[dict[str, t.Any]], sentence: str) -> None:
     plan = planned(*entries)
     assert plan.units == plan.files == []
-    assert plan.problems[0].startswith(f"proxy front: {sentence}")
+    assert plan.errors[0].startswith(f"proxy front: {sentence}")
 
 
 def test_all_mistakes_are_told_at_once() -> None:
-    problems = planned({**SHOP, "host": "a b"}, {**SHOP, "mode": "tcp"}, acme={"email": "a b"}).problems
+    problems = planned({**SHOP, "host": "a b"}, {**SHOP, "mode": "tcp"}, acme={"email": "a b"}).errors
     assert len(problems) == 4, problems
-    assert planned(SHOP, acme=None).problems == [
+    assert planned(SHOP, acme=None).errors == [
         "proxy front: tls: true needs acme with email, the address to which the authority writes"
     ]
 
@@ -172,7 +172,7 @@ def test_the_port_for_plain_http_is_taken_from_others() -> None:
         [],
         "shop",
         [{"name": "front", "listen": [SHOP], "acme": ACME}],
-    ).problems
+    ).errors
     assert problem.startswith("port 80 of the machines is wanted by service old and by proxy front")
 
 
@@ -189,5 +189,5 @@ def test_a_trusted_proxy_in_front_keeps_its_headers() -> None:
     plan = planned(SHOP, {"service": "db", "port": 5432, "mode": "tcp"}, trusted_proxies=["192.0.2.0/24", "::1"])
     assert any(line.endswith(" -m reg unless { src 192.0.2.0/24 ::1 }") for line in frontends(plan)["port-443"])
     assert not any(line.startswith("http-request") for line in frontends(plan)["port-5432"])
-    (problem,) = planned(SHOP, trusted_proxies=["cdn.example"]).problems
+    (problem,) = planned(SHOP, trusted_proxies=["cdn.example"]).errors
     assert 'trusted_proxies holds "cdn.example"' in problem

@@ -18,7 +18,7 @@ DB: dict[str, t.Any] = {"name": "db", "image": "postgres:17", "announce": 5432}
 
 def planned(*services: dict[str, t.Any], group: str = "shop", stored: t.Sequence[t.Any] = ()) -> dict[str, str]:
     decision = service_plan(services, stored, group)
-    assert decision.problems == []
+    assert decision.errors == []
     return {unit["name"]: unit["content"] for unit in decision.units}
 
 
@@ -99,7 +99,7 @@ def test_a_service_of_another_deployment_is_used_by_its_port() -> None:
     ],
 )
 def test_what_is_wrong_with_uses(services: list[dict[str, t.Any]], sentence: str) -> None:
-    (problem,) = service_plan(services, [], "g").problems
+    (problem,) = service_plan(services, [], "g").errors
     assert sentence in problem
 
 
@@ -113,5 +113,5 @@ def test_who_is_the_first_to_find_others_by_name_tries_the_way() -> None:
 
 @pytest.mark.parametrize("port", [61980, 62100, 62999])
 def test_a_port_that_the_firewall_closes_cannot_be_published(port: int) -> None:
-    (problem,) = service_plan([{**WEB, "ports": [f"{port}:80", f"{port}:80/udp"]}], [], "shop").problems
+    (problem,) = service_plan([{**WEB, "ports": [f"{port}:80", f"{port}:80/udp"]}], [], "shop").errors
     assert problem.startswith(f"service web: port {port} is reserved for the cluster")

@@ -47,12 +47,12 @@ def test_only_new_settings_of_backups_are_checked_and_no_password_travels() -> N
     assert "horse" not in str(first.cluster.requests) + first.plan.release.description
     again = planned([db], stored=first.units, current=Release(files=(f"shop/db-backup@{VERSION}",)))
     assert again.cluster.requests == []
-    assert planned([db], reports=[report("one", errors=("wrong password",))]).problems == ["wrong password"]
+    assert planned([db], reports=[report("one", errors=("wrong password",))]).errors == ["wrong password"]
 
 
 def test_containers_of_others_are_in_the_way_by_name_or_volume() -> None:
     containers = (ForeignContainer("web-1"), ForeignContainer("own", ("data",)), ForeignContainer("web", ("other",)))
-    by_name, by_volume = planned([WEB, DB], reports=[report("a", containers=containers), SILENT]).problems
+    by_name, by_volume = planned([WEB, DB], reports=[report("a", containers=containers), SILENT]).errors
     assert by_name.startswith("a has the container web-1, which the cluster did not make")
     assert by_volume.startswith("a has the container own, which the cluster did not make")
     assert "need its name or volume (data): choose other names" in by_volume
@@ -61,17 +61,17 @@ def test_containers_of_others_are_in_the_way_by_name_or_volume() -> None:
 def test_a_site_that_no_machine_finds_is_refused_but_not_one_that_is_served() -> None:
     unknown = report("a", unknown_hosts=("shop.example",))
     first = planned([WEB], [FRONT])
-    assert (first.inspection.hosts, first.problems) == (("shop.example",), [])
-    (problem,) = planned([WEB], [FRONT], reports=[unknown, SILENT]).problems
+    assert (first.inspection.hosts, first.errors) == (("shop.example",), [])
+    (problem,) = planned([WEB], [FRONT], reports=[unknown, SILENT]).errors
     assert problem.startswith("shop.example has no address in DNS")
-    assert planned([WEB], [FRONT], reports=[unknown, report("b")]).problems == []
-    assert planned([WEB, DB], [FRONT], first.units, reports=[unknown]).problems == []
+    assert planned([WEB], [FRONT], reports=[unknown, report("b")]).errors == []
+    assert planned([WEB, DB], [FRONT], first.units, reports=[unknown]).errors == []
 
 
 def test_a_program_that_is_missing_is_refused_only_if_it_is_needed() -> None:
     bare = [report("a", missing_programs=("haproxy", "lego", "restic"))]
-    assert planned([WEB], reports=bare).problems == []
-    (problem,) = planned([WEB], [FRONT], reports=bare).problems
+    assert planned([WEB], reports=bare).errors == []
+    (problem,) = planned([WEB], [FRONT], reports=bare).errors
     assert problem.startswith("a lacks haproxy and lego: run site.yml")
 
 
@@ -98,26 +98,26 @@ def test_a_replica_is_up_by_its_check_or_else_by_its_ports() -> None:
     assert readiness(health={"from_image": True}) == "image-healthy"
     assert readiness(ports=["8443:443", "53:53/udp"]) == "up:80,443"
     assert readiness(wait_for_ports=[]) == "up"
-    assert "health needs either command" in planned([{**WEB, "health": {"interval": 3}}]).problems[0]
+    assert "health needs either command" in planned([{**WEB, "health": {"interval": 3}}]).errors[0]
 
 
 def test_a_port_has_to_be_free_wherever_its_unit_may_run() -> None:
     taken = report("core-01", listeners=(Listener(8000, container="own"),))
     reports = [taken, report("core-02", listeners=(Listener(22, "sshd"),))]
-    (problem,) = planned([WEB], front(8000), reports=reports).problems
+    (problem,) = planned([WEB], front(8000), reports=reports).errors
     assert problem.startswith("proxy front needs port 8000, which is taken on core-01 by container own")
     published = {**WEB, "ports": ["8000:80"]}
-    (problem,) = planned([published], reports=reports).problems
+    (problem,) = planned([published], reports=reports).errors
     assert problem.startswith("service web needs port 8000, which is taken on core-01")
     at_the_edge = {**published, "constraints": {"metadata": ["role=edge"]}}
-    assert planned([at_the_edge], reports=reports).problems == []
-    assert len(planned([at_the_edge], reports=[taken]).problems) == 1
-    assert len(planned([WEB], front(8000, address="0.0.0.0"), reports=reports).problems) == 1
+    assert planned([at_the_edge], reports=reports).errors == []
+    assert len(planned([at_the_edge], reports=[taken]).errors) == 1
+    assert len(planned([WEB], front(8000, address="0.0.0.0"), reports=reports).errors) == 1
 
 
 def test_an_application_is_not_in_its_own_way() -> None:
     before, after = planned([{**WEB, "arguments": ["--network=host"]}]).units, [{**WEB, "ports": ["80:80"]}]
-    assert planned(after, stored=before, reports=[report("a", listeners=(Listener(80, "httpd"),))]).problems == []
-    assert planned(after, stored=before, reports=[report("a", listeners=(Listener(80, container="own"),))]).problems
+    assert planned(after, stored=before, reports=[report("a", listeners=(Listener(80, "httpd"),))]).errors == []
+    assert planned(after, stored=before, reports=[report("a", listeners=(Listener(80, container="own"),))]).errors
     proxy = [report("a", listeners=(Listener(8000, "haproxy"),))]
-    assert planned([WEB, DB], front(8000), planned([WEB], front(8000)).units, reports=proxy).problems == []
+    assert planned([WEB, DB], front(8000), planned([WEB], front(8000)).units, reports=proxy).errors == []

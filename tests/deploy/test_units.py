@@ -52,7 +52,7 @@ def units_of(keys: dict[str, t.Any], group: str) -> list[dict[str, t.Any]]:
 
 def test_misspelt_keys_are_told_and_no_value_that_may_be_a_password():
     wrong = {"name": "web", "image": "x", "volume": ["a:/a"], "backup": "s3cret", "restart": "allways"}
-    problems = service_plan([wrong], [], "g").problems
+    problems = service_plan([wrong], [], "g").errors
     assert problems[0] == "service web: volume is not known: did you mean volumes?"
     assert any(text.startswith("service web: backup is not a dictionary: give one with target") for text in problems)
     assert "allways" in str(problems)
@@ -63,10 +63,10 @@ def test_a_service_that_comes_for_the_first_time_goes_to_its_data_and_stays_ther
     notes = {"name": "notes", "image": "x", "volumes": ["notes:/data"], "constraints": {"sticky": True}}
     there = [report("web", volumes=("notes",)), report("other"), SILENT]
     first = service_plan([notes], [], "g", reports=there)
-    assert first.problems == []
+    assert first.errors == []
     assert "DataOn=web\n" in first.units[1]["content"]
     assert service_plan([notes], stored(first.units), "g").units == first.units
-    (problem,) = service_plan([notes], [], "g", reports=[there[0], report("other", volumes=("notes",))]).problems
+    (problem,) = service_plan([notes], [], "g", reports=[there[0], report("other", volumes=("notes",))]).errors
     assert "has data on several machines already, web and other" in problem
     assert "DataOn" not in str(
         service_plan([{**notes, "constraints": {"sticky": False}}], [], "g", reports=there).units
@@ -83,21 +83,21 @@ def test_data_that_may_be_left_behind_refuse_nothing():
         assert "Sticky=" not in first.units[1]["content"]
         assert service_plan([notes], stored(first.units), "g").units[1] == first.units[1]
         for reports in ([one, two], [report("other"), SILENT]):
-            assert service_plan([notes], [], "g", reports=reports).problems == []
+            assert service_plan([notes], [], "g", reports=reports).errors == []
 
 
 def test_no_service_begins_without_data_that_a_silent_machine_may_have():
     notes = {"name": "notes", "image": "x", "volumes": ["notes:/data"], "constraints": {"sticky": True}}
     said = [report("there"), SILENT]
-    (problem,) = service_plan([notes], [], "g", reports=said).problems
+    (problem,) = service_plan([notes], [], "g", reports=said).errors
     assert problem.startswith("service notes may have data (notes) on silent, which did not answer: deploy when all")
-    assert service_plan([notes], [], "g", missing=("silent",)).problems == [problem]
+    assert service_plan([notes], [], "g", missing=("silent",)).errors == [problem]
     begun = service_plan([notes], [], "g", reports=said, new_volumes=True)
-    assert begun.problems == []
+    assert begun.errors == []
     # fleet would wait for the machine that had it before
     assert "Sticky=anew" in begun.units[1]["content"]
     later = service_plan([notes], stored(begun.units), "g", reports=said)
-    assert later.problems == []
+    assert later.errors == []
     assert "Sticky=true" in later.units[1]["content"]
 
 
@@ -261,7 +261,7 @@ def test_what_is_secret_is_in_no_unit() -> None:
 def test_secret_variables_are_in_a_file_that_docker_reads() -> None:
     services = [{**WEB, "secret_environment": {"PASSWORD": "50% =horse ", "discovery.type": "one"}}]
     decision = service_plan(services, [], "g")
-    assert decision.problems == []
+    assert decision.errors == []
     text = "PASSWORD=50% =horse \ndiscovery.type=one\n"
     assert decision.files == [{"name": "g/web-environment", "content": text, "mode": "0400"}]
     assert "horse" not in str(decision.units)
@@ -281,7 +281,7 @@ def test_secret_variables_are_in_a_file_that_docker_reads() -> None:
     ],
 )
 def test_what_is_wrong_with_files(files: list[dict[str, str]], sentence: str) -> None:
-    assert sentence in service_plan([{**WEB, "files": files}], [], "g").problems[0]
+    assert sentence in service_plan([{**WEB, "files": files}], [], "g").errors[0]
 
 
 def test_a_long_command_goes_on_in_further_lines() -> None:
@@ -292,26 +292,26 @@ def test_a_long_command_goes_on_in_further_lines() -> None:
     words = shlex.split(command.replace("\\\n", " "))
     assert words[3:63] == [f"--env={key}={value}" for key, value in environment.items()]
     _unit_file.check_options(_unit_file.parse_unit(content))
-    assert service_plan([{**WEB, "environment": environment}], [], "g").problems == []
+    assert service_plan([{**WEB, "environment": environment}], [], "g").errors == []
 
 
 def test_a_name_that_is_no_image_is_refused_at_once() -> None:
     begun = time.monotonic()
     (problem,) = service_plan(
         [{**WEB, "image": "registry.example/shop/" + "frontendservice" * 5 + ":latest "}], [], "g"
-    ).problems
+    ).errors
     assert "which is not an image name" in problem
     assert time.monotonic() - begun < 1
 
 
 @pytest.mark.parametrize("image", ["web", "registry.example:5000/shop/web_a:1.2-RC1", "a/b@sha256:0123456789abcdef"])
 def test_images(image: str) -> None:
-    assert service_plan([{**WEB, "image": image}], [], "g").problems == []
+    assert service_plan([{**WEB, "image": image}], [], "g").errors == []
 
 
 def conflicts(*services: dict[str, t.Any]) -> dict[str, list[str]]:
     """Of the units that run: with which others they share no machine."""
-    assert service_plan(services, [], "g").problems == []
+    assert service_plan(services, [], "g").errors == []
     found = {unit["name"]: options(unit["content"]) for unit in service_plan(services, [], "g").units}
     return {name: each.get(("X-Fleet", "Conflicts"), []) for name, each in found.items() if "@." not in name}
 
@@ -334,19 +334,19 @@ def test_services_with_one_port_share_no_machine() -> None:
 def test_one_port_on_all_machines_is_for_one() -> None:
     web, all_over = {**WEB, "ports": ["80:8080"]}, {**WEB, "name": "logs", "ports": ["80:80"], "global": True}
     front = {"name": "front", "listen": [{"service": "web", "port": 80}]}
-    (problem,) = service_plan([web, all_over], [], "g").problems
+    (problem,) = service_plan([web, all_over], [], "g").errors
     assert problem.startswith("port 80 of the machines is wanted by service web and by service logs, which may have to")
-    (problem,) = service_plan([web], [], "g", [front]).problems
+    (problem,) = service_plan([web], [], "g", [front]).errors
     assert problem.startswith("port 80 of the machines is wanted by service web and by proxy front")
     edge = {**front, "metadata": ["edge=yes"]}
     inner = {**web, "announce": 8080, "constraints": {"metadata": ["edge=no"]}}
-    assert service_plan([inner], [], "g", [edge]).problems == []
+    assert service_plan([inner], [], "g", [edge]).errors == []
 
 
 def test_containers_have_names_of_their_own() -> None:
-    (problem,) = service_plan([WEB, {**WEB, "name": "web-1", "global": True}], [], "g").problems
+    (problem,) = service_plan([WEB, {**WEB, "name": "web-1", "global": True}], [], "g").errors
     assert problem.startswith("container web-1 is wanted by service web-1 and by replica 1 of service web")
-    assert service_plan([WEB, {**WEB, "name": "web-1"}], [], "g").problems == []
+    assert service_plan([WEB, {**WEB, "name": "web-1"}], [], "g").errors == []
 
 
 @pytest.mark.parametrize(
@@ -414,13 +414,13 @@ def test_words_of_a_command_line(text: str, shown: str) -> None:
     ],
 )
 def test_what_is_wrong_is_one_sentence(change: dict[str, t.Any], sentence: str) -> None:
-    (problem,) = service_plan([{**WEB, **change}], [], "g").problems
+    (problem,) = service_plan([{**WEB, **change}], [], "g").errors
     assert problem.startswith(sentence)
 
 
 @pytest.mark.parametrize("text", ["100%%", "%%", "50%% off", "%i%%", "%%%i"])
 def test_percent_signs(text: str) -> None:
-    assert service_plan([{**WEB, "environment": {"A": text}}], [], "g").problems == []
+    assert service_plan([{**WEB, "environment": {"A": text}}], [], "g").errors == []
 
 
 def test_values_in_quotes_mean_what_they_say() -> None:
@@ -428,7 +428,7 @@ def test_values_in_quotes_mean_what_they_say() -> None:
         keys = {"replicas": 3, "start_timeout": 60, "stop_timeout": 5, "announce": 80, "global": False}
         service = {**WEB, **{key: given(value) for key, value in keys.items()}, "constraints": {"single": given(False)}}
         plan = service_plan([service], [], "g", [{"name": "front", "listen": [{"service": "web", "port": given(81)}]}])
-        assert plan.problems == []
+        assert plan.errors == []
         return plan.units
 
     assert units(str) == units(lambda value: value)
@@ -457,12 +457,12 @@ def test_no_value_of_any_key_raises(value: t.Any) -> None:
         "listen": [{"service": "web", "host": "a.example", "tls": True}],
         "acme": {"email": "a@b.c"},
     }
-    assert service_plan([service], [], "g", [proxy]).problems == []
+    assert service_plan([service], [], "g", [proxy]).errors == []
     services = with_each_key(options_of(Service), service, value)
     proxies = with_each_key(options_of(Proxy), proxy, value)
     for one, other in [*((one, proxy) for one in services), *((service, other) for other in proxies)]:
         plan = service_plan([one], [], "g", [other])
-        assert plan.problems or plan.units
+        assert plan.errors or plan.units
 
 
 def test_a_health_check_keeps_its_words() -> None:
@@ -473,7 +473,7 @@ def test_a_health_check_keeps_its_words() -> None:
 def test_everything_wrong_is_named_at_once() -> None:
     plan = service_plan([WEB, WEB, {**WEB, "name": "b", "replicas": -1}], [], "g")
     assert plan.units == []
-    assert [problem.split(":")[0] for problem in plan.problems] == [
+    assert [problem.split(":")[0] for problem in plan.errors] == [
         'service "web" is described more than once',
         "service b",
     ]
@@ -492,7 +492,7 @@ def test_what_is_there_already_is_not_taken_back() -> None:
     there = stored(units_of(WEB, "g"))
     plan = service_plan([WEB], there, "g")
     assert plan.undo == []
-    assert plan.problems == []
+    assert plan.errors == []
 
 
 def test_what_another_wrote_in_another_form_is_the_same() -> None:
@@ -581,7 +581,7 @@ def test_a_proxy_gets_the_port_of_a_service_that_goes() -> None:
 
 def test_a_text_in_place_of_a_list_is_refused() -> None:
     service = {**WEB, "command": "httpd -f", "uses": "db", "volumes": "notes:/data"}
-    assert service_plan([service], [], "g").problems == [
+    assert service_plan([service], [], "g").errors == [
         'service web: command is the string "httpd -f": give a list, such as ["httpd", "-f"]',
         'service web: uses is the string "db": give a list, such as ["db"]',
         'service web: volumes is the string "notes:/data": give a list, such as ["notes:/data"]',
@@ -591,13 +591,13 @@ def test_a_text_in_place_of_a_list_is_refused() -> None:
 def test_ports_of_other_proxies_are_refused() -> None:
     """Each connection would get to either of both."""
     there = stored(service_plan([], [], "shop", [{**FRONT, "name": "till", "metadata": ["zone=a"]}]).units)
-    assert service_plan([], there, "shop", [FRONT]).problems == []
-    assert service_plan([], there, "g", [{**FRONT, "metadata": ["zone=b"]}]).problems == []
-    (problem,) = service_plan([], there, "g", [FRONT]).problems
+    assert service_plan([], there, "shop", [FRONT]).errors == []
+    assert service_plan([], there, "g", [{**FRONT, "metadata": ["zone=b"]}]).errors == []
+    (problem,) = service_plan([], there, "g", [FRONT]).errors
     assert problem.startswith(
         "port 80 of the machines is wanted by proxy front and by till.service of the deployment shop"
     )
-    (problem,) = service_plan([{**WEB, "ports": ["80:80"]}], there, "g").problems
+    (problem,) = service_plan([{**WEB, "ports": ["80:80"]}], there, "g").errors
     assert problem.startswith("port 80 of the machines is wanted by service web and by till.service")
 
 
@@ -635,7 +635,7 @@ def test_units_of_others_are_refused() -> None:
     hand = {"name": "web@1.service", "content": "[Service]\nExecStart=/bin/true\n", "state": "launched"}
     there = stored([hand, *units_of({**WEB, "name": "b", "global": True}, "other")])
     plan = service_plan([WEB, {**WEB, "name": "b", "global": True}], there, "g")
-    assert plan.problems == [
+    assert plan.errors == [
         "unit b.service is there already and belongs to the deployment other: give the service another name, or destroy"
         " the unit first",
         "unit web@1.service is there already and belongs to nobody: give the service another name, or destroy the unit"
@@ -674,9 +674,9 @@ def test_names_and_volumes_that_new_containers_need_for_themselves() -> None:
     found = service_plan([service], [], "g")
     containers = tuple(ForeignContainer(name, (name,)) for name in ("data", "page", "web-1", "web-2", "web-3"))
     reports = [report("one", containers=containers)]
-    problems = service_plan([service], [], "g", reports=reports).problems
+    problems = service_plan([service], [], "g", reports=reports).errors
     assert [problem.split()[4] for problem in problems] == ["data,", "web-1,", "web-2,"]
-    assert service_plan([service], found.units, "g", reports=reports).problems == []
+    assert service_plan([service], found.units, "g", reports=reports).errors == []
 
 
 @pytest.mark.parametrize(
@@ -742,13 +742,13 @@ def test_a_job_has_a_timer_where_it_is() -> None:
     ],
 )
 def test_what_is_wrong_with_jobs_and_announcements(change: dict[str, t.Any], sentence: str) -> None:
-    (problem,) = service_plan([{**WEB, **change}], [], "g").problems
+    (problem,) = service_plan([{**WEB, **change}], [], "g").errors
     assert problem.startswith(sentence)
 
 
 def test_a_service_on_the_network_of_its_machine_may_be_announced() -> None:
     service = {**WEB, "announce": 80, "arguments": ["--network=host"]}
-    assert service_plan([service], [], "g").problems == []
+    assert service_plan([service], [], "g").errors == []
 
 
 FRONT: dict[str, t.Any] = {"name": "front", "listen": [{"service": "web", "port": 80}]}
@@ -820,13 +820,13 @@ def test_a_proxy_that_is_described_no_more_goes() -> None:
     ],
 )
 def test_what_is_wrong_with_a_proxy(change: dict[str, t.Any], sentence: str) -> None:
-    (problem,) = service_plan([], [], "g", [{**FRONT, **change}]).problems
+    (problem,) = service_plan([], [], "g", [{**FRONT, **change}]).errors
     assert problem.startswith(sentence)
 
 
 def test_two_descriptions_cannot_want_one_unit() -> None:
     services = [{**ANNOUNCED, "global": True, "replicas": None}, {**WEB, "name": "web-announce", "global": True}]
-    assert service_plan(services, [], "g").problems == [
+    assert service_plan(services, [], "g").errors == [
         "unit web-announce.service is wanted by two descriptions: give one of them another name"
     ]
 
@@ -891,12 +891,12 @@ def test_what_is_not_started_again_counts_as_up_when_it_has_ended() -> None:
     ],
 )
 def test_orders_that_cannot_be(services: list[dict[str, t.Any]], problem: str) -> None:
-    assert service_plan(services, [], "g").problems == [problem]
+    assert service_plan(services, [], "g").errors == [problem]
 
 
 def test_words_that_are_longer_than_a_line_are_continued_where_systemd_makes_a_blank_of_it() -> None:
     script = "\n".join(f"echo {number} # {'x' * 40}" for number in range(200))
-    assert service_plan([{**WEB, "command": ["sh", "-c", script]}], [], "g").problems == []
+    assert service_plan([{**WEB, "command": ["sh", "-c", script]}], [], "g").errors == []
     lines = _command_line.command(["sh", "-c", script]).split("\\\n")
     assert len(lines) > 4
     assert max(map(len, lines)) < _unit_file.LINE_MAX
@@ -918,7 +918,7 @@ def test_a_folder_with_a_blank_has_one_writer(more, way):
 
 def test_files_that_would_have_one_name_are_refused():
     files = [{"path": path, "content": path} for path in ("/c/a/b", "/c/a.b")]
-    (problem,) = service_plan([{**WEB, "files": files}], [], "g").problems
+    (problem,) = service_plan([{**WEB, "files": files}], [], "g").errors
     assert problem.startswith("files /c/a/b of service web and /c/a.b of service web would both be g/web.c.a.b")
 
 
@@ -927,9 +927,9 @@ def test_a_proxy_listens_for_what_is_announced():
         return service_plan(services, stored(others), "g", [{"name": "front", "listen": [{"service": name}]}])
 
     web = {**WEB, "announce": [80, 81]}
-    assert 'proxy front: listen holds service "web", which announces no port' in plan([WEB], "web").problems[0]
-    assert plan([web], "web.80").problems[0].endswith("which is not announced: give web or web.81")
+    assert 'proxy front: listen holds service "web", which announces no port' in plan([WEB], "web").errors[0]
+    assert plan([web], "web.80").errors[0].endswith("which is not announced: give web or web.81")
     (doubt,) = plan([web], "wep").warnings
     assert doubt.startswith('proxy front answers with an error for service "wep", which no unit announces')
     for fine in (plan([web], "web.81"), plan([], "web", service_plan([web], [], "other").units)):
-        assert (fine.problems, fine.warnings) == ([], [])
+        assert (fine.errors, fine.warnings) == ([], [])

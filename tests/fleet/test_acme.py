@@ -18,7 +18,7 @@ from flotilla.client.flags import Options
 from flotilla.client.session import Session
 from flotilla.common.limits import Certificate
 from flotilla.node import acme
-from flotilla.node.acme import astray, is_valid, refusal, renewal
+from flotilla.node.acme import challenge_error, is_valid, refusal, renewal
 
 NOW = datetime.datetime.now(datetime.UTC)
 DAY = datetime.timedelta(days=1)
@@ -51,7 +51,7 @@ def test_a_certificate_is_renewed_in_the_last_third_of_its_life() -> None:
     ],
 )
 def test_a_host_has_to_lead_here(answers: dict[str, str | None], problem: str) -> None:
-    told = astray("shop.example", answers, "word")
+    told = challenge_error("shop.example", answers, "word")
     assert told.startswith(problem)
     assert bool(told) == bool(problem)
 

@@ -31,8 +31,8 @@ class Plan:
     builds: list[Build] = field(default_factory=list)
 
     @property
-    def problems(self) -> list[str]:
-        return self.planned.problems
+    def errors(self) -> list[str]:
+        return self.planned.errors
 
     @property
     def warnings(self) -> list[str]:
@@ -69,7 +69,7 @@ class Files:
         paths, parent = [paths] if isinstance(paths, str) else paths, str(self.folder.parent)
         still = StillCluster(stored, images=images or {}, **cluster)
         planned = plan_sources(Sources(name, paths, parent, variables or {}, proxies=proxies), still, firewall=firewall)
-        if planned.problems:
+        if planned.errors:
             return Plan(planned)
         project = read_project(paths, parent, name, variables or {})
         imported = project.translate(
@@ -80,5 +80,5 @@ class Files:
     def described(self, *texts: str, **more: Any) -> Described:
         """The services, by their names in the files."""
         plan = self.read(*texts, **more)
-        assert plan.problems == []
+        assert plan.errors == []
         return {service["name"].removeprefix("shop-"): service for service in plan.services}

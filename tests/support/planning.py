@@ -92,7 +92,7 @@ class Planned(Observer):
 
     cluster: StillCluster
     plan: ReleasePlan = dataclasses.field(default_factory=ReleasePlan)
-    problems: list[str] = dataclasses.field(default_factory=list)
+    errors: list[str] = dataclasses.field(default_factory=list)
 
     def planned(self, plan: ReleasePlan) -> None:
         self.plan = plan
@@ -131,7 +131,7 @@ def plan_sources(sources: Sources, cluster: StillCluster, **options: Any) -> Pla
     try:
         apply(Application(sources), cluster, Options(**{"author": "test", "commit": "none", **options}), planned)
     except RefusedError as error:
-        planned.problems = error.errors
+        planned.errors = error.errors
     return planned
 
 

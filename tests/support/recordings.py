@@ -83,7 +83,7 @@ def _plan(variables: Mapping[str, Any], folder: Path) -> Planned:
     name, compose, given, services, proxies = (template(variables.get(name, "")) for name in names)
     sources = Sources(name, compose, str(folder), given or {}, services, proxies)
     plan = plan_sources(sources, StillCluster(images=INSPECTED))
-    assert not plan.problems, plan.problems
+    assert not plan.errors, plan.errors
     return plan
 
 

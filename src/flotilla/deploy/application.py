@@ -100,7 +100,7 @@ class Application:
             " dollar sign"
             for name in project.unset
         ]
-        if errors := errors + imported.problems:
+        if errors := errors + imported.errors:
             raise RefusedError(errors)
         # x-flotilla may hold anything
         services = read_descriptions(Service, imported.services, errors)

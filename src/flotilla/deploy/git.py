@@ -69,12 +69,12 @@ def commit_of(version: str) -> str:
 
 
 def short(version: str) -> str:
-    """The commit as people see it."""
+    """Return the abbreviated commit of a version."""
     return commit_of(version)[:8]
 
 
 def due(record: Record, head: str) -> str:
-    """The version to deploy now, "" when there is nothing to do."""
+    """Return the version to deploy now; "" if there is nothing to do."""
     if head == record.failed:
         return record.begun and record.good
     # A branch that is set back to the good version is deployed again, which clears the reason.
@@ -82,7 +82,7 @@ def due(record: Record, head: str) -> str:
 
 
 def after(record: Record, version: str, head: str, problem: str) -> Record:
-    """What is known when a version was deployed; ``problem`` says why it did not come up, "" that it did."""
+    """Return the record after a version was deployed; ``problem`` is why it did not come up, or ""."""
     if version != head:  # it was to replace one that had failed
         end = f"could not be brought back: {problem}" if problem else "runs again"
         return replace(record, begun="", reason=f"{record.reason}; {short(version)} {end}")
@@ -92,7 +92,7 @@ def after(record: Record, version: str, head: str, problem: str) -> Record:
 
 
 def read_record(text: str) -> Record:
-    """One that cannot be read is none: the branch is deployed again, which changes nothing that is right."""
+    """Return the stored record. An unreadable one counts as empty, so the branch is deployed again."""
     try:
         return Record(**json.loads(text))
     except (ValueError, TypeError):
@@ -100,7 +100,7 @@ def read_record(text: str) -> Record:
 
 
 def why(lines: Iterable[str]) -> str:
-    """Why a playbook has failed, by what it said: the message of its last failed task, or what Ansible has refused.
+    """Return the message of a playbook's last failed task, or of Ansible's refusal, from its output.
 
     The last words of a unit, which may be there too, are in this job's own journal.
     """
@@ -123,7 +123,7 @@ def why(lines: Iterable[str]) -> str:
 
 
 def sentence(text: str, most: int = MOST) -> str:
-    """One line that is not too long, without the end of a sentence."""
+    """Return a text as one line of limited length, without a final full stop."""
     words = " ".join(text.split())
     return words.rstrip(".") if len(words) <= most else f"{words[: most - 3]}..."
 
@@ -186,7 +186,7 @@ class Repository:
         raise CtlError(f"{self.url} has no branch {self.branch}")
 
     def check_out(self, commit: str) -> str:
-        """Have the files of a commit in the folder; its title."""
+        """Check a commit out into the folder; returns its subject."""
         self._git("init", "--quiet", at=self.folder)
         self._git("fetch", "--quiet", "--no-tags", self.url, f"refs/heads/{self.branch}", at=self.folder)
         try:
@@ -350,7 +350,7 @@ class Deployer:
 
 
 def prepare(settings: Mapping[str, Any], folder: Path) -> dict[str, Path]:
-    """Write what git and Ansible read from files; the paths by their names in the settings."""
+    """Write the files that git and Ansible read; returns their paths by their names in the settings."""
     host = {"ansible_connection": "local", "ansible_python_interpreter": "/usr/bin/python3"}
     texts = {
         "inventory.json": json.dumps({"machines": {"hosts": {socket.gethostname(): host}}}),

@@ -57,24 +57,24 @@ def _texts(service: Service) -> list[tuple[str, object]]:
     return [(option, value) for option, values in lists.items() for value in values]
 
 
-def _text_problems(service: Service) -> list[str]:
-    problems = []
+def _text_errors(service: Service) -> list[str]:
+    errors = []
     check = service.health.command if service.health else ""
     if isinstance(check, list) and len(check) == 1 and len(words := str(check[0]).split()) > 1:
-        problems.append(f'health.command is the one word "{check[0]}": split it, as in {json.dumps(words)}')
+        errors.append(f'health.command is the one word "{check[0]}": split it, as in {json.dumps(words)}')
     for option, value in _texts(service):
         text = str(value)
         if isinstance(value, bool) or not isinstance(value, (str, int, float)):
             shown = json.dumps(value, default=str)
-            problems.append(f"{option} is {shown}, which is not a string: quote the value")
+            errors.append(f"{option} is {shown}, which is not a string: quote the value")
         elif "\0" in text:
-            problems.append(f"{option} has a null character, which a unit file cannot hold")
+            errors.append(f"{option} has a null character, which a unit file cannot hold")
         elif SPECIFIER.search(text.replace("%%", "")):
-            problems.append(f'{option} is "{text}": "%" begins a specifier such as %i; write %% for a percent sign')
-    return problems or _command_line.problems(run_arguments(service))
+            errors.append(f'{option} is "{text}": "%" begins a specifier such as %i; write %% for a percent sign')
+    return errors or _command_line.errors(run_arguments(service))
 
 
-def _number_problems(service: Service) -> list[str]:
+def _number_errors(service: Service) -> list[str]:
     numbers = {
         "parallel": service.parallel,
         "start_timeout": service.start_timeout,
@@ -90,29 +90,29 @@ def _number_problems(service: Service) -> list[str]:
     ]
 
 
-def _constraint_problems(constraints: Constraints) -> list[str]:
+def _constraint_errors(constraints: Constraints) -> list[str]:
     """They stand in the unit file as they are."""
     words = [(key, getattr(constraints, key)) for key in ("machine_id", "machine_of", "spread_by")]
     words += [("conflicts", pattern) for pattern in constraints.conflicts]
-    problems = [
+    errors = [
         f"constraints.{key} has {json.dumps(word)}: give a name in one line"
         for key, word in words
         if not word.isprintable() or word.endswith("\\")
     ]
-    return problems + _metadata_problems("constraints.metadata", constraints.metadata)
+    return errors + _metadata_errors("constraints.metadata", constraints.metadata)
 
 
-def _name_problems(title: str, name: str) -> list[str]:
-    cure = 'use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
-    return [] if NAME.fullmatch(name) else [f'{title} "{name}": {cure}']
+def _name_errors(title: str, name: str) -> list[str]:
+    hint = 'use up to 48 lower-case letters, digits, ".", "_" and "-" for its name'
+    return [] if NAME.fullmatch(name) else [f'{title} "{name}": {hint}']
 
 
-def _metadata_problems(option: str, texts: t.Iterable[str]) -> list[str]:
+def _metadata_errors(option: str, texts: t.Iterable[str]) -> list[str]:
     return [f'{option} holds "{text}": give KEY=VALUE' for text in texts if not METADATA.fullmatch(text)]
 
 
-def _environment_problems(service: Service) -> list[str]:
-    problems = [
+def _environment_errors(service: Service) -> list[str]:
+    errors = [
         f'{option} holds "{key}", which is not a variable name: leave out blanks, "=" and a "#" at its beginning'
         for option, variables in (
             ("environment", service.environment),
@@ -124,114 +124,112 @@ def _environment_problems(service: Service) -> list[str]:
     for key, value in service.secret_environment.items():
         place = f"secret_environment[{key}]"
         if isinstance(value, bool) or not isinstance(value, (str, int, float)):
-            problems.append(f"{place} is not a string: quote the value")
+            errors.append(f"{place} is not a string: quote the value")
         elif not _files.is_line(str(value)):
-            problems.append(
+            errors.append(
                 f"{place} has several lines, or more than {_files.LINE_MAX} bytes, which docker cannot read from an"
                 " env file: put it into one of files"
             )
-    return problems
+    return errors
 
 
-def _port_problems(service: Service) -> list[str]:
-    problems = []
+def _port_errors(service: Service) -> list[str]:
+    errors = []
     for text in service.ports:
         match = PORT.fullmatch(text)
         numbers = [int(number) for number in (match["host"], match["container"]) if number] if match else []
         if not numbers or not all(0 < number < 65536 for number in numbers):
-            problems.append(f'ports holds "{text}": give [[ADDRESS:]HOST:]CONTAINER[/udp], such as 8080:80')
-    return problems
+            errors.append(f'ports holds "{text}": give [[ADDRESS:]HOST:]CONTAINER[/udp], such as 8080:80')
+    return errors
 
 
-def _announce_problems(service: Service) -> list[str]:
+def _announce_errors(service: Service) -> list[str]:
     ports = service.announce
-    problems = [f"announce holds {port}: give ports, each from 1 to 65535" for port in ports if not 0 < port < 65536]
+    errors = [f"announce holds {port}: give ports, each from 1 to 65535" for port in ports if not 0 < port < 65536]
     inner = {int(match["container"]) for match in service.published}
-    problems += [
+    errors += [
         f"announce holds {match['host']}, a port of the host: give that of the container, {match['container']}"
         for match in service.published
         if int(match["host"] or 0) in ports and int(match["host"]) not in inner
     ]
-    problems += [
+    errors += [
         f"wait_for_ports holds {port}: give ports, each from 1 to 65535"
         for port in service.wait_for_ports or ()
         if not 0 < port < 65536
     ]
     if ports and service.schedule:
-        problems.append("announce is for long-running services, not for a job with a schedule")
-    return problems
+        errors.append("announce is for long-running services, not for a job with a schedule")
+    return errors
 
 
-def _file_problems(service: Service) -> list[str]:
-    problems = []
+def _file_errors(service: Service) -> list[str]:
+    errors = []
     paths = [file.path for file in service.files]
     for path in paths:
         if not FILE.fullmatch(path) or paths.count(path) > 1:
-            problems.append(
-                f'files holds the path "{path}": give an absolute one, without blanks and ":", and each once'
-            )
+            errors.append(f'files holds the path "{path}": give an absolute one, without blanks and ":", and each once')
     for file in service.files:
         if not MODE.fullmatch(file.mode):
-            problems.append(f'file {file.path} has the mode {file.mode}: give one in quotes, such as "0440"')
+            errors.append(f'file {file.path} has the mode {file.mode}: give one in quotes, such as "0440"')
         size = len(file.content.encode("utf-8", "replace"))
         if size > _files.JOINED_MAX:
             hint = "put it into the image"
-            problems.append(f"file {file.path} has {size} bytes, and {_files.JOINED_MAX} are allowed: {hint}")
+            errors.append(f"file {file.path} has {size} bytes, and {_files.JOINED_MAX} are allowed: {hint}")
         folders = (volume.split(":")[1].rstrip("/") for volume in service.data_volumes)
         if file.writable and not any(file.path.startswith(f"{folder}/") for folder in folders):
-            problems.append(f"file {file.path} is writable, and lies in none of volumes: add one for its folder")
-    return problems
+            errors.append(f"file {file.path} is writable, and lies in none of volumes: add one for its folder")
+    return errors
 
 
-def _schedule_problems(service: Service) -> list[str]:
+def _schedule_errors(service: Service) -> list[str]:
     text = service.schedule
     if text is None:
         return []
-    problems = []
+    errors = []
     if not _backup.CALENDAR.fullmatch(text):
-        problems.append(f'schedule is "{text}": give a calendar event of systemd, such as daily or *-*-* 03:30:00')
+        errors.append(f'schedule is "{text}": give a calendar event of systemd, such as daily or *-*-* 03:30:00')
     if service.replicas is not None:
-        problems.append("schedule and replicas are mutually exclusive: a job runs once at its time, or on each machine")
+        errors.append("schedule and replicas are mutually exclusive: a job runs once at its time, or on each machine")
     if service.health:
-        problems.append("schedule and health are mutually exclusive: a job succeeds when it exits with 0")
-    return problems
+        errors.append("schedule and health are mutually exclusive: a job succeeds when it exits with 0")
+    return errors
 
 
-def problems_of(service: Service) -> list[str]:
-    """What is wrong with one description, as sentences without the name of the service."""
-    problems = []
+def errors_of(service: Service) -> list[str]:
+    """Return the errors in the description of a service, without its name."""
+    errors = []
     if not IMAGE.fullmatch(service.image):
-        problems.append(f'image is "{service.image}", which is not an image name such as registry.example/web:1.2')
+        errors.append(f'image is "{service.image}", which is not an image name such as registry.example/web:1.2')
     replicas, constraints = service.replicas, service.constraints
     if replicas is not None and not 0 <= replicas <= MOST_REPLICAS:
-        problems.append(f"replicas is {replicas}: give 0 to {MOST_REPLICAS}")
+        errors.append(f"replicas is {replicas}: give 0 to {MOST_REPLICAS}")
     if (replicas or 1) > 1 and constraints.machine_id and service.host_ports:
-        problems.append(
+        errors.append(
             f"replicas is {replicas}, but constraints.machine_id is one machine, where only one replica can have a port"
             " of the host: give ports without one"
         )
     if service.is_global and replicas is not None:
-        problems.append(f"global and replicas are mutually exclusive: {_ON_EACH}")
+        errors.append(f"global and replicas are mutually exclusive: {_ON_EACH}")
     if service.health and bool(service.health.command) == service.health.from_image:
-        problems.append("health needs either command, or from_image for the check that the image brings")
-    problems += _port_problems(service) + _announce_problems(service) + _schedule_problems(service)
-    problems += _file_problems(service) + _order.once_problems(service) + _backup.problems(service)
-    problems += _environment_problems(service) + _text_problems(service)
+        errors.append("health needs either command, or from_image for the check that the image brings")
+    errors += _port_errors(service) + _announce_errors(service) + _schedule_errors(service)
+    errors += _file_errors(service) + _order.once_errors(service) + _backup.errors(service)
+    errors += _environment_errors(service) + _text_errors(service)
     if service.is_global:
-        problems += [
+        errors += [
             f"global and constraints.{key} are mutually exclusive: {_ON_EACH}"
             for key in PER_REPLICA
             if getattr(constraints, key)
         ]
-    problems += _constraint_problems(constraints) + _number_problems(service)
+    errors += _constraint_errors(constraints) + _number_errors(service)
     resources = service.resources
     if resources.memory and not SIZE.fullmatch(resources.memory):
-        problems.append(
+        errors.append(
             f'resources.memory is "{resources.memory}": give a number of bytes, or one with the suffix k, m or g'
         )
     if resources.cpus is not None and not 0 < resources.cpus <= 1024:
-        problems.append(f"resources.cpus is {resources.cpus}: give a number of processors above 0, such as 0.5")
-    return problems
+        errors.append(f"resources.cpus is {resources.cpus}: give a number of processors above 0, such as 0.5")
+    return errors
 
 
 def name_errors(application: str) -> list[str]:
@@ -248,21 +246,21 @@ def validate(deployment: Deployment, now: float) -> list[str]:
     :param now: seconds since the epoch, at which certificates must be valid
     """
     services, proxies, group = deployment.services, deployment.proxies, deployment.name
-    sentences = name_errors(group)
+    errors = name_errors(group)
     names = [service.name for service in services]
-    sentences += [
+    errors += [
         f'service "{name}" is described more than once: keep one'
         for name in sorted({n for n in names if names.count(n) > 1})
     ]
     for service in services:
-        sentences += _name_problems("service", service.name)
-        sentences += [f"service {service.name}: {problem}" for problem in problems_of(service)]
+        errors += _name_errors("service", service.name)
+        errors += [f"service {service.name}: {error}" for error in errors_of(service)]
     for proxy in proxies:
-        sentences += _name_problems("proxy", proxy.name)
-        own = _proxy.problems_of(proxy, now) + _metadata_problems("metadata", proxy.metadata)
-        sentences += [f"proxy {proxy.name}: {problem}" for problem in own]
-    sentences += _names.problems(services) + namespaces.errors(services) + _order.problems(services)
-    return sentences or [
+        errors += _name_errors("proxy", proxy.name)
+        own = _proxy.errors_of(proxy, now) + _metadata_errors("metadata", proxy.metadata)
+        errors += [f"proxy {proxy.name}: {error}" for error in own]
+    errors += _names.errors(services) + namespaces.errors(services) + _order.errors(services)
+    return errors or [
         *_clashes(deployment),
         *_file_clashes(services, group),
         *_ports.clashes_within(deployment),
@@ -288,7 +286,7 @@ def _reserved_ports(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -
 
 
 def _file_clashes(services: t.Sequence[Service], group: str) -> list[str]:
-    """Files with one name in the cluster, such as C(/a/b) and C(/a.b): one would get the content of the other."""
+    """Return an error for files that would have one name in the cluster, such as ``/a/b`` and ``/a.b``."""
     files: dict[str, list[str]] = {}
     for service in services:
         for file in service.files:
@@ -308,7 +306,7 @@ def _clashes(deployment: Deployment) -> list[str]:
     """
     services = deployment.services
     names = Counter(unit.name for unit in _units.units_of(deployment, _names.free_block(deployment.name, ())))
-    problems = [
+    errors = [
         f"unit {name} is wanted by two descriptions: give one of them another name"
         for name in sorted(name for name, count in names.items() if count > 1)
     ]
@@ -316,8 +314,8 @@ def _clashes(deployment: Deployment) -> list[str]:
     for name in sorted(service.name for service in services if service.alone):
         other, _dash, number = name.rpartition("-")
         if number.isdigit() and other in copied:
-            problems.append(
+            errors.append(
                 f"container {name} is wanted by service {name} and by replica {number} of service {other}: give one"
                 " of them another name"
             )
-    return problems
+    return errors

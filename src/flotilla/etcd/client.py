@@ -297,8 +297,8 @@ class Etcd:
         code = int(answer.get("code") or answer.get("grpc_code") or -1)
         message = str(answer.get("message") or answer.get("error") or answer)
         kind = e.Compacted if code == e.COMPACTED else e.EtcdError
-        cure = _NO_SPACE if code == e.EXHAUSTED and "space" in message else ""
-        return kind(f"{endpoint} says: {message}{cure}", code)
+        hint = _NO_SPACE if code == e.EXHAUSTED and "space" in message else ""
+        return kind(f"{endpoint} says: {message}{hint}", code)
 
     def _check_header(self, endpoint: str, answer: Json, known: int, *, linearizable: bool) -> None:
         """``known`` is the revision that an answer must have reached."""

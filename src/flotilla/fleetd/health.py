@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What will fail on this machine before long: certificates that end, disks that fill, and, told by the machine that
-leads, an etcd near its quota or of a release with known faults. Each warning names the command that cures it.
+leads, an etcd near its quota or of a release with known faults. Each warning names the command that fixes it.
 """
 
 from __future__ import annotations

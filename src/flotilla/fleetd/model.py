@@ -104,7 +104,7 @@ class Machine:
     trouble: str = ""
     """Why nothing new may be placed here, or ""; what is here stays."""
     warnings: tuple[str, ...] = ()
-    """What will fail here before long, a sentence each with the cure."""
+    """What will fail here before long, a sentence each with a hint."""
     podman: str = ""
     """The release of podman whose generator makes services of Quadlets here; "": none, or not told."""
     draining: bool = False

@@ -182,8 +182,8 @@ class Presence:
                     delay = 0.2
                     await self._hold(lease)
             except e.EtcdError as exc:
-                cure = "; run site.yml, which makes the id's user of etcd" if exc.code == e.FORBIDDEN else ""
-                self._report(f"cannot register machine {self.machine.id}: {exc}{cure}")
+                hint = "; run site.yml, which makes the id's user of etcd" if exc.code == e.FORBIDDEN else ""
+                self._report(f"cannot register machine {self.machine.id}: {exc}{hint}")
                 delay = await e.backoff(delay)
             else:
                 if lease is None:

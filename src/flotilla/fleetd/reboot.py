@@ -86,8 +86,8 @@ def next_step(seen: Situation) -> tuple[Step, str]:
     if not seen.is_due:
         return "rest", ""
     if seen.holder:
-        cure = f"if it is gone for good, let the others go on with: etcdctl --user root del {LOCK}"
-        return "wait", f"{seen.holder} has its turn; {cure}"
+        hint = f"if it is gone for good, let the others go on with: etcdctl --user root del {LOCK}"
+        return "wait", f"{seen.holder} has its turn; {hint}"
     return ("wait", seen.problems[0]) if seen.problems else ("lock", "")
 
 

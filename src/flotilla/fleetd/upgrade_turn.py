@@ -84,8 +84,8 @@ def held_warnings() -> list[str]:
         return []
     if days < TOLD_AFTER_DAYS or not all(path.exists() for path in PROGRAMS):
         return []
-    cure = "check that all members are healthy, then run 'systemctl start apt-daily-upgrade' on this machine"
-    return [f"updates of etcd have waited for {days} days ({reason}): {cure}"]
+    hint = "check that all members are healthy, then run 'systemctl start apt-daily-upgrade' on this machine"
+    return [f"updates of etcd have waited for {days} days ({reason}): {hint}"]
 
 
 async def give_turn(client: e.Etcd, machine: Machine, members: Members, patience: int = SETTLES) -> None:

@@ -39,7 +39,7 @@ LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
 FROM = "# from "  # begins the first line of a certificate's file, which readers of PEM pass over
 _STAMP = re.compile(r"^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d ", re.MULTILINE)
 _BEFORE = re.compile(r"^.*?urn:ietf:params:acme:error:")
-_CURES = {
+_HINTS = {
     "rateLimited": "wait as long as it says, and use its address for tests (directory_url) until all else works",
     "rejectedIdentifier": "use another authority (directory_url), or a certificate of your own",
     "externalAccountRequired": "use another authority (directory_url), or a certificate of your own",
@@ -51,30 +51,30 @@ _CURES = {
 
 
 def refusal(host: str, output: str) -> str:
-    """Why there is no certificate, by what lego has said last, with the cure. Long lines of a journal are shown cut."""
+    """Return why there is no certificate, from lego's last lines, with a hint."""
     reason = _BEFORE.sub("", " ".join(_STAMP.split(output)[-1].split()), count=1)
-    cure = next((f": {cure}" for kind, cure in _CURES.items() if reason.startswith(kind)), "")
-    return f"no certificate for {host}: {reason[:300]}{cure}"
+    hint = next((f": {hint}" for kind, hint in _HINTS.items() if reason.startswith(kind)), "")
+    return f"no certificate for {host}: {reason[:300]}{hint}"
 
 
-def astray(host: str, answers: Mapping[str, str | None], wanted: str) -> str:
-    """Why the authority would not get its answer at a host, "" when it will.
+def challenge_error(host: str, answers: Mapping[str, str | None], wanted: str) -> str:
+    """Return why the authority's HTTP challenge would fail at a host; "" if it would not.
 
     ``answers`` has what each of its addresses says, None for nothing. One machine of several may be down.
     """
-    cure = "point its DNS records at the machines of the proxy"
+    hint = "point its DNS records at the machines of the proxy"
     if not answers:
-        return f"{host} has no address in DNS: {cure}"
+        return f"{host} has no address in DNS: {hint}"
     others = [address for address, answer in answers.items() if answer not in (None, wanted)]
     if others:
-        return f"{host} leads to {', '.join(others)}, where something else answers on port 80: {cure}"
+        return f"{host} leads to {', '.join(others)}, where something else answers on port 80: {hint}"
     if wanted not in answers.values():
-        return f"{host} leads to {', '.join(answers)}, where nothing answers on port 80: {cure}, and open that port"
+        return f"{host} leads to {', '.join(answers)}, where nothing answers on port 80: {hint}, and open that port"
     return ""
 
 
 def renewal(certificate: Certificate) -> float:
-    """When the last third of its life begins, in seconds since the epoch; 0 for one that is not there."""
+    """Return when the last third of a certificate's life begins, in seconds since the epoch; 0 without one."""
     if certificate.since is None or certificate.until is None:
         return 0.0
     return (certificate.until - (certificate.until - certificate.since) / 3).timestamp()
@@ -126,7 +126,7 @@ def _answer(address: str, host: str, path: str) -> str | None:
 
 class _Handler(SimpleHTTPRequestHandler):
     def log_message(self, format: str, *args: object) -> None:
-        """The proxies look all the time whether this is up."""
+        """Log nothing, as the proxies check this server all the time."""
 
 
 class _Server(ThreadingHTTPServer):
@@ -165,14 +165,14 @@ class Issuer:
         end = time.monotonic() + REACHED
         while True:
             answers = {address: _answer(address, host, f"/{CHALLENGES}/{word}") for address in _addresses(host)}
-            problem = astray(host, answers, word)
+            problem = challenge_error(host, answers, word)
             if not problem or not answers or time.monotonic() > end:
                 (self._answers / word).unlink()
                 return problem
             time.sleep(0.5)
 
     def obtain(self, hosts: list[str]) -> dict[str, Certificate]:
-        """New certificates, which are in the cluster then, or each with the problem why there is none."""
+        """Obtain certificates and store them in the cluster; returns the error for each host that got none."""
         if not hosts:
             return {}
         with self._announced():

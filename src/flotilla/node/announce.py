@@ -51,7 +51,7 @@ class Place(NamedTuple):
 
 
 def whereabouts(container: Json | None, port: int, healthy: Set[str] = frozenset()) -> Place | str:
-    """Where the container's port is reached from other machines, or why nothing is to be announced.
+    """Return where other machines reach the container's port, or why nothing is to be announced.
 
     ``container`` is what the engine's inspection gives, None when there is no such container; ``healthy`` the ids of
     those whose health check has passed before the engine has run it.
@@ -117,7 +117,7 @@ class Engine:
         return container
 
     def healthy(self) -> Set[str]:
-        """The ids of containers whose check has passed before the engine has run it.
+        """Return the ids of containers whose check has passed before the engine has run it.
 
         At an update the file names the new container while the old one still serves, so earlier ids count, too.
         """

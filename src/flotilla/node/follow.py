@@ -47,7 +47,7 @@ class Line(NamedTuple):
 
 
 def parse(text: str) -> list[Line]:
-    """The lines of a template. Raises :class:`CtlError` for one that cannot be meant so."""
+    """Return the lines of a template. Raises :class:`CtlError` for an invalid one."""
     lines = []
     for number, line in enumerate(text.splitlines(), 1):
         if match := _IPV6.fullmatch(line):
@@ -80,7 +80,7 @@ def services_of(template: Sequence[Line]) -> list[str]:
 
 
 def fields_of(replica: Json) -> dict[str, str]:
-    """What may stand in a line about a replica. Two replicas never have one name, as a proxy wants it."""
+    """Return the placeholders for a replica's line. Its name is unique, as HAProxy requires."""
     unit = str(replica["unit"])
     name = re.sub(r"[^A-Za-z0-9_.-]", "-", unit.removesuffix(".service"))
     return {
@@ -94,7 +94,7 @@ def fields_of(replica: Json) -> dict[str, str]:
 
 
 def render(template: Sequence[Line], announced: Sequence[Json]) -> str:
-    """The file, the same for the same replicas in whatever order."""
+    """Return the file's text, which does not depend on the order of the replicas."""
     lines: list[str] = []
     for line in template:
         replicas = sorted(

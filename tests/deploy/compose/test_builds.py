@@ -53,7 +53,7 @@ def build(folder: pathlib.Path, image: str = "", **keys: t.Any) -> builds.Build:
     service = {"build": {"context": ".", **keys}, "image": image}
     report = Report(Source({}))
     made = builds.read("web", Project({"name": "shop", "services": {"web": service}}, str(folder)), report)
-    assert made, report.problems
+    assert made, report.errors
     return made
 
 

@@ -55,7 +55,7 @@ def test_what_is_built_runs_only_on_machines_that_have_it(files: Files) -> None:
 def test_a_missing_image_is_refused_if_builds_are_switched_off(files: Files) -> None:
     (files.folder / "Dockerfile").write_text("FROM x")
     lacking = [report("a", images={"x": Image("")})]
-    (problem,) = files.read("services: {web: {build: .}, other: {image: x}}", reports=lacking).problems
+    (problem,) = files.read("services: {web: {build: .}, other: {image: x}}", reports=lacking).errors
     assert "and builds are switched off: allow builds (service_builds)" in problem
 
 
@@ -79,7 +79,7 @@ def test_what_docker_compose_runs_is_not_refused(files: Files) -> None:
     target = "/".join(["deep"] * 40)
     volumes = f"['./empty:/e:ro', './missing:/m:ro', './key.bin:/{target}:ro']"
     plan = files.read(f"services: {{{'a' * 60}: {{image: x, environment: [NOT_SET], volumes: {volumes}}}}}")
-    assert plan.problems == []
+    assert plan.errors == []
     assert plan.services[0]["arguments"] == ["--tmpfs=/e:ro,mode=755", "--tmpfs=/m:ro,mode=755", "--env=NOT_SET"]
     (file,) = plan.planned.files
     assert file["content"].encode("utf-8", "surrogateescape") == b"\xff\x00\x80"
@@ -115,7 +115,7 @@ def test_numbers_that_change_are_told(files: Files) -> None:
 def test_a_date_is_not_changed_in_silence(files: Files, date: str) -> None:
     """docker compose 2.40 refuses it; 2.26 and 5.5 write it anew, with " +0000 UTC"."""
     plan = files.read(f"services:\n  a:\n    image: x\n    environment:\n      SINCE: {date}\n")
-    (said,) = plan.problems or plan.warnings
+    (said,) = plan.errors or plan.warnings
     assert re.search(r"services.a.environment.SINCE.*date.* in quotes", said), said
 
 
@@ -191,14 +191,14 @@ services:
     ],
 )
 def test_what_is_wrong_is_told_with_the_cure(files: Files, texts: list[str], told: str) -> None:
-    (problem,) = files.read(*texts).problems
+    (problem,) = files.read(*texts).errors
     assert re.search(told, problem), problem
 
 
 def test_a_proxy_beside_the_files_is_judged_before_it_is_used(files: Files) -> None:
     proxies = [{"name": "front", "listen": [{"service": "shop-a", "port": ["80"]}]}]
     plan = files.read("services: {a: {image: x}}", proxies=proxies)
-    assert plan.problems == ['proxy front: listen.port is ["80"]: give a whole number']
+    assert plan.errors == ['proxy front: listen.port is ["80"]: give a whole number']
 
 
 def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
@@ -211,8 +211,8 @@ def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
         report("c-03", listeners=(Listener(80, "nginx"),)),
     ]
     begin = "shop/0.yaml: services.web.ports: port 80 is taken on"
-    assert files.read(text, reports=there).problems == [f"{begin} c-03 by nginx: free it, or publish another one"]
-    (problem,) = files.read(text, reports=[report("c-01", listeners=(Listener(80, container="shop-web-1"),))]).problems
+    assert files.read(text, reports=there).errors == [f"{begin} c-03 by nginx: free it, or publish another one"]
+    (problem,) = files.read(text, reports=[report("c-01", listeners=(Listener(80, container="shop-web-1"),))]).errors
     assert problem.startswith(f'{begin} c-01 by container shop-web-1, which "docker compose down"')
 
     def stored(group: str) -> list[dict[str, Any]]:
@@ -220,8 +220,8 @@ def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
         return [{**unit, "state": unit["state"]} for unit in units]
 
     again = files.read(text, reports=[report("c-01", listeners=(Listener(80, "haproxy"),))], stored=stored("shop"))
-    assert (again.problems, again.planned.inspection) == ([], None)
-    (problem,) = files.read(text, stored=stored("till")).problems
+    assert (again.errors, again.planned.inspection) == ([], None)
+    (problem,) = files.read(text, stored=stored("till")).errors
     assert (
         problem == f"{begin} all machines by service shop-web of the deployment till: free it, or publish another one"
     )
@@ -267,7 +267,7 @@ def test_a_computer_with_an_old_docker_compose_downloads_one_if_it_has_its_check
 
 def test_a_file_that_is_not_there(files: Files) -> None:
     plan = files.plan("shop/none.yaml")
-    assert f"{files.folder}/none.yaml: no such file or directory" in plan.problems[0]
+    assert f"{files.folder}/none.yaml: no such file or directory" in plan.errors[0]
 
 
 def test_a_large_file_is_stored_in_parts_that_may_split_a_character(files: Files) -> None:
@@ -311,12 +311,12 @@ def test_a_service_in_the_network_of_another_runs_beside_it_with_its_names(files
 )
 def test_namespaces_that_cannot_be_shared(files: Files, web: str, problem: str) -> None:
     text = f"services: {{a: {{image: x}}, b: {{image: x}}, web: {{image: x, {web}}}}}"
-    assert problem in "".join(files.read(text).problems)
+    assert problem in "".join(files.read(text).errors)
 
 
 def test_a_secret_that_is_too_large(files: Files) -> None:
     (files.folder / "large").write_text("x" * 16_000_001)
-    (problem,) = files.read("services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./large}}").problems
+    (problem,) = files.read("services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./large}}").errors
     assert "secrets.s: " in problem
     assert "16000001 bytes, over the limit of 16000000" in problem
 
@@ -328,7 +328,7 @@ services:
   b: {image: x, deploy: {placement: {constraints: [node.hostname == x, node.role == manager]}}}
 networks: {n: }
 """
-    problems = [problem.split(": ")[1] for problem in files.read(text).problems]
+    problems = [problem.split(": ")[1] for problem in files.read(text).errors]
     assert sorted(problems) == [
         "services.a.isolation",
         "services.a.networks.n.ipv4_address",
@@ -361,7 +361,7 @@ def test_a_folder_with_what_is_added_for_this_place(files: Files) -> None:
 def test_a_file_that_is_no_yaml_is_named_with_its_line(files: Files) -> None:
     (files.folder / "compose.yaml").write_text("services:\n  a:\n    image: x\n    labels: {b: c\n  d: {image: x}\n")
     plan = files.plan("shop")
-    assert f"{files.folder}/compose.yaml:5: expected ',' or '}}', but got ':'" in plan.problems[0]
+    assert f"{files.folder}/compose.yaml:5: expected ',' or '}}', but got ':'" in plan.errors[0]
 
 
 def leaves(schema: dict[str, Any], root: dict[str, Any], path: str = "", seen: tuple[str, ...] = ()) -> Iterator[str]:
@@ -483,7 +483,7 @@ def test_what_keeps_a_folder_in_git_is_no_data(files: Files) -> None:
 def test_a_file_that_is_no_text(files: Files) -> None:
     (files.folder / "compose.yaml").write_bytes(b"# \xff\nservices: {}")
     plan = files.plan("shop")
-    assert f"{files.folder}/compose.yaml: not valid UTF-8 text" in plan.problems[0]
+    assert f"{files.folder}/compose.yaml: not valid UTF-8 text" in plan.errors[0]
 
 
 def test_a_number_of_ours_may_come_from_a_variable(files: Files) -> None:

@@ -53,9 +53,9 @@ def engine_gets(keys: dict[str, object], folder: Path) -> list[str]:
 def test_values_of_variables_are_in_no_unit_and_reach_the_engine(files: Files, tmp_path: Path) -> None:
     (files.folder / ".env").write_text("WORDS='canary1 canary2'\nPIN=4711\nTAG=1.2\n")
     plan = files.read(FILE, variables={"PW": PASSWORD})
-    assert (plan.problems, plan.warnings) == ([], [])
+    assert (plan.errors, plan.warnings) == ([], [])
     decision = service_plan(plan.services, [], plan.name, plan.proxies)
-    assert decision.problems == []
+    assert decision.errors == []
     text = "".join(unit["content"] for unit in decision.units)
     assert [secret for secret in ("canary", "4711") if secret in text] == []
     assert [plain for plain in ("x:1.2", "--plain", "HOME", "note=plain", "type=cifs") if plain not in text] == []

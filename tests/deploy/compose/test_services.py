@@ -36,7 +36,7 @@ def read(
 def one(service: Service, folder: str = "/none", **top: t.Any) -> Service:
     """The description of a service, without its name and image."""
     imported = read({"a": service}, folder, **top)
-    assert imported.problems == []
+    assert imported.errors == []
     return {key: value for key, value in imported.services[0].items() if key not in ("name", "image")}
 
 
@@ -193,7 +193,7 @@ def test_services_that_share_a_volume_share_a_machine() -> None:
 @pytest.mark.parametrize("ours", [{"backup": "yes"}, {"backup": {"restore": True}, "constraints": None}])
 def test_what_is_no_description_is_left_for_the_role_to_refuse(ours: Service) -> None:
     described = read({"a": {}}, **{services.OURS: {"a": ours}}).services
-    assert service_plan(described, [], "shop").problems
+    assert service_plan(described, [], "shop").errors
 
 
 def test_what_restores_its_data_may_move() -> None:
@@ -228,7 +228,7 @@ def test_a_folder_that_is_written_to_is_a_volume(tmp_path: pathlib.Path, content
         (tmp_path / "data").mkdir()
         (tmp_path / "data" / "x").write_bytes(content)
     imported = read({"a": {"volumes": [{"type": "bind", "source": "./data", "target": "/d"}]}}, str(tmp_path))
-    assert imported.problems == []
+    assert imported.errors == []
     assert imported.services[0]["volumes"] == ["shop_data:/d"]
     assert imported.services[0]["constraints"] == {"sticky": True}
     assert [file["writable"] for file in imported.services[0].get("files", ())] == [True] * (content == b"text")
@@ -242,7 +242,7 @@ def test_what_cannot_be_brought_along_is_refused(tmp_path: pathlib.Path) -> None
         {"type": "bind", "source": f"./{name}", "target": "/x", "read_only": name == "large"}
         for name in ("data.db", "large")
     ]
-    binary, large = read({"a": {"volumes": mounts}}, str(tmp_path)).problems
+    binary, large = read({"a": {"volumes": mounts}}, str(tmp_path)).errors
     assert "/x is not a text file, and may be a database: add :ro" in binary
     assert "large is 16000001 bytes, over the limit" in large
 
@@ -347,12 +347,12 @@ def test_a_port_that_somebody_has_already_is_refused() -> None:
     others = services.Known(published={81: "on c-01 by sshd"}, taken=[443])
     group = {"a": published(80), "b": published(81), "c": published(443), "d": published(443), "e": published(82)}
     problem = "c.yaml: services.b.ports: port 81 is taken on c-01 by sshd: free it, or publish another one"
-    assert read(group, known=others).problems == [problem]
+    assert read(group, known=others).errors == [problem]
     problem = "c.yaml: services.b.ports: port 80 is taken on all machines by service a: free it, or publish another one"
-    assert read({"a": published(80), "b": published(80)}).problems == [problem]
-    assert read({"b": published(80, mode="host"), "a": published(80)}).problems == [problem]
-    assert read({"b": published(80, protocol="udp"), "a": published(80)}).problems == []
-    assert read({"a": published(80, mode="host"), "b": published(80, mode="host")}).problems == []
+    assert read({"a": published(80), "b": published(80)}).errors == [problem]
+    assert read({"b": published(80, mode="host"), "a": published(80)}).errors == [problem]
+    assert read({"b": published(80, protocol="udp"), "a": published(80)}).errors == []
+    assert read({"a": published(80, mode="host"), "b": published(80, mode="host")}).errors == []
 
 
 def test_the_file_has_words_of_this_collection() -> None:
@@ -366,13 +366,13 @@ def test_the_file_has_words_of_this_collection() -> None:
         "constraints": {"metadata": ["disk=ssd"], "max_per_machine": 1},
         "uses": ["mail:25"],
     }
-    assert "x-flotilla.b: must be the name of a service" in read({"a": {}}, **{services.OURS: {"b": {}}}).problems[0]
+    assert "x-flotilla.b: must be the name of a service" in read({"a": {}}, **{services.OURS: {"b": {}}}).errors[0]
 
 
 def test_keys_of_later_versions_are_refused() -> None:
     model: t.Any = {"novel": 1}
     imported = read({"a": {"pre_start": [{"command": ["x"]}], "novel": 1}}, **model)
-    assert [problem.split(": ")[1] for problem in imported.problems] == [
+    assert [problem.split(": ")[1] for problem in imported.errors] == [
         "services.a.pre_start",
         "services.a.novel",
         "novel",
@@ -398,11 +398,11 @@ def test_jobs_are_services_that_run_at_times() -> None:
     """The model is made up: docker compose refuses the key up to 5.5.1."""
     night: t.Any = {"image": "x", "networks": DEFAULT, "triggers": {"schedule": [{"cron": "0 3 * * *"}]}}
     imported = read({"db": {"expose": ["5432"]}}, jobs={"night": {**night, "environment": {"DB": "db"}}})
-    assert imported.problems == []
+    assert imported.errors == []
     assert imported.services[1]["schedule"] == "*-*-* 3:0:00"
     assert imported.services[1]["uses"] == ["db=shop-db"]
     for schedule in ([], [{"cron": "0 3 1 * 1"}], [{"cron": "0 3 L * *"}], [{"cron": "@hourly"}, {"cron": "@daily"}]):
-        (problem,) = read({}, jobs={"night": {**night, "triggers": {"schedule": schedule}}}).problems
+        (problem,) = read({}, jobs={"night": {**night, "triggers": {"schedule": schedule}}}).errors
         assert "jobs.night.triggers: cannot be converted to a systemd timer: use one schedule" in problem
 
 

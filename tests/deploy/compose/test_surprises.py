@@ -19,7 +19,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 def told(plan: Plan) -> list[str]:
     """File and key of each warning of a plan that is not refused."""
-    assert plan.problems == []
+    assert plan.errors == []
     return [": ".join(warning.split(": ")[:2]) for warning in plan.warnings]
 
 
@@ -85,7 +85,7 @@ def test_files_that_others_bring_in_are_read_and_named(files: Files, text: str) 
     (sub / "between.yaml").write_text("include: [c.yaml]")
     (sub / "on.yaml").write_text("services: {c: {extends: {file: c.yaml, service: a}}}")
     (sub / "c.yaml").write_text("services: {a: {image: x, isolation: process}}")
-    assert files.read(text).problems[0].startswith("shop/sub/c.yaml: services.a.isolation: ")
+    assert files.read(text).errors[0].startswith("shop/sub/c.yaml: services.a.isolation: ")
     (sub / "c.yaml").write_text("services: {a: {image: x, entrypoint: a&b, environment: {V: 1.10}}}")
     places = [warning.split(": ")[:2] for warning in files.read(text).warnings if "services.a." in warning]
     assert places == [["shop/sub/c.yaml", f"services.a.{key}"] for key in ("entrypoint", "environment.V")]
@@ -104,22 +104,22 @@ def test_an_env_file_reads_the_environment_of_its_service_or_is_refused(files: F
     (files.folder / ".env").write_text("BOTH=dotenv\n")
     (files.folder / "more.env").write_text("A=${OWN}\nB=${BOTH}\n")
     plan = files.read("services: {a: {image: x, env_file: more.env, environment: {OWN: own, BOTH: own}}}")
-    if plan.problems:
-        assert [problem.partition(":")[0] for problem in plan.problems] == ["variable OWN has no value"]
+    if plan.errors:
+        assert [problem.partition(":")[0] for problem in plan.errors] == ["variable OWN has no value"]
     else:
         assert [plan.services[0]["secret_environment"][name] for name in "AB"] == ["own", "dotenv"]
 
 
 def test_all_unknown_keys_are_told_at_once(files: Files) -> None:
     text = "services: {a: {imge: x, x-own: 1}, b: {image: x, foo: 1, deploy: {replica: 2}, ports: ['80']}}"
-    problems = files.read(text).problems
+    problems = files.read(text).errors
     assert len(problems) == 3
     assert all(any(key in problem for problem in problems) for key in ("imge", "foo", "replica"))
 
 
 def test_hooks_are_refused_by_each_version(files: Files) -> None:
     """docker compose 5.5 knows them, and leaves out the service's volumes; 2.40 refuses them itself."""
-    (problem,) = files.read("services: {a: {image: x, volumes: ['/a:/a'], pre_start: [{command: [x]}]}}").problems
+    (problem,) = files.read("services: {a: {image: x, volumes: ['/a:/a'], pre_start: [{command: [x]}]}}").errors
     assert "pre_start" in problem
 
 
@@ -141,11 +141,9 @@ def test_a_private_service_is_refused_where_the_firewall_does_not_run(files: Fil
     """As on a cluster of release 1.0.0 that has not seen site.yml since."""
     text = "services: {db: {image: x, expose: [5432]}, web: {image: y, environment: {U: 'db:5432'}}}"
     for state, expected in (("absent", True), ("inactive", False)):
-        (error,) = files.read(
-            text, reports=[report("c-01"), report("c-02", firewall=state)], firewall=expected
-        ).problems
+        (error,) = files.read(text, reports=[report("c-01"), report("c-02", firewall=state)], firewall=expected).errors
         assert "shop-db would be open to the network, as flotilla-firewall.service does not run on c-02" in error
-    assert files.read(text, reports=[report("c-01", firewall="absent")], firewall=False).problems == []
+    assert files.read(text, reports=[report("c-01", firewall="absent")], firewall=False).errors == []
 
 
 def test_a_port_of_dockers_choice_keeps_its_address(files: Files) -> None:
@@ -172,7 +170,7 @@ def test_ports_have_no_effect_in_the_network_of_the_machine(files: Files) -> Non
     ],
 )
 def test_a_port_twice(files: Files, a: list[str], b: list[str], said: str) -> None:
-    problems = files.read(f"services: {{a: {{image: x, ports: {a}}}, b: {{image: x, ports: {b}}}}}").problems
+    problems = files.read(f"services: {{a: {{image: x, ports: {a}}}, b: {{image: x, ports: {b}}}}}").errors
     assert [problem.rpartition(": ")[0] for problem in problems] == [f"shop/0.yaml: services.a.ports: {said}"] * bool(
         said
     )
@@ -274,12 +272,12 @@ EXTERNAL = "services: {a: {image: x, volumes: ['dd:/d']}}\nvolumes: {dd: {extern
 def test_an_external_volume_has_to_be_on_a_machine(files: Files) -> None:
     first = files.read(EXTERNAL, reports=[report("c-01"), report("c-02", volumes=("old",))])
     assert (told(first), first.planned.plan.release.volumes) == ([], ())
-    (problem,) = files.read(EXTERNAL, reports=[report("c-01", volumes=("dd",)), report("c-02")]).problems
+    (problem,) = files.read(EXTERNAL, reports=[report("c-01", volumes=("dd",)), report("c-02")]).errors
     assert problem.startswith("shop/0.yaml: volumes.dd.external: no machine has the volume old: ")
     for away in ({"reports": [report("c-01"), report("c-02", unreachable="no answer")]}, {"missing": ("c-02",)}):
-        (problem,) = files.read(EXTERNAL, **away).problems
+        (problem,) = files.read(EXTERNAL, **away).errors
         assert "may have data (old) on c-02, which did not answer" in problem
-    assert files.read(EXTERNAL, stored=stored(first)).problems == []
+    assert files.read(EXTERNAL, stored=stored(first)).errors == []
 
 
 @pytest.mark.parametrize(
@@ -291,7 +289,7 @@ def test_a_path_that_is_not_to_be_made(files: Files, bind: str, must_exist: bool
     plan = files.read(text)
     assert plan.services[0]["volumes"] == ["/o:/o", "/data:/d"]
     assert told(plan) == ["shop/0.yaml: services.a.volumes"] * must_exist
-    problems = files.read(text.replace("/data", "./data")).problems
+    problems = files.read(text.replace("/data", "./data")).errors
     assert ["./data does not exist" in problem for problem in problems] == [True] * must_exist
 
 
@@ -304,7 +302,7 @@ def test_a_secret_that_is_no_text(files: Files) -> None:
 def test_a_blank_in_the_name_of_a_file(files: Files) -> None:
     (files.folder / "html").mkdir()
     (files.folder / "html/my page.html").write_text("x")
-    (problem,) = files.read("services: {a: {image: x, volumes: ['./html:/h:ro']}}").problems
+    (problem,) = files.read("services: {a: {image: x, volumes: ['./html:/h:ro']}}").errors
     assert re.match('shop/0.yaml: services.a.volumes: ./html cannot .*"/h/my page.html"', problem)
 
 
@@ -315,7 +313,7 @@ def test_the_stack_file_of_the_page_for_swarm(files: Files) -> None:
     page = (ROOT / "docs/from-swarm.md").read_text()
     (stack,) = re.findall(r"(?s)```yaml\n(.*?)```", page)
     plan = files.read(stack, name="shop", variables={"DB_PASSWORD": "word"})
-    assert (plan.problems, plan.warnings) == ([], [])
+    assert (plan.errors, plan.warnings) == ([], [])
     agent, db, web = plan.services
     assert (web["replicas"], web["parallel"], web["uses"]) == (4, 2, ["db=shop-db"])
     assert web["constraints"] == {"spread_by": "rack", "max_per_machine": 2}

@@ -53,7 +53,7 @@ _FILE_MAX = 1024 * 1024  # bytes; the server takes no more
 # -- where units come from -----------------------------------------------------
 
 
-class Plan(NamedTuple):
+class ChangePlan(NamedTuple):
     """What a command does to one unit: the options to write (None: leave them), and those it will have."""
 
     name: str
@@ -198,21 +198,21 @@ def _mark(session: Session) -> list[UnitOption]:
     return [UnitOption("X-Flotilla", "Prune", name)] if name else []
 
 
-def _plan_existing(session: Session, files: _Files, argument: str, unit: Unit, level: str) -> Plan:
+def _plan_existing(session: Session, files: _Files, argument: str, unit: Unit, level: str) -> ChangePlan:
     name, stored = files.name, unit.options
     local = _bring_files(session, files, files.own())
     shown = argument
     if local is None:
         local, shown = _bring_files(session, files, files.template()), files.path(template_of(name))
     if local is None or unit_hash(local) == unit_hash(stored):
-        return Plan(name, None, stored, unit)
+        return ChangePlan(name, None, stored, unit)
     if not session.options.on("replace"):
         err(f"WARNING: Unit {name} in registry differs from local unit file {shown}. Add --replace to override.")
-        return Plan(name, None, stored, unit)
+        return ChangePlan(name, None, stored, unit)
     if LEVELS.index(unit.desired_state) > LEVELS.index(level):
         command = "start" if unit.desired_state == "launched" else "load"
         raise CtlError(f"Unit {name} is {unit.desired_state} and was not replaced: use fleetctl {command} --replace")
-    return Plan(name, local, local, unit)
+    return ChangePlan(name, local, local, unit)
 
 
 def _content_for(session: Session, files: _Files, templates: dict[str, Unit | None]) -> Sequence[UnitOption]:
@@ -244,7 +244,7 @@ def _warn_of_requirements(name: str, options: Sequence[UnitOption]) -> None:
         err(f'WARNING: Unit {name}: MachineMetadata "{text}" is not key=value and has no effect')
 
 
-def _plans(session: Session, arguments: list[str], level: str) -> list[Plan]:
+def _plans(session: Session, arguments: list[str], level: str) -> list[ChangePlan]:
     """What to write for each argument. Everything is read and checked before anything is written."""
     by_name: dict[str, tuple[_Files, str]] = {}
     for argument in _with_named(files_of(arguments)):
@@ -265,7 +265,7 @@ def _plans(session: Session, arguments: list[str], level: str) -> list[Plan]:
             plan = _plan_existing(session, files, argument, stored[name], level if _runs(name) else "inactive")
         else:
             options = _content_for(session, files, templates)
-            plan = Plan(name, options, options, None)
+            plan = ChangePlan(name, options, options, None)
         if plan.write is not None:
             _warn_of_requirements(name, plan.write)
         plans.append(plan)
@@ -335,7 +335,7 @@ def finish(session: Session, goals: list[Goal], verb: str) -> int:
 # -- commands ------------------------------------------------------------------
 
 
-def _store(session: Session, plan: Plan) -> None:
+def _store(session: Session, plan: ChangePlan) -> None:
     """Bring what does not run by itself."""
     if plan.write is None:
         return
@@ -352,7 +352,7 @@ def submit(session: Session, arguments: list[str]) -> int:
     return _prune(session, arguments)
 
 
-def _started_by_others(plans: Sequence[Plan], arguments: list[str]) -> set[str]:
+def _started_by_others(plans: Sequence[ChangePlan], arguments: list[str]) -> set[str]:
     """Units of a folder that a timer, path or socket starts, and that one host would not start at its boot."""
     services = {triggered(plan.name, plan.options) for plan in plans}
     return {
@@ -362,7 +362,7 @@ def _started_by_others(plans: Sequence[Plan], arguments: list[str]) -> set[str]:
     }.difference(map(mangle, arguments))
 
 
-def _digests(session: Session, plans: Sequence[Plan]) -> dict[str, str]:
+def _digests(session: Session, plans: Sequence[ChangePlan]) -> dict[str, str]:
     """What machines will have of Quadlets that get a new version of a part, by which alone they may restart."""
     if not any(plan.write is not None and plan.stored is not None and is_part(plan.name) for plan in plans):
         return {}
@@ -438,7 +438,7 @@ def _gone(session: Session, arguments: list[str]) -> list[Unit]:
     return [unit for unit in brought if kept.isdisjoint((unit.name, template_of(unit.name)))]
 
 
-def _make_way(session: Session, arguments: list[str], plans: Sequence[Plan]) -> None:
+def _make_way(session: Session, arguments: list[str], plans: Sequence[ChangePlan]) -> None:
     """Before new units come, destroy what goes and has a port, a name or a volume that they need for themselves."""
     new = [usage_of(one.name, tuple(one.options)) for one in plans if one.write is not None and is_quadlet(one.name)]
     gone = {unit.name: usage_of(unit.name, unit.options) for unit in _gone(session, arguments)} if new else {}

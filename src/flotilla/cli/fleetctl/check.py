@@ -200,8 +200,8 @@ def check(session: Session, arguments: list[str]) -> int:
             continue
         left = [finding for finding in known if not (there and finding.provided)]
         for finding in left:
-            cure = f", or set {VARIABLE}" if finding.provided else ""
-            out(f"{path}:{finding.line}: needs {finding.what}; write {finding.instead}{cure}")
+            hint = f", or set {VARIABLE}" if finding.provided else ""
+            out(f"{path}:{finding.line}: needs {finding.what}; write {finding.instead}{hint}")
         clean += not left
         provided += bool(left) and all(finding.provided for finding in left)
     if not total:

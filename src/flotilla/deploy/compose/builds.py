@@ -27,7 +27,7 @@ _OPTIONS = {
 
 
 def read(name: str, project: Project, report: Report) -> Build | None:
-    """How the image of a service is built; None when it is not, or cannot be."""
+    """Return how a service's image is built; None if it has no ``build``, or the report has got an error."""
     service = project.model["services"][name]
     build: t.Mapping[str, t.Any] = service.get("build") or {}
     if not build:

@@ -35,7 +35,7 @@ _PULL_SECONDS = 120
 
 
 def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, report: Report) -> Description:
-    """The description of a service, in which some keys may be empty; ``everywhere`` has ports for a proxy.
+    """Return a service as an entry of ``service_list``, with empty keys, and its proxy's ports in ``everywhere``.
 
     :param is_awaited: whether another service waits for its end
     """
@@ -101,7 +101,7 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
 
 
 def outline(draft: Model) -> Service:
-    """When and where a description runs, before x-flotilla has added what may be of any type."""
+    """Return the keys of a draft that decide order and placement as a Service; x-flotilla is not merged yet."""
     fields = {key: draft[key] for key in ("name", "image", "once", "schedule", "after", "ports", "namespaces")}
     return Service(is_global=draft["global"], **fields)
 

@@ -52,7 +52,7 @@ class Context:
                 archive.addfile(entry, io.BytesIO(text))
 
     def digest(self, *texts: str) -> str:
-        """Tells contexts apart, and the options with which they are built. Raises OSError."""
+        """Return a hash of the packed folder and of these build options, for the image's tag. Raises OSError."""
         summed = _Sum()
         self.pack(t.cast("t.IO[bytes]", summed), with_times=False)
         summed.write("\0".join([self.dockerfile, *texts]).encode())

@@ -35,7 +35,7 @@ def _weekdays(text: str) -> str:
 
 
 def calendar(cron: str, timezone: str = "") -> str:
-    """A time of cron as a calendar event of systemd. Raises ValueError for what systemd cannot say in one."""
+    """Return a schedule of cron as a calendar event of systemd.time(7). Raises ValueError if there is none."""
     zone = f" {timezone}" if timezone else ""
     if cron.removeprefix("@") in _WORDS:
         return cron.removeprefix("@") + zone
@@ -48,7 +48,7 @@ def calendar(cron: str, timezone: str = "") -> str:
 
 
 def with_services(model: t.Mapping[str, t.Any], report: Report) -> dict[str, t.Any]:
-    """The model with its jobs among the services."""
+    """Return the model with each entry of ``jobs`` added to ``services``."""
     services = dict(model["services"])
     for name, job in (model.get("jobs") or {}).items():
         times = (job.get("triggers") or {}).get("schedule") or []

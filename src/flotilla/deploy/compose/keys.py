@@ -10,7 +10,7 @@ import typing as t
 
 
 class Key(t.NamedTuple):
-    """One key.
+    """How one key of a compose file is handled.
 
     :ivar text: what becomes of it, in Markdown; of one that is refused, what to do instead
     :ivar option: the option of ``docker run`` that takes its value as it is, "" for none
@@ -245,7 +245,7 @@ _ABOVE = {".".join(words[:count]) for words in (key.split(".") for key in KEYS) 
 
 
 def above(pattern: str) -> str:
-    """The listed key that counts for this one, "" when there is none."""
+    """Return the entry of ``KEYS`` that covers a key, which may be a parent of it; "" if there is none."""
     while pattern and pattern not in KEYS:
         pattern = pattern.rpartition(".")[0]
     return pattern
@@ -260,7 +260,7 @@ class Place(t.NamedTuple):
 
 
 def places(value: t.Any, path: str = "", pattern: str = "") -> t.Iterator[Place]:
-    """All values of a model that a key counts for, without those that are not set."""
+    """Yield each value that is set in a model, with its path and the entry of ``KEYS`` that covers it."""
     if value is None or pattern.rpartition(".")[2].startswith("x-"):
         return
     if pattern in KEYS or pattern not in _ABOVE:

@@ -13,7 +13,7 @@ import re
 import typing as t
 
 from ...common.unit.records import SYSTEM_FOLDERS
-from .. import validation as _service_problems
+from .. import validation
 from ..render.files import JOINED_MAX
 from . import options
 from .report import Model, Project, Report
@@ -50,7 +50,7 @@ class Mounts:
     origins: list[tuple[str, str]] = dataclasses.field(default_factory=list)
 
     def keep(self, volume: str, target: str, origin: str) -> None:
-        """Add a volume for data that have none with a name in the file."""
+        """Mount a volume that the file does not declare; ``origin`` is what it stands for, for errors."""
         self.volumes.append(f"{volume}:{target}")
         self.data.add(volume)
         self.origins.append((volume, origin))
@@ -104,7 +104,7 @@ def _brought(path: str, target: str) -> list[dict[str, t.Any]]:
 
 
 def _entry(path: str, target: str) -> dict[str, t.Any]:
-    if not _service_problems.FILE.fullmatch(target):
+    if not validation.FILE.fullmatch(target):
         raise UnfitError(f'"{target}" is invalid: file names may contain only letters, digits and _.@+-')
     return {"path": target, "content": _text(path), "mode": _mode(path)}
 
@@ -145,21 +145,21 @@ def _absolute(mount: Model, place: str, project: Project, mounts: Mounts, report
 def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
     """A path beside the compose file, which is on the controller."""
     source, target, read_only = str(mount["source"]), str(mount["target"]), bool(mount.get("read_only"))
-    path, problem = project.path(source), ""
+    path, unfit = project.path(source), ""
     try:
         files = _brought(path, target) if os.path.exists(path) else []
     except UnfitError as error:
-        files, problem = [], str(error)
+        files, unfit = [], str(error)
     binary = [file["path"] for file in files if re.search("[\udc80-\udcff]", file["content"])]
     if not read_only and (data := [name for name in binary if not _ASSETS.fullmatch(name)]):
-        files, problem = [], f"{data[0]} is not a text file, and may be a database: add :ro if it is none"
+        files, unfit = [], f"{data[0]} is not a text file, and may be a database: add :ro if it is none"
     if read_only or os.path.isfile(path):
-        if not problem and not files:
+        if not unfit and not files:
             # docker compose creates a folder that is missing
             mounts.arguments.append(f"--tmpfs={target}:ro,mode=755")
-        elif problem:
+        elif unfit:
             hint = "copy it into the service's image with build"
-            report.refuse(place, f"{source} cannot be copied to the machines: {problem}; {hint}")
+            report.refuse(place, f"{source} cannot be copied to the machines: {unfit}; {hint}")
         elif not read_only:
             report.warn(place, f"{source} is mounted read-only: add :ro if that is intended")
         mounts.files += files
@@ -168,8 +168,8 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
     mounts.keep(volume, target, path)
     files = [file for file in files if os.path.relpath(file["path"], target) not in _PLACEHOLDERS]
     mounts.files += [{**file, "writable": True} for file in files]
-    if problem:
-        report.warn(place, f"{source} is not copied, so the service starts with an empty volume {volume}: {problem}")
+    if unfit:
+        report.warn(place, f"{source} is not copied, so the service starts with an empty volume {volume}: {unfit}")
     elif files:
         report.warn(
             place,
@@ -273,7 +273,7 @@ def _given(service: Model, project: Project, mounts: Mounts, report: Report) -> 
 
 
 def read(name: str, project: Project, report: Report) -> Mounts:
-    """All that a service mounts."""
+    """Return the volumes, files and options for a service's ``volumes``, ``configs`` and ``secrets``."""
     service: Model = project.model["services"][name]
     mounts, place = Mounts(), f"services.{name}.volumes"
     for mount in service.get("volumes") or []:
@@ -293,7 +293,7 @@ def read(name: str, project: Project, report: Report) -> Mounts:
 
 
 def external(model: Model, used: t.Collection[str]) -> dict[str, str]:
-    """Volumes that somebody else has made: their names on machines, by their keys.
+    """Map the key of each volume with ``external: true`` to its name on machines.
 
     :param used: names of those that count
     """

@@ -36,7 +36,7 @@ def _called(name: str, service: Model, networks: t.Collection[str]) -> list[str]
 
 
 def others(name: str, services: Model) -> dict[str, str]:
-    """Names that a service may use for others, with those services: they share a network, or are linked."""
+    """Map each host name that a service can resolve, by a shared network or a link, to the service behind it."""
     own = services[name]
     networks = set(own.get("networks") or {})
     near = {
@@ -80,7 +80,7 @@ def _told(names: t.Iterable[str], service: Model, files: t.Iterable[str]) -> set
 
 
 def of_itself(name: str, services: Model, files: t.Iterable[str]) -> list[str]:
-    """Options that let a container find itself by those of its names that it is told.
+    """Return ``--add-host`` options for those of a service's own names that appear in its settings.
 
     At 0.0.0.0 a program reaches its own container, and one that listens there is reached by others, which it would not
     be at 127.0.0.1. docker knows the hostname by itself.
@@ -93,7 +93,7 @@ def of_itself(name: str, services: Model, files: t.Iterable[str]) -> list[str]:
 
 
 def uses(name: str, services: Model, files: t.Iterable[str]) -> list[Use]:
-    """Others that a service depends on, or whose names it is told.
+    """Return the services that a service depends on, or whose names appear in its settings.
 
     :param files: texts of the files that it gets
     """
@@ -139,7 +139,7 @@ def _numbers(texts: t.Iterable[str], protocol: str = "tcp") -> set[int]:
 
 
 def over_udp(service: Model, asked: t.Collection[int]) -> t.Iterator[tuple[str, int]]:
-    """Ports at which others may ask a service and which it has for UDP alone, each with the key that says so.
+    """Yield the key and the number of each port that others may ask for, and that the service has for UDP only.
 
     :param asked: ports that stand beside its name somewhere, with 0 for a name without one
     """
@@ -152,7 +152,7 @@ def over_udp(service: Model, asked: t.Collection[int]) -> t.Iterator[tuple[str, 
 
 
 def ports(service: Model, asked: t.Collection[int], of_image: t.Iterable[str]) -> set[int]:
-    """Ports of a service that others reach.
+    """Return the TCP ports at which other services reach a service.
 
     :param asked: ports that stand beside its name somewhere, with 0 for a name without one
     :param of_image: what the image exposes

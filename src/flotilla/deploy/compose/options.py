@@ -16,13 +16,13 @@ Value = t.Mapping[str, t.Any]
 
 
 def seconds(text: str) -> int:
-    """A duration such as ``1m30s`` in whole seconds, rounded up."""
+    """Return a duration such as ``1m30s`` in whole seconds, rounded up."""
     parts = re.findall(r"([0-9.]+)(h|ms|m|us|µs|ns|s)", text)
     return math.ceil(sum(float(number) * _UNITS[unit] for number, unit in parts))
 
 
 def fields(*texts: str) -> str:
-    """Fields of an option that are parted by commas."""
+    """Return the value of an option such as ``--mount``: these fields as one line of CSV."""
     return ",".join(f'"{text}"' if "," in text else text for text in texts)
 
 
@@ -68,7 +68,7 @@ _OF_PARTS: dict[str, t.Callable[[t.Any], str]] = {
 
 
 def words(option: str, value: t.Any) -> list[str]:
-    """The option for a value, once for each that a list or a mapping has."""
+    """Return ``OPTION=VALUE`` for a value, or for each item of a list or a mapping."""
     if isinstance(value, bool):
         return [option] if value else []
     if isinstance(value, dict):

@@ -109,17 +109,17 @@ class Compose:
         return _single(json.loads(process.stdout)), warnings
 
     def model(self) -> tuple[dict[str, t.Any], list[str]]:
-        """The canonical model, with relative paths as they are written, and warnings. Raises ComposeError."""
+        """Return the model of ``config``, with relative paths as written, and warnings. Raises ComposeError."""
         return self._config(self._words)
 
     def variables(self, names: t.Iterable[str], project: str) -> dict[str, str]:
-        """Those of these variables that the environment or .env has. Raises ComposeError."""
+        """Return the values of those of these variables that the environment or .env has. Raises ComposeError."""
         # docker compose 2.26 has no "config --environment"
         values = self._environment_of(sorted(names), project)
         return {name: value for name, value in values.items() if value is not None}
 
     def filled(self, texts: t.Iterable[str], project: str, env_files: t.Iterable[str]) -> dict[str, str]:
-        """Those of these texts that have variables, each with what becomes of it.
+        """Map each of these texts that has variables to the text with their values filled in.
 
         :param env_files: with further variables, which count less than all others
         """

@@ -19,7 +19,7 @@ _SPAN = re.compile(r"--publish=(?:.*:)?([0-9]+)-([0-9]+):[0-9]+")
 def listen(
     drafts: t.Mapping[str, Description], ours: t.Collection[int], others: t.Mapping[int, str], report: Report
 ) -> list[Description]:
-    """What the proxy on each machine listens for.
+    """Return the entries of ``listen`` for the proxy that publishes the services' ports on each machine.
 
     :param drafts: descriptions by the names of services, whose ``everywhere`` has the ports
     :param ours: ports at which other proxies of the deployment listen in place of this one

@@ -46,33 +46,33 @@ class Project:
     digests: dict[str, str] = dataclasses.field(default_factory=dict)
 
     def path(self, text: str) -> str:
-        """A path of the controller."""
+        """Return the absolute path for one that is relative to the project's folder."""
         return os.path.normpath(os.path.join(self.folder, os.path.expanduser(text)))
 
     def named(self, service: str) -> str:
-        """What a service is called in the cluster, where those of other deployments are as well."""
+        """Return a service's name in the cluster, which begins with that of its application."""
         return service_name(self.model["name"], service)
 
 
 @dataclasses.dataclass
 class Report:
-    """Sentences, each with the file and the key that it is about."""
+    """Errors and warnings, each with the file and the key that it is about."""
 
     source: Source
-    problems: list[str] = dataclasses.field(default_factory=list)
+    errors: list[str] = dataclasses.field(default_factory=list)
     warnings: list[str] = dataclasses.field(default_factory=list)
 
     def refuse(self, path: str, text: str) -> None:
-        """Note what has to be put right first."""
-        self._note(self.problems, path, text)
+        """Add an error about the key at this path."""
+        self._note(self.errors, path, text)
 
     def warn(self, path: str, text: str) -> None:
-        """Note what is done in another way than it looks like; once, where services have it from a common anchor."""
+        """Add a warning about the key at this path; only once, if services have it from a common anchor."""
         key = "".join(path.split(".", 2)[2:])
         if not any(known.endswith(f"{key}: {text}") for known in self.warnings):
             self._note(self.warnings, path, text)
 
-    def _note(self, sentences: list[str], path: str, text: str) -> None:
+    def _note(self, errors: list[str], path: str, text: str) -> None:
         sentence = f"{self.source.file_of(path)}: {path}: {text}"
-        if sentence not in sentences:
-            sentences.append(sentence)
+        if sentence not in errors:
+            errors.append(sentence)

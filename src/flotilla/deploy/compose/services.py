@@ -60,12 +60,12 @@ class Imported:
     proxies: list[Description]
     builds: list[Build]
     external: list[str]
-    problems: list[str]
+    errors: list[str]
     warnings: list[str]
 
 
 def read(project: Project, source: Source, known: Known) -> Imported:
-    """Turn a deployment into services."""
+    """Return the services, proxies and builds of a project, with its errors and warnings."""
     report = Report(source)
     project = dataclasses.replace(project, model=jobs.with_services(project.model, report))
     services = project.model["services"]
@@ -113,17 +113,17 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     ]
     proxies = [{"name": project.named("ports"), "listen": listen}] if listen else []
     external = sorted(mounts.external(project.model, used).values())
-    return Imported(described, proxies, list(built.values()), external, report.problems, report.warnings)
+    return Imported(described, proxies, list(built.values()), external, report.errors, report.warnings)
 
 
 def unknown_keys(source: Source, said: str) -> list[str]:
-    """Sentences about further keys like the one that docker compose has refused with these words: it tells only one."""
+    """Return an error for each further unknown key: docker compose, whose message is ``said``, names only one."""
     report, reported = Report(source), set(re.findall(r"[\w-]+", said))
     for content in source.contents():
         for place in keys.places(content):
             if not place.key and not reported.issuperset(place.path.split(".")):
                 report.refuse(place.path, "this key is also unknown: correct or remove it")
-    return report.problems
+    return report.errors
 
 
 def _judge(project: Project, report: Report) -> None:
@@ -253,7 +253,7 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Col
     """
     outlines = [container.outline(draft) for draft in drafts.values()]
     # a cycle is refused later
-    level_of = {} if _service_order.problems(outlines) else _service_order.levels(outlines)
+    level_of = {} if _service_order.errors(outlines) else _service_order.levels(outlines)
     groups: list[tuple[set[str], set[str]]] = []
     joins = [(draft["name"], owner) for draft in drafts.values() for owner in draft["namespaces"].values()]
     for name, own in data.items():

@@ -58,7 +58,7 @@ def _read(text: str) -> t.Any:
 
 
 def inner(value: t.Any, path: t.Sequence[str]) -> t.Any:
-    """What mappings have at a path, None when they have nothing there."""
+    """Return the value at a path of keys in nested mappings; None if there is none."""
     for name in path:
         value = value.get(name) if isinstance(value, dict) else None
     return value
@@ -119,11 +119,11 @@ class Source:
             yield path, inner(content, ["services", name])
 
     def contents(self) -> list[t.Any]:
-        """What each file holds, with all values as texts."""
+        """Return the content of each file, with all scalars as texts."""
         return [content for _path, content in self._files]
 
     def file_of(self, path: str) -> str:
-        """The file that has the value at a path such as ``services.web.image``, or as much of it as any."""
+        """Return the file that has the value at a path such as ``services.web.image``, or most of that path."""
         words = path.split(".")
         for count in range(len(words), 0, -1):
             for name, content in reversed(self._files):
@@ -132,22 +132,22 @@ class Source:
         return self._shown(self._first)
 
     def values(self, *path: str) -> list[t.Any]:
-        """What is written there in each file that has it; the last counts most."""
+        """Return the value at a path in each file that has it; later files override earlier ones."""
         return [value for content in self.contents() if (value := inner(content, path)) is not None]
 
     def commands(self, name: str) -> dict[str, str]:
-        """Command and entrypoint of a service, as far as they are written as one text."""
+        """Return a service's command and entrypoint by their keys, if they are written as one text."""
         written = {key: value for key in _COMMANDS for value in self.values("services", name, key)}
         return {key: value for key, value in written.items() if isinstance(value, str)}
 
     def entries(self, name: str, key: str) -> list[t.Any]:
-        """What all files have in a list of a service."""
+        """Return the items that all files have in one list of a service."""
         return [entry for value in self.values("services", name, key) for entry in _listed(value)]
 
     def changes(
         self, name: str, service: t.Mapping[str, t.Any], filled: t.Mapping[str, str] | None = None
     ) -> t.Iterator[tuple[str, str]]:
-        """What has another meaning than it looks like: keys of the service, each with a sentence.
+        """Yield each key of a service that docker compose reads otherwise than it looks, with a warning.
 
         No sentence has a value, as each may be a password.
 

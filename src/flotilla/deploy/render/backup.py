@@ -34,7 +34,7 @@ def checks(service: Service, file: str) -> list[BackupCheck]:
 
 
 def sidekicks(service: Service) -> dict[str, Sections]:
-    """What saves the volumes of each replica, and its timer, by names with ``%i`` for its number."""
+    """Return the sections of a replica's backup service and timer, by unit names with ``%i`` for its number."""
     if not service.backup:
         return {}
     copy = "" if service.is_global else "@%i"
@@ -64,33 +64,33 @@ def sidekicks(service: Service) -> dict[str, Sections]:
     }
 
 
-def problems(service: Service) -> list[str]:
-    """What is wrong with the backup of a service, in sentences."""
+def errors(service: Service) -> list[str]:
+    """Return the errors in a service's ``backup``."""
     backup = service.backup
     if not backup:
         return []
-    sentences = [
+    errors = [
         f"backup and {key} are mutually exclusive: save the volumes of what runs all the time"
         for key, value in {"schedule": service.schedule, "once": service.once}.items()
         if value
     ]
     if not service.data_volumes:
-        sentences.append("backup needs volumes in which the service keeps data")
+        errors.append("backup needs volumes in which the service keeps data")
     if service.constraints.sticky and backup.restore:
-        sentences.append(
+        errors.append(
             "backup.restore and constraints.sticky are mutually exclusive: with the first the service moves and takes"
             " the last backup along, with the second it waits for its machine"
         )
     if not CALENDAR.fullmatch(backup.times or "daily"):
-        sentences.append(
+        errors.append(
             f'backup.times is "{backup.times}": give a calendar event of systemd, such as hourly or *-*-* 03:30:00'
         )
     if backup.keep < 0:
-        sentences.append(f"backup.keep is {backup.keep}: give 1 or more, or 0 to keep all backups")
+        errors.append(f"backup.keep is {backup.keep}: give 1 or more, or 0 to keep all backups")
     folders = [volume.partition(":")[2].rstrip("/") for volume in service.data_volumes]
     for folder, copy in backup.copies.items():
         if folder not in folders:
-            sentences.append(f'backup.copies holds "{folder}", which is no volume: give one of {", ".join(folders)}')
+            errors.append(f'backup.copies holds "{folder}", which is no volume: give one of {", ".join(folders)}')
         if not any(f"{copy}/".startswith(f"{other}/") for other in folders if other != folder):
-            sentences.append(f'backup.copies holds the copy "{copy}", which is in no other volume: add one for it')
-    return sentences
+            errors.append(f'backup.copies holds the copy "{copy}", which is in no other volume: add one for it')
+    return errors

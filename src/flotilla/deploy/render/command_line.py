@@ -16,7 +16,7 @@ _MAX = _unit_file.LINE_MAX - len("ExecStart= \\\n")
 
 
 def word(text: str) -> str:
-    """One word of a command line in a unit file. Specifiers keep their meaning, all else is taken as it is."""
+    """Return one argument, quoted as systemd.syntax(7) requires. Specifiers such as ``%i`` keep their meaning."""
     text = text.replace("$", "$$")
     if text and re.fullmatch(r"[A-Za-z0-9%_./:=@,+^{}$*?!~&|()<>-]+", text) and not text.startswith("-/"):
         return text
@@ -43,12 +43,12 @@ def _folded(text: str) -> str:
 
 
 def command(words: t.Iterable[str]) -> str:
-    """The command line of these words."""
+    """Return the value of ``ExecStart=`` for these arguments."""
     return _joined((_folded(word(text)) for text in words), " \\\n")
 
 
-def problems(words: t.Iterable[str]) -> list[str]:
-    """What is too long for a line and has no blank where it could be parted, in sentences."""
+def errors(words: t.Iterable[str]) -> list[str]:
+    """Return an error for each argument that is too long for a line and has no blank at which to wrap it."""
     return [
         f'"{part[:40]}..." would have {len(part.encode())} bytes in the unit file, whose lines hold {_MAX}: put it into'
         " one of files"

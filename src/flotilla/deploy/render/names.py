@@ -37,7 +37,7 @@ class Use(t.NamedTuple):
 
 
 def use_of(text: str) -> Use | None:
-    """``[NAME=]SERVICE[:PORT]``, None for what is none."""
+    """Parse an entry of ``uses``, ``[NAME=]SERVICE[:PORT]``; returns None for any other text."""
     match = _USE.fullmatch(text)
     if not match or int(match["port"] or 1) > 65535:
         return None
@@ -49,24 +49,24 @@ def _uses(*services: Service) -> list[Use]:
 
 
 def title(service: str, ports: t.Sequence[int], port: int) -> str:
-    """The name under which a port is announced: the first one under that of the service."""
+    """Return the name under which a port is announced: ``SERVICE`` for the first one, else ``SERVICE.PORT``."""
     return service if port == ports[0] else f"{service}.{port}"
 
 
-def problems(services: t.Sequence[Service]) -> list[str]:
-    """What is wrong with what services use, each in one sentence."""
+def errors(services: t.Sequence[Service]) -> list[str]:
+    """Return the errors in the services' ``uses``."""
     here = {service.name: service.announce for service in services}
-    sentences = []
+    errors = []
     for service in services:
         for text in service.uses:
             use, who = use_of(text), f"service {service.name}: uses holds"
             if use is None:
-                sentences.append(f'{who} "{text}": give [NAME=]SERVICE, or SERVICE:PORT for one of another deployment')
+                errors.append(f'{who} "{text}": give [NAME=]SERVICE, or SERVICE:PORT for one of another deployment')
             elif use.service in here and not here[use.service]:
-                sentences.append(f'{who} "{text}", which announces no port: give {use.service} announce, such as 5432')
+                errors.append(f'{who} "{text}", which announces no port: give {use.service} announce, such as 5432')
             elif use.service not in here and not use.port:
-                sentences.append(f'{who} "{text}", which is not in this deployment: give its port, as {text}:5432')
-    return sentences
+                errors.append(f'{who} "{text}", which is not in this deployment: give its port, as {text}:5432')
+    return errors
 
 
 def unresolved_backends(
@@ -115,7 +115,7 @@ def addresses(services: t.Sequence[Service], block: str) -> dict[str, str]:
 
 
 def hosts(service: Service, known: t.Mapping[str, str]) -> list[str]:
-    """``NAME:ADDRESS`` for each name that the containers of a service are to know."""
+    """Return ``NAME:ADDRESS`` for each name that the containers of a service resolve."""
     return [f"{use.name}:{known[use.service]}" for use in _uses(service)]
 
 
@@ -147,7 +147,7 @@ def _configuration(services: t.Sequence[Service], known: t.Mapping[str, str], di
 
 
 def sections(services: t.Sequence[Service], group: str, known: t.Mapping[str, str]) -> dict[str, Sections]:
-    """The units of the machine's own proxy by name, as their sections; none when no service uses another."""
+    """Return the sections of the units of the proxy for names, by unit; none if no service uses another."""
     if not known:
         return {}
     name = f"{group}-names"

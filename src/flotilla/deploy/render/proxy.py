@@ -46,17 +46,17 @@ def _title(who: str, address: str, port: int) -> str:
 
 
 def directory(name: str) -> str:
-    """Where a proxy has its configuration."""
+    """Return the folder of a proxy's configuration on machines."""
     return f"/run/flotilla-proxy-{name}"
 
 
 def acme_of(proxy: Proxy) -> str:
-    """What obtains certificates for a proxy: its unit, and the name under which it is announced meanwhile."""
+    """Return the name of the unit that obtains a proxy's certificates, which it is also announced under."""
     return f"{proxy.name}-acme"
 
 
 def head(directory: str) -> list[str]:
-    """What each configuration begins with.
+    """Return the first lines of each configuration of HAProxy.
 
     A machine that has lost its power answers nothing, not even with a refusal: the times say how long that may hold up
     a request before another replica gets it.
@@ -159,19 +159,19 @@ def _backend(title: str, service: str, mode: str) -> t.Iterator[str]:
 
 
 def template(proxy: Proxy, group: str) -> list[str]:
-    """The lines of the configuration, those of replicas as ``fleetctl follow`` takes them."""
+    """Return the lines of a proxy's configuration, as a template for ``fleetctl follow``."""
     if proxy.template:
         return [line.rstrip() for line in proxy.template.splitlines()]
     return _configuration(proxy, group)
 
 
-def problems_of(proxy: Proxy, now: float) -> list[str]:
-    """What is wrong with one description, as sentences without the name of the proxy."""
-    problems = []
+def errors_of(proxy: Proxy, now: float) -> list[str]:
+    """Return the errors in the description of a proxy, without its name."""
+    errors = []
     if bool(proxy.template) == bool(proxy.listen):
-        problems.append("give either listen, for a configuration made of it, or a template of one")
+        errors.append("give either listen, for a configuration made of it, or a template of one")
     if (proxy.program or "haproxy") != "haproxy":
-        problems.append(
+        errors.append(
             f'program is "{proxy.program}", but only HAProxy is supported: leave program out, and write a template,'
             " if you have one, as a configuration of HAProxy"
         )
@@ -179,47 +179,47 @@ def problems_of(proxy: Proxy, now: float) -> list[str]:
         try:
             ipaddress.ip_network(text)
         except ValueError:
-            problems.append(f'trusted_proxies holds "{text}": give addresses and networks, such as 192.0.2.0/24')
-    return [*problems, *_listen_problems(proxy), *_https.problems(proxy, now), *_template_problems(proxy)]
+            errors.append(f'trusted_proxies holds "{text}": give addresses and networks, such as 192.0.2.0/24')
+    return [*errors, *_listen_errors(proxy), *_https.errors(proxy, now), *_template_errors(proxy)]
 
 
-def _listen_problems(proxy: Proxy) -> list[str]:
-    problems = []
+def _listen_errors(proxy: Proxy) -> list[str]:
+    errors = []
     for entry in proxy.listen:
         if not _IN_BACKENDS.fullmatch(entry.service):
-            problems.append(f'listen holds service "{entry.service}", which is no name of a service')
+            errors.append(f'listen holds service "{entry.service}", which is no name of a service')
         address, port = entry.address, entry.port
         try:
             address and ipaddress.ip_address(address)
         except ValueError:
-            problems.append(f'listen holds address "{address}", which is no IP address')
+            errors.append(f'listen holds address "{address}", which is no IP address')
         if not 0 < port < 65536:
-            problems.append(f"listen holds port {port}: allowed are 1 to 65535")
+            errors.append(f"listen holds port {port}: allowed are 1 to 65535")
     ports, is_secure = _https.ports(proxy), any(entry.tls for entry in proxy.listen)
     for (address, port), entries in ports.items():
         others = [entry for entry in entries if not entry.host]
         if len(others) > 1 or (address and ("", port) in ports):
-            problems.append(f"listen holds port {port} more than once: keep one, or give each a host")
+            errors.append(f"listen holds port {port} more than once: keep one, or give each a host")
         elif len({entry.mode for entry in entries} | ({"http"} if port == _https.HTTP and is_secure else set())) > 1:
-            problems.append(f"listen holds port {port} with mode http and tcp: give them ports of their own")
-    return problems
+            errors.append(f"listen holds port {port} with mode http and tcp: give them ports of their own")
+    return errors
 
 
-def _template_problems(proxy: Proxy) -> list[str]:
-    problems = []
+def _template_errors(proxy: Proxy) -> list[str]:
+    errors = []
     for number, line in enumerate(proxy.template.splitlines(), 1):
         if len(line.encode()) > LINE_MAX:
-            problems.append(f"line {number} of template has {len(line.encode())} bytes, more than {LINE_MAX}")
+            errors.append(f"line {number} of template has {len(line.encode())} bytes, more than {LINE_MAX}")
         elif line.rstrip().endswith("\\") or not line.replace("\t", "").isprintable():
-            problems.append(
+            errors.append(
                 f"line {number} of template ends with a backslash or holds a control character, which a unit file"
                 " cannot hold: write it otherwise"
             )
-    return problems
+    return errors
 
 
 def addresses(proxies: t.Iterable[Proxy], machine: str) -> list[str]:
-    """Where services answer, one sentence for each port and host name; none for proxies that only some machines have.
+    """Return a sentence for each port and host name, which says where a service answers on all machines.
 
     :arg machine: address of one of the machines
     """
@@ -260,7 +260,7 @@ def _placement(proxy: Proxy) -> list[tuple[str, str]]:
 
 
 def sections(proxy: Proxy, group: str) -> dict[str, Sections]:
-    """The units of a proxy by name, as their sections."""
+    """Return the sections of a proxy's units, by unit name."""
     name = proxy.name
     unit, follower = f"{name}.service", f"{name}-follow.service"
     file = f"{directory(name)}/haproxy.cfg"

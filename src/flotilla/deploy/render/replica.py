@@ -20,7 +20,7 @@ START_SECONDS = 300
 
 
 def volumes_command(action: str, service: Service) -> str:
-    """The command line that saves or restores the volumes of a replica."""
+    """Return the command line that saves or restores the volumes of a replica."""
     words = [FLEETCTL, "volumes", action, service.unit("%i"), service.container, *service.data_volumes]
     return _command_line.command(words)
 
@@ -195,7 +195,7 @@ def _life(service: Service) -> list[tuple[str, str]]:
 
 
 def render(service: Service, application: str) -> str:
-    """The unit file of each replica of a service."""
+    """Return the text of the unit file of a service's replicas."""
     name, container, grace = service.name, service.container, service.stop_timeout
     copy = "" if service.alone else ", copy %i"
     command = _command_line.command([PROGRAM, container, _readiness(service), *run_arguments(service)])
@@ -259,6 +259,6 @@ def beside(service: Service) -> Sections:
 
 
 def sidekick_of(service: Service, port: int) -> str:
-    """The unit that announces a port of a replica."""
+    """Return the name of the unit that announces a port of a replica, with ``%i`` for its number."""
     name = f"{service.name}-announce" + ("" if port == service.announce[0] else f"-{port}")
     return f"{name}.service" if service.is_global else f"{name}@%i.service"

@@ -15,8 +15,8 @@ import typing as t
 from .service import Service
 
 
-def once_problems(service: Service) -> list[str]:
-    """What does not go together with C(once), in sentences."""
+def once_errors(service: Service) -> list[str]:
+    """Return an error for each key that cannot be combined with ``once``."""
     if not service.once:
         return []
     others = {
@@ -25,14 +25,14 @@ def once_problems(service: Service) -> list[str]:
         "health": service.health,
         "announce": service.announce,
     }
-    sentences = [
+    errors = [
         f"once and {key} are mutually exclusive: what runs once succeeds when it exits with 0"
         for key, value in others.items()
         if value
     ]
     if service.restart == "always":
-        sentences.append("once and restart: always are mutually exclusive: use on-failure")
-    return sentences
+        errors.append("once and restart: always are mutually exclusive: use on-failure")
+    return errors
 
 
 def _waits(services: t.Sequence[Service]) -> dict[str, list[str]]:
@@ -41,10 +41,10 @@ def _waits(services: t.Sequence[Service]) -> dict[str, list[str]]:
     return {service.name: [x for x in service.waits_for if x in names] for service in services}
 
 
-def problems(services: t.Sequence[Service]) -> list[str]:
-    """Why there is no such order, in sentences."""
+def errors(services: t.Sequence[Service]) -> list[str]:
+    """Return the errors in the services' ``after``: unknown names, jobs, and cycles."""
     kinds = {service.name: service for service in services}
-    sentences = [
+    errors = [
         f'service {service.name}: after holds "{other}", '
         + ("which runs at its times only" if other in kinds else "which is no service of this deployment")
         + ": remove it"
@@ -56,12 +56,12 @@ def problems(services: t.Sequence[Service]) -> list[str]:
         graphlib.TopologicalSorter(_waits(services)).prepare()
     except graphlib.CycleError as error:
         path = " -> ".join(reversed(error.args[1]))
-        sentences.append(f"services wait for one another: {path}: remove one of these from after")
-    return sentences
+        errors.append(f"services wait for one another: {path}: remove one of these from after")
+    return errors
 
 
 def levels(services: t.Sequence[Service]) -> dict[str, int]:
-    """How many others in a row each service waits for. Raises CycleError where :func:`problems` has one."""
+    """Map each service to the length of the longest chain that it waits for. Raises CycleError."""
     waits, level_of = _waits(services), dict[str, int]()
     for name in graphlib.TopologicalSorter(waits).static_order():
         level_of[name] = max((level_of[other] + 1 for other in waits[name]), default=0)
@@ -69,6 +69,6 @@ def levels(services: t.Sequence[Service]) -> dict[str, int]:
 
 
 def in_order(services: t.Sequence[Service]) -> list[Service]:
-    """The services, none before one that it waits for."""
+    """Return the services so that each comes after those that it waits for."""
     level_of = levels(services)
     return sorted(services, key=lambda service: level_of[service.name])

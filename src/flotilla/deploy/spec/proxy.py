@@ -92,7 +92,7 @@ class Proxy:
 
 
 def ports(proxy: Proxy) -> dict[tuple[str, int], list[Listen]]:
-    """The entries of each address and port. Where there is HTTPS there is port 80, too, for those who ask there."""
+    """Map each address and port of a proxy to its entries. With HTTPS there is port 80 too, for redirects."""
     entries: dict[tuple[str, int], list[Listen]] = {}
     for entry in proxy.listen:
         entries.setdefault((entry.address, entry.port), []).append(entry)
@@ -102,45 +102,45 @@ def ports(proxy: Proxy) -> dict[tuple[str, int], list[Listen]]:
 
 
 def obtained(proxy: Proxy) -> list[str]:
-    """The hosts that get their certificates from an authority."""
+    """Return the host names that get their certificates from an ACME authority."""
     return sorted({entry.host for entry in proxy.listen if entry.tls is True})
 
 
-def problems(proxy: Proxy, now: float) -> list[str]:
-    """What is wrong with hosts and certificates, as sentences without the name of the proxy."""
-    sentences = []
+def errors(proxy: Proxy, now: float) -> list[str]:
+    """Return the errors in a proxy's hosts and certificates, without its name."""
+    errors = []
     for entry in proxy.listen:
         if entry.host or entry.tls:
-            sentences += _entry_problems(entry, now)
+            errors += _entry_errors(entry, now)
     for (_address, port), entries in ports(proxy).items():
         hosts = [entry.host for entry in entries if entry.host]
-        sentences += [
+        errors += [
             f"listen holds host {host} more than once for port {port}: keep one"
             for host in sorted({host for host in hosts if hosts.count(host) > 1})
         ]
         if len({bool(entry.tls) for entry in entries if entry.host}) > 1:
-            sentences.append(f"listen holds hosts with and without tls for port {port}: give them ports of their own")
-    return sentences + _acme_problems(proxy)
+            errors.append(f"listen holds hosts with and without tls for port {port}: give them ports of their own")
+    return errors + _acme_errors(proxy)
 
 
-def _entry_problems(entry: Listen, now: float) -> list[str]:
-    host, tls, sentences = entry.host, entry.tls, []
+def _entry_errors(entry: Listen, now: float) -> list[str]:
+    host, tls, errors = entry.host, entry.tls, []
     if not host:
-        sentences.append(f"listen holds tls for service {entry.service} without a host: give it host")
+        errors.append(f"listen holds tls for service {entry.service} without a host: give it host")
     elif not HOST.fullmatch(host):
-        sentences.append(f'listen holds host "{host}", which is no name such as shop.example (up to 120 characters)')
+        errors.append(f'listen holds host "{host}", which is no name such as shop.example (up to 120 characters)')
     if entry.mode == "tcp":
-        sentences.append(f"listen holds host {host} with mode tcp, in which a host is not seen: leave mode out")
+        errors.append(f"listen holds host {host} with mode tcp, in which a host is not seen: leave mode out")
     if tls and entry.port == HTTP:
-        sentences.append(f"listen holds host {host} with tls for port 80, which is for plain HTTP: leave port out")
+        errors.append(f"listen holds host {host} with tls for port 80, which is for plain HTTP: leave port out")
     if isinstance(tls, Mapping):
-        sentences += [f"the certificate of host {host} {problem}" for problem in _certificate_problems(host, tls, now)]
+        errors += [f"the certificate of host {host} {error}" for error in _certificate_errors(host, tls, now)]
     elif not isinstance(tls, (bool, type(None))):
-        sentences.append(f"tls of host {host} is neither true nor a certificate with its key")
-    return sentences
+        errors.append(f"tls of host {host} is neither true nor a certificate with its key")
+    return errors
 
 
-def _certificate_problems(host: str, tls: Mapping[str, object], now: float) -> list[str]:
+def _certificate_errors(host: str, tls: Mapping[str, object], now: float) -> list[str]:
     """Return why browsers or HAProxy would not accept a certificate at the time ``now`` (seconds since the epoch)."""
     try:  # only who brings certificates needs this library
         from cryptography import x509
@@ -175,7 +175,7 @@ def _certificate_problems(host: str, tls: Mapping[str, object], now: float) -> l
     return errors
 
 
-def _acme_problems(proxy: Proxy) -> list[str]:
+def _acme_errors(proxy: Proxy) -> list[str]:
     if not obtained(proxy):
         return []
     if not proxy.acme.email:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a person has to do something about, in the whole cluster: one sentence each with the cure.
+"""What a person has to do something about, in the whole cluster: one sentence each with a hint.
 
 Pure functions: problems are seen in what fleet knows, and those that last become notices. What heals by itself, as a
 reboot or a unit that moves, is over before that.
@@ -258,14 +258,14 @@ def of_backups(image: Image) -> Iterator[Notice]:
 def _of_state(state: UnitState, starts: bool, subject: str, legend: str) -> Iterator[Notice]:
     """:param starts: it is no job, and has yet to come up"""
     name = state.name
-    cure = f"'fleetctl journal {name}' tells why, 'fleetctl restart {name}' tries again"
+    hint = f"'fleetctl journal {name}' tells why, 'fleetctl restart {name}' tries again"
     if state.error:
         what = "runs, but" if state.active in ("active", "reloading") else f"cannot run on {legend}:"
         yield Notice("unit", subject, f"unit {name} {what} {state.error}", lasts=SOON)
     elif state.active == "failed":
-        yield Notice("unit", subject, f"unit {name} has failed on {legend}: {cure}", lasts=SOON)
+        yield Notice("unit", subject, f"unit {name} has failed on {legend}: {hint}", lasts=SOON)
     elif starts or state.sub == "auto-restart":
-        yield Notice("unit", subject, f"unit {name} does not come up on {legend}: {cure}", lasts=LATER)
+        yield Notice("unit", subject, f"unit {name} does not come up on {legend}: {hint}", lasts=LATER)
 
 
 def of_etcd(answering: Mapping[str, bool], broken: Iterable[str]) -> Iterator[Notice]:

@@ -23,7 +23,7 @@ REPLICA_PORTS = range(62100, 63000)
 
 
 def next_replica_port() -> int:
-    """A free port of REPLICA_PORTS; raises OSError if there is none.
+    """Return a free port of REPLICA_PORTS. Raises OSError if there is none.
 
     They are handed out in turn, so that containers which start at the same time get different ones.
     """
@@ -47,7 +47,7 @@ def next_replica_port() -> int:
 
 
 def with_replica_ports(arguments: list[str]) -> list[str]:
-    """The arguments of a replica of role service, with a host port of REPLICA_PORTS in each "--publish=NUMBER".
+    """Return a replica's arguments with a host port of REPLICA_PORTS in each "--publish=NUMBER".
 
     The role writes that form for ports that only the cluster needs, ahead of its label. The engine would choose from
     the kernel's range, which differs between hosts and also holds ports that users publish.
@@ -62,7 +62,7 @@ def with_replica_ports(arguments: list[str]) -> list[str]:
 
 
 def with_files(arguments: list[str]) -> list[str]:
-    """The arguments without the options JOINED and WRITABLE, which docker does not know. Raises OSError."""
+    """Return the arguments without the options JOINED and WRITABLE, which docker lacks. Raises OSError."""
     if not any(word.startswith((JOINED, WRITABLE)) for word in arguments):
         return arguments
     from .files import for_docker  # it loads much that most containers do not need
@@ -71,7 +71,7 @@ def with_files(arguments: list[str]) -> list[str]:
 
 
 def with_secrets(arguments: list[str]) -> list[str]:
-    """The arguments with each @FLOTILLA_ARGUMENT_N@ replaced, if SECRETS is among them. Raises OSError.
+    """Return the arguments with each @FLOTILLA_ARGUMENT_N@ replaced, if SECRETS is among them. Raises OSError.
 
     The values are JSON strings in the variables of these names, in an --env-file before that option.
     """

@@ -55,7 +55,7 @@ class Docker:
             body += part
 
     def drop_shell(self, name: str, arguments: list[str]) -> str:
-        """Makes a container anew with its check as words, which docker's command cannot; why that fails, or ""."""
+        """Create a container again with its health check as a list, which only the API can; returns an error or ""."""
         import json
 
         known = json.loads(self.inspect(name))

@@ -60,7 +60,7 @@ class Container:
         write(2, f"container {self.name}: {text}\n".encode(errors="replace"))
 
     def run(self, arguments: list[str], how: tuple[str, ...] = ("run", "--detach")) -> str:
-        """Starts it, in place of one of its name that a crash has left; why it cannot, or "".
+        """Start the container, in place of one of its name that a crash has left; returns an error or "".
 
         With "create" it gets its image and is not started.
         """
@@ -79,7 +79,7 @@ class Container:
         return problem
 
     def start(self, arguments: list[str]) -> str:
-        """Makes and starts it, with its writable files; why it cannot, or ""."""
+        """Create and start the container, with its writable files; returns an error or ""."""
         if not any(word.startswith(WRITABLE) for word in arguments):
             return self.run(arguments)
         if problem := self.run(arguments, ("create",)):
@@ -92,7 +92,7 @@ class Container:
         return problem
 
     def copy_files(self, arguments: list[str]) -> tuple[list[Volume], str]:
-        """Brings its writable files into its volumes before it starts; returns those, and why that failed or ""."""
+        """Copy the writable files into the created container's volumes; returns those, and an error or ""."""
         if not any(word.startswith(WRITABLE) for word in arguments):
             return [], ""
         from .files import copy_writable
@@ -103,7 +103,7 @@ class Container:
             return [], f"Error: cannot copy a file into its volume, where no symbolic link is followed: {error}\n"
 
     def remove(self) -> bool:
-        """Removes it with its data if a unit has made it, and says whether it did."""
+        """Remove the container and its anonymous volumes if a unit has made it; returns whether it did."""
         import json
 
         try:
@@ -166,7 +166,7 @@ class Container:
             return
 
     def look(self) -> bytes:
-        """What the engine knows of it; waits while that does not answer."""
+        """Return the container's inspection as JSON, b"" if it is gone. Waits while the engine does not answer."""
         end = time.monotonic() + PATIENCE
         while True:
             try:
@@ -178,7 +178,7 @@ class Container:
             time.sleep(1)
 
     def missing_check(self, ready: str) -> str:
-        """Why it can never be as ready as its unit asks, or ""."""
+        """Return an error if the unit waits for the image's health check and there is none; else ""."""
         known = self.look() if ready == "image-healthy" else b""
         if not known or check_of(self.name, known):
             return ""
@@ -190,10 +190,10 @@ class Container:
         return problem
 
     def await_health(self, patient: bool = True, known: bytes = b"") -> bytes:
-        """What the engine knows of it once it is healthy or has no check, or has ended, or is unhealthy and nobody is
-        patient.
+        """Return the inspection once the container is healthy, has no check, or has ended.
 
-        Some programs need long until they answer: systemd ends the wait (TimeoutStartSec).
+        Without ``patient`` it also returns when the container is unhealthy. Otherwise systemd's TimeoutStartSec
+        ends the wait.
         """
         again = 0.0
         check = Check(self.name, CHECKED if patient else CHECKED_AT_UPDATE)
@@ -223,7 +223,7 @@ class Container:
         return known
 
     def await_up(self, known: bytes, ports: set[int], end: float = float("inf")) -> bytes:
-        """What the engine knows of it once it listens at one of the ports, or has ended, or the end has come.
+        """Return the inspection once the container listens at one of the ports or has ended, or at ``end``.
 
         Without ports it has to run for a moment, which a wrong command or a missing variable does not survive.
         """
@@ -250,7 +250,7 @@ class Container:
             return
 
     def copy_output_meanwhile(self, known: bytes) -> Thread:
-        """Has a thread copy its output from the beginning."""
+        """Start and return a thread that copies the container's output from its beginning."""
         import threading
 
         thread = threading.Thread(target=self.copy_output, args=(0.0, known), daemon=True)
@@ -258,7 +258,7 @@ class Container:
         return thread
 
     def restored(self) -> str:
-        """What "fleetctl volumes" has told of its data, if it had to restore them."""
+        """Return the note that "fleetctl volumes" has left after a restore, for the unit's status; else ""."""
         try:
             with open(f"{STATE}/restored-{self.name}") as file:
                 return f"; {file.read()}"
@@ -266,13 +266,13 @@ class Container:
             return ""
 
     def updating(self) -> int:
-        """A lock that is held while another container takes the place of this one; to be closed."""
+        """Take the lock that is held while the container is replaced; returns a descriptor to close."""
         lock = os.open(f"{STATE}/update-{self.name}", os.O_CREAT | os.O_RDWR, 0o600)
         fcntl.flock(lock, fcntl.LOCK_EX)
         return lock
 
     def follow(self, known: bytes, early: Thread | None = None) -> int:
-        """Copies its output until it has ended, and none is in its place; returns its exit code.
+        """Copy the output until the container has ended and none has replaced it; returns its exit code.
 
         ``early`` is the thread that copies it already, if there is one.
         """
@@ -326,14 +326,14 @@ class Check:
         return status == 0
 
     def end(self) -> None:
-        """Ends what is under way."""
+        """End the check that is running, if any."""
         if self._child:
             os.kill(self._child, 15)
             os.waitpid(self._child, 0)
 
 
 def check_of(name: str, known: bytes) -> list[str]:
-    """What runs a container's health check for as long as the engine would, [] when it has none."""
+    """Return the command that runs a container's health check once, with its timeout; [] if it has none."""
     import json
 
     config = json.loads(known)["Config"]
@@ -350,12 +350,12 @@ def says(known: bytes, field: str) -> bool:
 
 
 def identity(known: bytes) -> bytes:
-    """The beginning of what the engine knows of a container, with its id."""
+    """Return the beginning of a container's inspection, which holds its id."""
     return known.replace(b" ", b"").replace(b"\n", b"")[:80]
 
 
 def remove_old_images() -> None:
-    """Has it done, once a day that a container starts, by a unit of its own, as this one may stop at any moment."""
+    """Start the removal of unused images, at most once a day, as a unit that outlives this one."""
     path = f"{STATE}/images-looked-at"
     try:
         if time.time() - os.stat(path).st_mtime < 86400:
@@ -368,7 +368,7 @@ def remove_old_images() -> None:
 
 
 def state_of(known: bytes) -> dict[str, Any]:
-    """The state of a container; one that somebody has removed has failed."""
+    """Return ``State`` of a container's inspection; a container that was removed counts as failed."""
     import json
 
     state: dict[str, Any] = json.loads(known)["State"] if known else {"Status": "gone", "ExitCode": 1}
@@ -376,13 +376,13 @@ def state_of(known: bytes) -> dict[str, Any]:
 
 
 def health_of(state: dict[str, Any]) -> str:
-    """ "" without a health check, for which podman has an entry, too."""
+    """Return starting, healthy or unhealthy; "" without a health check."""
     status = str((state.get("Health") or {}).get("Status") or "")
     return "" if status == "none" else status
 
 
 def listening(known: bytes) -> set[int]:
-    """The TCP ports of a container at which its programs take connections from outside."""
+    """Return the TCP ports at which a container listens, other than on loopback."""
     ports = set()
     for table in ("tcp", "tcp6"):
         try:
@@ -396,12 +396,12 @@ def listening(known: bytes) -> set[int]:
 
 
 def awaited_ports(ready: str) -> set[int]:
-    """The ports in a word such as "up:80,443"."""
+    """Return the ports in a readiness argument such as "up:80,443"."""
     return {int(port) for port in ready.partition(":")[2].split(",") if port}
 
 
 def sentence_of(problem: str) -> str:
-    """Of what the engine says when there is no container, the reason; before it, it tells how it pulls the image."""
+    """Return the line with the reason from the engine's error output, which may begin with a pull's progress."""
     lines = problem.strip().splitlines()
     return next((line for line in lines if line.startswith(("docker: ", "Error"))), lines[-1])
 
@@ -420,7 +420,7 @@ class Failures:
         self._begun = 0.0
 
     def rest(self) -> None:
-        """Waits for as long as the last failures ask for; the ten seconds begin after that."""
+        """Sleep for the back-off that the last failures have earned."""
         try:
             with open(self._path, errors="surrogateescape") as file:
                 count, _newline, text = file.read().partition("\n")
@@ -444,7 +444,7 @@ class Failures:
 
 
 def aside(work: Callable[[], object]) -> None:
-    """Has a process of its own do it, for which nobody waits."""
+    """Run a function in a detached process."""
     if child := os.fork():
         os.waitpid(child, 0)
         return
@@ -457,7 +457,7 @@ def aside(work: Callable[[], object]) -> None:
 
 
 def supervise(container: Container, ready: str) -> int:
-    """Tells systemd when a container that was started is up, and follows it to its end; returns its exit code."""
+    """Tell systemd when a started container is up, and follow it to its end; returns its exit code."""
     known, early = container.look(), None
     has_check = b'"Health":' in known and bool(health_of(state_of(known)))
     if ready != "started":

@@ -14,7 +14,7 @@ STATE = "/run/flotilla"
 
 
 def write(stream: int, data: bytes) -> None:
-    """Writes all of it; a container does not end because nobody reads what it says."""
+    """Write all the data to a descriptor. Errors are ignored: a container must not end for its log."""
     try:
         while data:
             data = data[os.write(stream, data) :]
@@ -23,20 +23,20 @@ def write(stream: int, data: bytes) -> None:
 
 
 def spawn(command: list[str], actions: list[tuple[int, int, int]]) -> int:
-    """Starts a command without its standard output and without systemd's socket, to which podman would speak."""
+    """Start a command without standard output, and without systemd's socket, which podman would use."""
     environment = {name: value for name, value in os.environ.items() if name != "NOTIFY_SOCKET"}
     silent = (os.POSIX_SPAWN_OPEN, 1, "/dev/null", os.O_WRONLY, 0)
     return os.posix_spawnp(command[0], command, environment, file_actions=[silent, *actions])
 
 
 def docker(*words: str, to: int = 0) -> int:
-    """Has the engine do something; its exit status. What it says goes to this stream, if any."""
+    """Run docker's command and return its exit status; its output goes to the descriptor ``to``, if given."""
     _child, status = os.waitpid(spawn(["docker", *words], [(os.POSIX_SPAWN_DUP2, to, 1)] if to else []), 0)
     return status
 
 
 def notify(text: str) -> None:
-    """Tells systemd, if that wants to know."""
+    """Send a message of sd_notify(3), if systemd has given a socket for it."""
     address = os.environ.get("NOTIFY_SOCKET", "")
     if address:
         socket(AF_UNIX, SOCK_DGRAM).sendto(

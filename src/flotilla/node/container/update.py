@@ -25,7 +25,7 @@ SPARE = 10.0
 
 
 def own_unit() -> tuple[list[str], float]:
-    """What the unit of this process starts from now on, as systemd has read it, and the seconds that it may take."""
+    """Return the arguments of this unit's ExecStart as systemd has them now, and its start timeout in seconds."""
     unit = ["org.freedesktop.systemd1", "/org/freedesktop/systemd1/unit/self", "org.freedesktop.systemd1.Service"]
     asked = ["busctl", "--json=short", "get-property", *unit, "ExecStart", "TimeoutStartUSec"]
     start, limit = map(json.loads, subprocess.run(asked, stdout=subprocess.PIPE, check=True).stdout.splitlines())
@@ -33,7 +33,7 @@ def own_unit() -> tuple[list[str], float]:
 
 
 def published(known: bytes) -> set[int]:
-    """The TCP ports of a container to which its machine passes connections on."""
+    """Return the TCP ports of a container that are published on its machine."""
     bindings = json.loads(known or "{}").get("HostConfig", {}).get("PortBindings") or {}
     return {int(port.removesuffix("/tcp")) for port in bindings if port.endswith("/tcp")}
 
@@ -88,7 +88,7 @@ def is_up(container: Container, ports: set[int], before: set[int], end: float) -
 
 
 def update(way: str, grace: str) -> int:
-    """Puts a container with the unit's new command in place of the one that runs; 0 when it has come up."""
+    """Replace the running container by one with the unit's new command; returns 0 if that has come up."""
     signal.signal(signal.SIGTERM, lambda *_args: sys.exit(1))
     (_program, name, ready, *arguments), limit = own_unit()
     end = time.monotonic() + max(limit - SPARE, limit / 2)
