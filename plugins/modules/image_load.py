@@ -172,7 +172,10 @@ def load(module: AnsibleModule, engine: Engine, archive: images.Archive, wanted:
             write(path, target, archive.manifest)
             engine.call("load", "--input", target)
 
-    if archive.docker:
+    with open(path, "rb") as file:
+        is_gzip = file.read(2) == b"\x1f\x8b"
+    # podman 4.3.1 loads no archive that gzip has compressed (findings/podman-load-gzip.sh)
+    if archive.docker and not (is_gzip and "podman" in engine.call("--version")):
         engine.call("load", "--input", path)
     else:  # An older docker does not know OCI's layout, a newer one takes both.
         load_copy(images.write_for_docker)

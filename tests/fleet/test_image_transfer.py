@@ -26,7 +26,7 @@ DOCKER = """#!/bin/sh
 cd "$(dirname "$0")"
 case "$1 $2 $4" in
 "save "*) cat saved.tar ;;
-"load "*) cat >loaded.tar.gz; test ! -e refuses || { echo layer is missing >&2; exit 1; } ;;
+"load "*) cat >loaded.tar; test ! -e refuses || { echo layer is missing >&2; exit 1; } ;;
 "--version "*) cat version ;;
 "image ls "*) echo own ;;
 "image inspect own") cat own.json ;;
@@ -72,7 +72,7 @@ def waiting(engine: Path) -> Iterator[tuple[ImageDelivery, Future[int]]]:
 
 def loaded(engine: Path) -> list[str]:
     """The files with content that the engine was given."""
-    with tarfile.open(engine / "loaded.tar.gz") as archive:
+    with tarfile.open(engine / "loaded.tar", "r:") as archive:
         return [member.name for member in archive if member.size]
 
 
@@ -90,7 +90,7 @@ def test_only_layers_that_the_engine_can_reuse_are_left_out(
 ) -> None:
     (engine / file).write_text(text)
     image_transfer.deliver(waiting[0])
-    assert waiting[1].result(10) == (engine / "loaded.tar.gz").stat().st_size
+    assert 0 < waiting[1].result(10) < (engine / "loaded.tar").stat().st_size
     assert loaded(engine) == [*sent, "manifest.json"]
 
 
@@ -112,6 +112,6 @@ def test_each_side_refuses_a_stranger_and_the_right_sender_still_gets_through(
         image_transfer.deliver(replace(delivery, token="0" * 32))
     with pytest.raises(CtlError, match="is not the machine that has asked"):
         image_transfer.deliver(replace(delivery, fingerprint="0" * 64))
-    assert not (engine / "loaded.tar.gz").exists()
+    assert not (engine / "loaded.tar").exists()
     image_transfer.deliver(delivery)
     assert result.result(10)

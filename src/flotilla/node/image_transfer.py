@@ -25,6 +25,7 @@ import subprocess
 import tarfile
 import tempfile
 import threading
+import zlib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import IO, NamedTuple
@@ -166,17 +167,19 @@ def _accept(receiver: Receiver) -> tuple[ssl.SSLSocket, list[str]]:
 
 def _load(connection: ssl.SSLSocket) -> tuple[int, str]:
     """Have the engine load what comes; returns the number of bytes, and the engine's error or ""."""
-    received = 0
+    # podman 4.3.1 loads no compressed archive (findings/podman-load-gzip.sh)
+    received, unpacker = 0, zlib.decompressobj(wbits=zlib.MAX_WBITS | 16)
     with tempfile.TemporaryFile() as said:
         with subprocess.Popen(["docker", "load"], stdin=subprocess.PIPE, stdout=said, stderr=said) as engine:
             assert engine.stdin is not None
             # an engine that stops reading says why
             with contextlib.suppress(BrokenPipeError), engine.stdin:
                 while data := connection.recv(1 << 16):
-                    received += engine.stdin.write(data)
+                    received += len(data)
+                    engine.stdin.write(unpacker.decompress(data))
         said.seek(0)
-        lines = said.read().decode(errors="replace").strip().splitlines() or ["docker load has failed"]
-    return received, lines[-1] if engine.returncode else ""
+        error = " ".join(said.read().decode(errors="replace").split())[-500:] or "docker load has failed"
+    return received, error if engine.returncode else ""
 
 
 def receive(receiver: Receiver, whole: bool) -> int:
