@@ -474,6 +474,11 @@ releases:
           first, and then ``from_git.yml`` for each repository.
         - role service - earlier versions of passwords and other files stay in the
           cluster, encrypted, for as long as one of the ten releases has them.
+      bugfixes:
+        - image_load - an archive that gzip has compressed is loaded on Debian 12's
+          podman too.
+        - role service - a deployment ends only when the proxies send requests to
+          the new replicas.
       major_changes:
         - fleetd - a deployment is a release in etcd, with the digests of its images
           and the versions of its files. The cluster finishes it or rolls it back
@@ -503,6 +508,7 @@ releases:
         as release 1, and restarts no container.
     fragments:
       - applications.yml
+      - proxies-and-podman.yml
       - releases.yml
     modules:
       - description: Deploy an application from compose files and service descriptions.

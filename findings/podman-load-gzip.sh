@@ -3,8 +3,8 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 #
-# podman 4.3.1, as Debian 12 builds it. podman-load(1) names compressed archives, but "podman save | gzip" gives one that "podman load"
-# refuses. The same archive loads uncompressed:
+# podman 4.3.1, as Debian 12 builds it. "docker load" takes what "docker save | gzip" gives; "podman load" refuses what "podman save | gzip"
+# gives, as a damaged tar file. The same archive loads uncompressed:
 #   plain   Loaded image: localhost/app:1
 #   gzip     * docker-archive: loading tar component manifest.json: archive/tar: invalid tar header
 set -euo pipefail
@@ -17,7 +17,6 @@ debian bookworm podman=4.3.1 conmon runc libgpgme11 libdevmapper1.02.1 libsubid4
 echo '{"default": [{"type": "insecureAcceptAnything"}]}' > policy.json
 seq 500000 > numbers
 tar -cf layer.tar numbers
-zgrep -i -m1 'compress' programs/usr/share/man/man1/podman-load.1.gz
 
 unshare --mount --net bash -euo pipefail << 'END' | tee seen
 mount -t tmpfs locks /dev/shm

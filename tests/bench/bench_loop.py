@@ -47,6 +47,7 @@ LOG = OUTPUT / "logs/loop.log"
 GOALS = {
     "unchanged": ("nothing changed; docker compose", 2.0),
     "first": ("first deployment; docker compose", 2.0),
+    "unproxied": ("the same with mode: host, which needs no proxy; docker compose", 2.0),
     "changed": ("one service changed; docker compose", 3.0),
     "role": ("role service, nothing changed; two pings", 1.3),
     "git": ("from the push to the new page; flotilla up", 1.5),
@@ -54,14 +55,18 @@ GOALS = {
 Times = dict[str, list[float]]
 
 
-def compose_file(text: str, port: int) -> str:
-    """Return the application, whose page says ``text``."""
+def compose_file(text: str, port: int, mode: str = "ingress") -> str:
+    """Return the application, whose page says ``text``; ``mode`` is that of its port."""
 
     def server(words: str, **more: object) -> dict[str, object]:
         script = f"trap 'exit 0' TERM; echo {words} >/www/index.html; httpd -f -p 8000 -h /www & wait"
         return {"image": "flotilla/busybox:1", "command": ["sh", "-c", script], **more}
 
-    services = {"web": server(text, ports=[f"{port}:8000"]), "api": server("api"), "worker": server("worker")}
+    services = {
+        "web": server(text, ports=[{"published": str(port), "target": 8000, "mode": mode}]),
+        "api": server("api"),
+        "worker": server("worker"),
+    }
     return json.dumps({"name": "shop", "services": services})
 
 
@@ -86,13 +91,13 @@ class Loop:
         begun, ended = map(float, self.lab.on(self.lab.hosts[0], script).split())
         return ended - begun
 
-    def both(self, what: str, text: str) -> None:
+    def both(self, what: str, text: str, mode: str = "ingress") -> None:
         """Deploy a version with each of the two."""
-        self.file.write_text(compose_file(text, PORT))
+        self.file.write_text(compose_file(text, PORT, mode))
         self.lab.on(self.lab.hosts[0], "cat >compose.yaml", stdin=compose_file(text, THEIR_PORT))
         self.beside[what].append(self.compose("up -d --wait"))
         self.ours[what].append(self.flotilla("up"))
-        if (page := self.lab.get(PORT).strip()) != text and what != "changed":
+        if (page := self.lab.get(PORT).strip()) != text:
             raise BenchError(f"flotilla up has ended, and the page says {page!r} in place of {text!r}")
 
     def settle(self) -> None:
@@ -102,6 +107,9 @@ class Loop:
 
     def command(self) -> int:
         """Measure the command once; returns the number of lines that it prints when nothing has changed."""
+        self.both("unproxied", "one", "host")
+        self.flotilla("down")
+        self.compose("down")
         self.both("first", "one")
         self.both("unchanged", "one")
         lines = self.lines

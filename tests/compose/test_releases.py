@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 from support import docker_compose
-from support.lab import PROGRAMS, Lab
+from support.lab import PROGRAMS, Lab, get
 from support.podman import PODMAN
 from support.shared import shared
 from support.wait import wait
@@ -110,6 +110,13 @@ def test_machines_fetch_the_layers_that_they_lack_also_after_they_were_away(lab:
     wait("the machine to run the new image", 90, lambda: lab.on(away, page, check=False) == "three")
 
 
+def test_every_machine_serves_a_release_at_the_moment_when_up_returns(lab: Lab, project: Project) -> None:
+    for text in ("one", "two"):
+        command = ["sh", "-c", f"echo {text} >/www/index.html; exec {HTTPD}"]
+        project.up(web={**QUICK, "command": command, "ports": [f"{PORT}:80"]})
+        assert [get(address, PORT).strip() for address in lab.addresses] == [text] * 3
+
+
 def test_an_image_that_one_machine_has_loaded_runs_on_all(lab: Lab, project: Project) -> None:
     lab.on(lab.hosts[0], "docker build --tag loaded:1 -", stdin=f"FROM {BUSYBOX}\nENV WORD=loaded\n")
     lab.stop(away := lab.hosts[2])
@@ -117,6 +124,27 @@ def test_an_image_that_one_machine_has_loaded_runs_on_all(lab: Lab, project: Pro
     assert "to 1 machine," in said
     lab.start(away)
     wait("all machines to run it", 90, lambda: running(lab, "shop-web") == lab.hosts)
+
+
+def test_plays_build_images_and_load_them_into_podman_too(lab: Lab, project: Project) -> None:
+    """The archive of image_build is compressed, which Debian 12's podman refuses."""
+    web = {"build": ".", "command": "sleep 1000", "deploy": {"mode": "global"}, "stop_grace_period": "1s"}
+    project.write(
+        {"Dockerfile": f"FROM {BUSYBOX}\nRUN touch /play", "compose.yaml": json.dumps({"services": {"web": web}})}
+    )
+    tasks = [
+        {
+            "flotilla.cluster.image_build": {"name": "play:1", "src": str(project.folder)},
+            "register": "built",
+            "run_once": True,
+        },
+        {"flotilla.cluster.image_load": {"src": "{{ built.archive }}"}},
+        {"flotilla.cluster.deploy": {"name": "shop", "compose": str(project.folder), "monitor": 0}, "run_once": True},
+    ]
+    project.write({"play.yml": json.dumps([{"hosts": "machines", "gather_facts": False, "tasks": tasks}])})
+    lab.play(project.folder / "play.yml", environment={"PATH": docker_compose.path(), "TMPDIR": str(project.folder)})
+    assert all(lab.on_all("docker image inspect play:1").values())
+    assert running(lab, "shop-web") == lab.hosts
 
 
 def test_a_container_changes_the_files_of_a_writable_folder_and_reads_a_large_one(project: Project) -> None:

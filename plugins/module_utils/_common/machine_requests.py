@@ -57,6 +57,15 @@ class ImageDelivery:
 
 
 @dataclass(frozen=True)
+class Route:
+    """A backend of the HAProxy with this admin socket, and the announced service that its servers are."""
+
+    socket: str
+    backend: str
+    service: str
+
+
+@dataclass(frozen=True)
 class MachineRequest:
     """What machines are to do and report.
 
@@ -65,6 +74,7 @@ class MachineRequest:
     :ivar pull: names of images to pull first
     :ivar fetch: images to copy from other machines first
     :ivar deliver: images to send to other machines
+    :ivar routes: to wait for, where their proxy runs, until they lead to the replicas that are announced
     :ivar health: whether to list the units whose containers are unhealthy
     :ivar resources: whether to list programs, volumes, containers and listening ports, and the firewall's state
     :ivar hosts: host names to resolve
@@ -78,6 +88,7 @@ class MachineRequest:
     pull: tuple[str, ...] = ()
     fetch: tuple[ImageFetch, ...] = ()
     deliver: tuple[ImageDelivery, ...] = ()
+    routes: tuple[Route, ...] = ()
     health: bool = False
     resources: bool = False
     hosts: tuple[str, ...] = ()
@@ -92,7 +103,7 @@ class MachineRequest:
         """How long a machine may take to answer."""
         if self.pull or self.fetch or self.deliver or self.backups or self.remove_volumes:
             return SLOW_SECONDS
-        return 60 if self.resources or self.hosts or self.probe_image else QUICK_SECONDS
+        return 60 if self.resources or self.routes or self.hosts or self.probe_image else QUICK_SECONDS
 
 
 @dataclass(frozen=True)

@@ -15,9 +15,10 @@ from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, UnreachableError
+from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
 from .errors import RefusedError, ReleaseFailedError
-from .plan import ReleasePlan
+from .plan import ReleasePlan, changed_routes
 from .render.files import ClusterFile
 
 #: Seconds for which the cluster may be unreachable while a release is followed, as when a leader has died.
@@ -107,3 +108,12 @@ def follow(cluster: Cluster, history: Application, number: int, observer: Observ
             cluster.acknowledge(history.name, number)
         raise ReleaseFailedError(history.name, status)
     return status
+
+
+def await_proxies(cluster: Cluster, plan: ReleasePlan) -> None:
+    """Return when the proxies send requests to the replicas of a release that is up. Raises CtlError."""
+    routes = changed_routes(plan)
+    reports = cluster.ask(MachineRequest(routes=routes)) if routes else []
+    # a machine that does not answer is no fault of the release
+    if errors := [f"{report.name} {error}" for report in reports for error in report.errors]:
+        raise CtlError(f"The release is up, but {'; '.join(errors[:3])}")

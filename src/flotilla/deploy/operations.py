@@ -13,7 +13,7 @@ from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
 from .apply import Options, Outcome
 from .errors import RefusedError, ReleaseFailedError
-from .follow import Observer, check_unlocked, follow, local_author, submit, until_ended
+from .follow import Observer, await_proxies, check_unlocked, follow, local_author, submit, until_ended
 from .plan import ReleasePlan, plan_removal, plan_rollback, plan_scale
 from .spec.deployment import Deployment
 from .stored import all_claims
@@ -35,7 +35,9 @@ def _carry_out(
     if options.dry_run or not has_work:
         return Outcome(state, plan)
     origin = ReleaseStatus(author=options.author or local_author(), rollback_to=rollback_to)
-    return Outcome(state, plan, follow(cluster, *submit(cluster, state, plan, origin), observer, options.wait))
+    status = follow(cluster, *submit(cluster, state, plan, origin), observer, options.wait)
+    await_proxies(cluster, plan)
+    return Outcome(state, plan, status)
 
 
 def remove(cluster: Cluster, state: ClusterState, options: Options, observer: Observer) -> Outcome:

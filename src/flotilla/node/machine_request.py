@@ -28,6 +28,7 @@ from ..common.machine_requests import ForeignContainer, Listener, MachineReport,
 from ..common.reserved_ports import NAMES_PORT
 from .images import images, pull
 from .programs import output, reason, run
+from .routes import await_routes
 
 #: Programs that proxies, names and backups need, by the Debian packages that have them.
 PROGRAMS = {"haproxy": "haproxy", "iproute2": "ip", "lego": "lego", "nftables": "nft", "restic": "restic"}
@@ -158,6 +159,7 @@ def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) 
     received, errors = _copy_images(session, request) if request.fetch or request.deliver else (0, [])
     errors += [error for name in request.pull for error in pull(name)]
     errors += [error for name in request.remove_volumes for error in _remove_volume(name)]
+    errors += await_routes(request.routes, session.client.announcements) if request.routes else ()
     errors += _backup_errors(session, request, files) if request.backups else ()
     report = MachineReport(
         errors=tuple(errors),

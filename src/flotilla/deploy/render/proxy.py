@@ -14,6 +14,7 @@ import ipaddress
 import re
 import typing as t
 
+from ...common.machine_requests import Route
 from ...common.releases import certificates_group
 from ...common.unit.records import FILES
 from .. import claims
@@ -36,6 +37,7 @@ FORWARDING_HEADERS = (
     "'^(forwarded|(x[-_])?(original[-_])?forwarded[-_].*|x[-_]forwarded|x[-_]url[-_]scheme|front[-_]end[-_]https"
     "|(x[-_])?((true|cluster)[-_])?client[-_]ip|(x[-_]real|cf[-_]connecting)[-_]ip)$'"
 )
+_ADMIN_SOCKET = "admin.sock"
 _IN_BACKENDS = re.compile(r"[a-z0-9][a-z0-9_.-]{0,63}")
 
 
@@ -67,7 +69,7 @@ def head(directory: str) -> list[str]:
         "user haproxy",
         "group haproxy",
         # a reload hands the listening sockets over
-        f"stats socket {directory}/admin.sock mode 600 level admin expose-fd listeners",
+        f"stats socket {directory}/{_ADMIN_SOCKET} mode 600 level admin expose-fd listeners",
         "defaults",
         "log global",
         "timeout connect 250ms",
@@ -101,6 +103,13 @@ def _configuration(proxy: Proxy, group: str) -> list[str]:
         answer = 'content-type text/plain string "no service has this host name"'
         lines += ["backend no-host", "mode http", f"http-request return status 404 {answer}"]
     return lines
+
+
+def routes(proxy: Proxy) -> list[Route]:
+    """Return the backends of a proxy that is described by ``listen``; none for one with a template."""
+    socket = f"{directory(proxy.name)}/{_ADMIN_SOCKET}"
+    titles = {_title(entry.service, entry.address, entry.port): entry.service for entry in proxy.listen}
+    return [Route(socket, title, service) for title, service in titles.items()]
 
 
 def _frontend(proxy: Proxy, address: str, port: int, entries: t.Sequence[Listen], group: str) -> t.Iterator[str]:
