@@ -9,6 +9,7 @@ from __future__ import annotations
 import io
 import os
 import pathlib
+import stat
 import tarfile
 import typing as t
 
@@ -85,3 +86,9 @@ def test_an_archive_begins_as_old_engines_expect_it(tmp_path: pathlib.Path) -> N
     stream = io.BytesIO()
     Context(str(tmp_path)).pack(stream)
     assert stream.getvalue().startswith(b"Dockerfile\0")
+
+
+def test_a_socket_in_the_folder_is_left_out(tmp_path: pathlib.Path) -> None:
+    fill(tmp_path, "Dockerfile")
+    os.mknod(tmp_path / "app.sock", stat.S_IFSOCK | 0o600)
+    assert packed(tmp_path) == ["Dockerfile"]

@@ -278,7 +278,7 @@ def test_a_large_file_is_stored_in_parts_that_may_split_a_character(files: Files
     assert (b"".join(parts), len(parts)) == (content, 3)
     for file, part in zip(planned.cluster.files, parts, strict=True):
         check_file(file.name, file.mode, len(part))
-    (option,) = (word for word in command_of(planned.units[-1]["content"]) if word.startswith("--joined-file="))
+    (option,) = (word for word in planned.units[-1]["content"].split() if word.startswith("--joined-file="))
     assert [name.split("@")[0][-6:] for name in option.split(":")[1:]] == ["part-1", "part-2", "part-3"]
 
 
@@ -295,9 +295,9 @@ def test_a_service_in_the_network_of_another_runs_beside_it_with_its_names(files
     assert {"Wants=shop-web@1.service", "Sticky=true"} <= {*vpn.splitlines()}
     assert "UpdateBy" not in vpn
     # docker refuses --add-host beside another container's network; the port is that of the one that starts last
-    assert [command_of(text)[2] for text in (vpn, web)] == ["up", "up:80"]
+    assert [command_of(text)[0].split()[2] for text in (vpn, web)] == ["up", "up:80"]
     assert ["--add-host=db:" in text for text in (vpn, web)] == [True, False]
-    assert "--network=container:shop-vpn-1" in command_of(web)
+    assert "--network=container:shop-vpn-1" in web.split()
 
 
 @pytest.mark.parametrize(

@@ -36,6 +36,8 @@ class Context:
         with tarfile.open(fileobj=stream, mode="w|", format=tarfile.GNU_FORMAT) as archive:
             for name in self._names():
                 entry = archive.gettarinfo(os.path.join(self.folder, name), name)
+                if entry is None:  # a socket, which docker leaves out too
+                    continue
                 entry.uid = entry.gid = 0
                 entry.uname = entry.gname = ""
                 entry.mode = 0o755 if entry.mode & 0o100 else 0o644

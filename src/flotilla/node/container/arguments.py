@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Completes the arguments of "docker run" with what only the machine knows: free ports, files, and secrets."""
+"""Completes the arguments of "docker run" with what only the machine knows: free ports, and secrets."""
 
 from __future__ import annotations
 
@@ -59,15 +59,6 @@ def with_replica_ports(arguments: list[str]) -> list[str]:
         if option == "--publish" and port.isdigit():
             words[number] = f"--publish={next_replica_port()}:{port}"
     return words
-
-
-def with_files(arguments: list[str]) -> list[str]:
-    """Return the arguments without the options JOINED and WRITABLE, which docker lacks. Raises OSError."""
-    if not any(word.startswith((JOINED, WRITABLE)) for word in arguments):
-        return arguments
-    from .files import for_docker  # it loads much that most containers do not need
-
-    return for_docker(arguments)
 
 
 def with_secrets(arguments: list[str]) -> list[str]:

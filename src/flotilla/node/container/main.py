@@ -28,7 +28,7 @@ from __future__ import annotations
 import os
 
 from . import run
-from .arguments import JOINED_FILES, with_files, with_secrets
+from .arguments import JOINED_FILES, with_secrets
 
 
 def main(words: list[str]) -> int:
@@ -38,7 +38,7 @@ def main(words: list[str]) -> int:
 
         return update(*words[1:])
     if words[0] == "--once":
-        os.execvp("docker", ["docker", "run", "--rm", "--label=flotilla", *with_secrets(with_files(words[1:]))])
+        os.execvp("docker", ["docker", "run", "--rm", "--label=flotilla", *with_secrets(run.with_files(words[1:]))])
     if words[0] == "--remove":
         # systemd kills an update that takes too long: its container would have the volumes beside the next one
         run.Container(f"{words[1]}.new").remove()

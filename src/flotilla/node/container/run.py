@@ -12,7 +12,7 @@ import select
 import sys
 import time
 
-from .arguments import WORDS, WRITABLE, with_files, with_replica_ports, with_secrets
+from .arguments import JOINED, WORDS, WRITABLE, with_replica_ports, with_secrets
 from .engines import SOCKET, Docker, Podman
 from .system import STATE, docker, notify, spawn, write
 
@@ -45,6 +45,15 @@ LISTEN = "0A"
 LOOPBACK = ("0100007F", "00000000000000000000000001000000", "0000000000000000FFFF00000100007F")
 # Seconds for which a container without a health check and without ports has to run to be up.
 SETTLE = 1.0
+
+
+def with_files(arguments: list[str]) -> list[str]:
+    """Return the arguments without the options JOINED and WRITABLE, which docker lacks. Raises OSError."""
+    if not any(word.startswith((JOINED, WRITABLE)) for word in arguments):
+        return arguments
+    from .files import for_docker  # it loads much that most containers do not need
+
+    return for_docker(arguments)
 
 
 class Container:
