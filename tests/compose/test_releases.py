@@ -142,7 +142,7 @@ def test_plays_build_images_and_load_them_into_podman_too(lab: Lab, project: Pro
         {"flotilla.cluster.deploy": {"name": "shop", "compose": str(project.folder), "monitor": 0}, "run_once": True},
     ]
     project.write({"play.yml": json.dumps([{"hosts": "machines", "gather_facts": False, "tasks": tasks}])})
-    lab.play(project.folder / "play.yml", environment={"PATH": docker_compose.path(), "TMPDIR": str(project.folder)})
+    lab.play(project.folder / "play.yml", environment={"PATH": docker_compose.path(), "TMPDIR": str(lab.folder)})
     assert all(lab.on_all("docker image inspect play:1").values())
     assert running(lab, "shop-web") == lab.hosts
 
