@@ -459,6 +459,8 @@ releases:
   2.1.0:
     changes:
       breaking_changes:
+        - compose files - machines fetch built images from one another. A firewall
+          of your own must allow the TCP ports 62100 to 62999 between them.
         - fleetctl - the Python package is now ``flotilla``, in the folder ``src``.
           Run ``pipx install --force ./src``.
         - role service - ``pull=always`` looks a tag up at each deployment, and no

@@ -9,7 +9,7 @@ transport of their :class:`~..client.applications.Cluster`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from ..client.applications import Cluster
@@ -109,6 +109,8 @@ class _Run:
         deployment, plan = self._plan(self._resolve_images())
         if holder:
             return self._join(holder, plan)
+        if plan.changes and not self._options.dry_run:
+            plan = replace(plan, warnings=(*plan.warnings, *self._copy_loaded(plan.release.images)))
         self._observer.planned(plan)
         new_files, certificates = self._changed_files()
         self._other_changes += [f"the certificate {file.name} is replaced" for file in certificates]
@@ -174,13 +176,17 @@ class _Run:
             machines = f"{len(sizes)} machine{'s' * (len(sizes) > 1)}"
             self._observer.note(f"Copied {image} to {machines}, {sum(sizes) / 1e6:.2f} MB in all")
 
-    def _copy_loaded(self, pins: Iterable[ImagePin]) -> None:
-        """Copy the images that are new in a release and in no registry, so that a failover finds them."""
+    def _copy_loaded(self, pins: Iterable[ImagePin]) -> Iterator[str]:
+        """Copy the images that are new in a release and in no registry, for failovers; yields warnings."""
         known = {pin.pinned for pin in self._state.release.images}
         for pin in pins:
             if pin.pinned.startswith("sha256:") and pin.pinned not in known:
                 found = ((one.machine, one.images.get(pin.reference)) for one in self._reports)
-                self._copy(pin.pinned, [machine for machine, image in found if image and image.id == pin.pinned])
+                try:
+                    self._copy(pin.pinned, [machine for machine, image in found if image and image.id == pin.pinned])
+                except RefusedError as error:
+                    # its replicas may never go there; one that does fetches the image itself, or fails with this reason
+                    yield f"{pin.reference} is not on all machines: {'; '.join(error.errors)}"
 
     def _having(self, image: str) -> list[str]:
         return [report.machine for report in self._reports if image in report.images]
@@ -288,7 +294,6 @@ class _Run:
                 self._cluster.acknowledge(self._name, latest.number)
             return None
         self._check_backups(deployment, new_files)
-        self._copy_loaded(plan.release.images)
         origin = ReleaseStatus(
             author=self._options.author or local_author(), commit=self._options.commit or self._application.commit()
         )

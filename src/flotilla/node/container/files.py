@@ -29,6 +29,7 @@ from .system import STATE
 #: In a volume: the folder with the record of what was copied, and with files of the container that were replaced.
 OWN_FOLDER = ".flotilla"
 RECORD = f"{OWN_FOLDER}/copied"
+_READ_MAX = 32 << 20  # bytes; more than a release's file has, so what is cut there differs from it
 _FOLDER_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 
 
@@ -121,7 +122,7 @@ class Volume:
             except FileNotFoundError:
                 return None
             with open(os.open(name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=folder), "rb") as file:
-                return file.read()
+                return file.read(_READ_MAX)
 
     def _rename(self, old: str, new: str) -> None:
         with self._folder_of(old) as (old_folder, old_name), self._folder_of(new) as (new_folder, new_name):
