@@ -75,7 +75,7 @@ class ModuleTransport:
         self.discovered.update(result.get("ansible_facts") or {})
         if "answers" not in result:
             raise UnreachableError(str(result.get("msg") or "the module fleet_request has failed"))
-        return [(status, body) for status, body in json.loads(result["answers"])]
+        return [(answer[0], answer[1]) for answer in json.loads(result["answers"])]
 
 
 def removed_by_misspelling(asked: Values, variables: t.Collection[str], plan: ReleasePlan) -> list[str]:

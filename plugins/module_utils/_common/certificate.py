@@ -17,7 +17,10 @@ def read_certificate(path: Path) -> Certificate:
     """One PEM file, of several certificates in it the first. ``openssl`` spares fleetd the memory of a library."""
     command = ["openssl", "x509", "-noout", "-dates", "-ext", "basicConstraints", "-in", str(path)]
     try:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=10, check=False)
+        # fleetd and units call this, and have no AnsibleModule
+        done = subprocess.run(  # pylint: disable=ansible-bad-function
+            command, capture_output=True, text=True, timeout=10, check=False
+        )
         told = dict(line.partition("=")[::2] for line in done.stdout.splitlines())
         if "notAfter" not in told:
             return Certificate(str(path), problem=(done.stderr.strip().splitlines() or ["openssl says nothing"])[0])

@@ -35,7 +35,7 @@ class Context:
         # docker takes an archive that begins with a header of the newer format for a Dockerfile
         with tarfile.open(fileobj=stream, mode="w|", format=tarfile.GNU_FORMAT) as archive:
             for name in self._names():
-                entry = archive.gettarinfo(os.path.join(self.folder, name), name)
+                entry = t.cast("tarfile.TarInfo | None", archive.gettarinfo(os.path.join(self.folder, name), name))
                 if entry is None:  # a socket, which docker leaves out too
                     continue
                 entry.uid = entry.gid = 0

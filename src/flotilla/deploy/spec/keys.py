@@ -59,6 +59,7 @@ def key(
     shown = default if shown_default is None and is_shown else shown_default
     required = required or (default is dataclasses.MISSING and default_factory is None)
     metadata = {"key": Key(description, required, shown, choices, secret, name)}
+    # pylint: disable=invalid-field-call  # the caller is a dataclass
     if default_factory:
         return dataclasses.field(default_factory=default_factory, repr=not secret, metadata=metadata)
     return dataclasses.field(default=default, repr=not secret, metadata=metadata)

@@ -38,7 +38,7 @@ class Copy(NamedTuple):
 
 def missing_copies(registry: Image) -> list[Copy]:
     """Return what machines lack of the built images that units need, as far as another machine has them."""
-    units = [unit for unit in registry.units.values() if any(key.startswith(BUILT) for key, _ in unit.needs.metadata)]
+    units = [one for one in registry.units.values() if any(pair[0].startswith(BUILT) for pair in one.needs.metadata)]
     needed = {key for unit in units for key, _values in unit.needs.metadata}
     names = {image_label(application_of(unit), image_of(unit)): image_of(unit) for unit in units}
     machines, copies = registry.machines().values(), []
