@@ -115,6 +115,10 @@ def test_every_machine_serves_a_release_at_the_moment_when_up_returns(lab: Lab, 
         command = ["sh", "-c", f"echo {text} >/www/index.html; exec {HTTPD}"]
         project.up(web={**QUICK, "command": command, "ports": [f"{PORT}:80"]})
         assert [get(address, PORT).strip() for address in lab.addresses] == [text] * 3
+    for verbs in (["restart"], ["stop", "start"]):
+        for verb in verbs:
+            project.flotilla(verb)
+        assert [get(address, PORT).strip() for address in lab.addresses] == ["two"] * 3
 
 
 def test_an_image_that_one_machine_has_loaded_runs_on_all(lab: Lab, project: Project) -> None:
@@ -193,6 +197,10 @@ def test_a_service_in_the_network_of_another_follows_its_updates_and_crashes(lab
     project.serves("rows")
     project.up("--wait", "--monitor=5", **services(2))
     project.serves("rows")
+    for verbs in (["restart"], ["stop", "start"]):
+        for verb in verbs:
+            project.flotilla(verb, "vpn")
+        assert lab.get(PORT).strip() == "rows"
     (host,) = running(lab, "shop-vpn")
     before = lab.on(host, "docker kill shop-vpn-1 >/dev/null; docker ps --quiet --filter name=shop-web")
     now = "docker ps --quiet --filter name=shop-web"

@@ -200,6 +200,17 @@ def test_a_built_image_reaches_all_machines_and_one_that_lacks_it_later(
     assert built["c"] == built["a"]
 
 
+def test_nothing_is_removed_or_rolled_back_by_a_slip(shop: Shop) -> None:
+    shop.up(1)
+    shop.up(2)
+    assert shop("rollback", "0")[0] == 2
+    shop.write(2, "api: {build: {context: ., dockerfile: Nope}}")
+    assert "has no Nope: create it" in shop.refused("up", "--dry-run")
+    (shop.folder / "compose.yaml").write_text("name: shop\nservices: {}")
+    assert "the files of shop have no service" in shop.refused("up")
+    assert len(shop.cluster.states()) == 2
+
+
 def test_wait_returns_when_the_watch_is_over(shop: Shop) -> None:
     shop.write(1, monitor=1)
     assert shop.ok("up", "--wait").endswith("Watching the new replicas for 1 s\nRelease 1 of shop is up.\n")
@@ -249,7 +260,7 @@ def test_the_cluster_ends_a_release_without_its_client_and_its_leader(
     with shop.deploying(2) as client:
         client.send_signal(signal.SIGINT)
         assert client.wait(SECONDS) == 130
-        assert "The cluster finishes or rolls back what was submitted" in client.stdout.read()
+        assert "the cluster finishes it or rolls it back" in client.stdout.read()
     shop.cluster.kill_leader()
     shop.cluster.hold_updates(False)
     shop.cluster.until("deployed", end)

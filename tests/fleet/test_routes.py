@@ -8,6 +8,7 @@ from __future__ import annotations
 import socketserver
 import threading
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -48,3 +49,8 @@ def test_it_returns_when_the_proxy_has_reloaded(route: Route) -> None:
 )
 def test_a_route_that_leads_nowhere_is_an_error(route: Route, announced: list[dict[str, object]], error: str) -> None:
     assert error in "".join(routes.await_routes([route], lambda: announced))
+
+
+def test_a_replica_that_has_restarted_is_waited_for_although_another_one_serves(route: Route) -> None:
+    assert routes.await_routes([replace(route, unit="web@1.service")], lambda: [WEB]) == []
+    assert routes.await_routes([replace(route, unit="web@2.service")], lambda: [WEB])

@@ -58,11 +58,15 @@ class ImageDelivery:
 
 @dataclass(frozen=True)
 class Route:
-    """A backend of the HAProxy with this admin socket, and the announced service that its servers are."""
+    """A backend of the HAProxy with this admin socket, and the announced service that its servers are.
+
+    :ivar unit: a replica that has to be among them; "" if any will do
+    """
 
     socket: str
     backend: str
     service: str
+    unit: str = ""
 
 
 @dataclass(frozen=True)

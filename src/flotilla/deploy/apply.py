@@ -21,7 +21,7 @@ from . import images, preflight
 from .application import Application
 from .build import Builder
 from .errors import RefusedError
-from .follow import Observer, await_proxies, check_unlocked, follow, local_author, submit
+from .follow import Observer, check_unlocked, follow, local_author, submit
 from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
 from .render import backup, files
 from .spec.deployment import Build, Deployment
@@ -122,7 +122,6 @@ class _Run:
         self._cluster.store_files(self._name, certificates)
         self._restart_outdated(plan, status is not None)
         self._require_machines(plan, status is not None)
-        await_proxies(self._cluster, plan)
         return Outcome(self._state, plan, status, self._other_changes)
 
     # images
@@ -281,7 +280,6 @@ class _Run:
         plan = replace(plan, changes=holder.changes)
         self._observer.planned(plan)
         status = follow(self._cluster, self._state.application, holder.number, self._observer, self._options.wait)
-        await_proxies(self._cluster, plan)
         return Outcome(self._state, plan, status)
 
     def _release(

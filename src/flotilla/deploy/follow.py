@@ -10,16 +10,19 @@ import getpass
 import os
 import socket
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, UnreachableError
-from ..common.machine_requests import MachineRequest
-from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
+from ..common.machine_requests import MachineRequest, Route
+from ..common.releases import DEPLOYED, MONITORING, ROLLED_BACK, Application, ClusterState, ReleaseStatus, Submission
 from .errors import RefusedError, ReleaseFailedError
-from .plan import ReleasePlan, changed_routes
+from .plan import ReleasePlan
+from .render import proxy
 from .render.files import ClusterFile
+from .spec.deployment import Deployment
+from .stored import claims_of
 
 #: Seconds for which the cluster may be unreachable while a release is followed, as when a leader has died.
 PATIENCE = 60.0
@@ -64,7 +67,14 @@ def submit(
     :param origin: has the author, the commit and ``rollback_to``
     """
     status = replace(origin, token=os.urandom(8).hex(), changes=plan.changes)
-    history = cluster.submit(state.application.name, Submission(plan.release, status, state.application.base), files)
+    try:
+        history = cluster.submit(
+            state.application.name, Submission(plan.release, status, state.application.base), files
+        )
+    except UnreachableError as error:
+        raise UnreachableError(
+            f"{error}. The release may have been stored or not: run the same command again"
+        ) from None
     return history, next(one.number for one in history.releases if one.token == status.token)
 
 
@@ -100,20 +110,45 @@ def until_ended(
 
 
 def follow(cluster: Cluster, history: Application, number: int, observer: Observer, wait: bool) -> ReleaseStatus | None:
-    """As :func:`until_ended`, but a release that has failed raises ReleaseFailedError."""
+    """Follow a release as :func:`until_ended` does, and then until the proxies serve what runs.
+
+    Raises ReleaseFailedError if it has failed, and CtlError if the proxies do not.
+    """
     status = until_ended(cluster, history, number, observer, wait)
+    changed = [change.service for change in status.changes] if status else []
     if status and status.has_failed:
         # at worst the cluster keeps a notice about what the user is told now
         with contextlib.suppress(CtlError):
             cluster.acknowledge(history.name, number)
+        # the release's failure is what the user has to be told
+        with contextlib.suppress(CtlError):
+            await_proxies(cluster, history.name, changed if status.state == ROLLED_BACK else ())
         raise ReleaseFailedError(history.name, status)
+    await_proxies(cluster, history.name, changed)
     return status
 
 
-def await_proxies(cluster: Cluster, plan: ReleasePlan) -> None:
-    """Return when the proxies send requests to the replicas of a release that is up. Raises CtlError."""
-    routes = changed_routes(plan)
+def _routes(state: ClusterState, services: Collection[str]) -> list[Route]:
+    """Return the routes from the application's proxies to its running replicas that have one of these at an end."""
+    deployment = Deployment.from_json(state.release.description)
+    running = (unit for unit in state.own_units if unit.state == "launched" and not unit.unplaced)
+    owners = {title: unit.service for unit in running for title in claims_of(unit.content).announces}
+    return [
+        route
+        for one in (deployment.proxies if deployment else ())
+        for route in proxy.routes(one)
+        if route.service in owners and (one.name in services or owners[route.service] in services)
+    ]
+
+
+def await_proxies(cluster: Cluster, application: str, services: Collection[str], unit: str = "") -> None:
+    """Return when the proxies send requests to the replicas of services that have just come up. Raises CtlError.
+
+    :param services: names of services, and of proxies for all that is behind them
+    :param unit: a replica of the one service that has to be among them
+    """
+    routes = tuple(replace(one, unit=unit) for one in _routes(cluster.state(application), services)) if services else ()
     reports = cluster.ask(MachineRequest(routes=routes)) if routes else []
-    # a machine that does not answer is no fault of the release
+    # a machine that does not answer is no fault of the application
     if errors := [f"{report.name} {error}" for report in reports for error in report.errors]:
-        raise CtlError(f"The release is up, but {'; '.join(errors[:3])}")
+        raise CtlError(f"The replicas are up, but {'; '.join(errors[:3])}")

@@ -35,9 +35,7 @@ def _carry_out(
     if options.dry_run or not has_work:
         return Outcome(state, plan)
     origin = ReleaseStatus(author=options.author or local_author(), rollback_to=rollback_to)
-    status = follow(cluster, *submit(cluster, state, plan, origin), observer, options.wait)
-    await_proxies(cluster, plan)
-    return Outcome(state, plan, status)
+    return Outcome(state, plan, follow(cluster, *submit(cluster, state, plan, origin), observer, options.wait))
 
 
 def remove(cluster: Cluster, state: ClusterState, options: Options, observer: Observer) -> Outcome:
@@ -120,6 +118,7 @@ def roll_back(
             raise RefusedError([f"release {holder.number} has come up meanwhile: run this again to roll it back"])
         if status and status.state != ROLLED_BACK:
             raise ReleaseFailedError(state.application.name, status)
+        await_proxies(cluster, state.application.name, [change.service for change in holder.changes])
         return Outcome(state, ReleasePlan(), status)
     check_unlocked(state.application)
     target = _target(state, number)

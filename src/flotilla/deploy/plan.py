@@ -12,7 +12,7 @@ import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from ..common.machine_requests import MachineReport, Route
+from ..common.machine_requests import MachineReport
 from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
 from ..common.unit.file import runs_once
 from . import ordering, ports, volumes
@@ -269,19 +269,6 @@ def _own_volumes(deployment: Deployment) -> set[str]:
             name.replace("%i", str(number)) for name in (*held.volumes, *held.read_volumes) for number in numbers
         }
     return {name for name in names_of_volumes if "/" not in name}.difference(deployment.external_volumes)
-
-
-def changed_routes(plan: ReleasePlan) -> tuple[Route, ...]:
-    """Return the proxies' routes to the application's replicas of which a release changes one end."""
-    deployment, changed = Deployment.from_json(plan.release.description), {one.service for one in plan.changes}
-    up = (unit for unit in plan.release.units if unit.state == "launched" and unit.name not in plan.release.unplaced)
-    owners = {title: unit.service for unit in up for title in claims_of(unit.content).announces}
-    return tuple(
-        route
-        for one in (deployment.proxies if deployment else ())
-        for route in proxy.routes(one)
-        if route.service in owners and changed & {one.name, owners[route.service]}
-    )
 
 
 def plan_removal(state: ClusterState, policy: Policy) -> ReleasePlan:

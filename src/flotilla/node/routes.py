@@ -42,8 +42,9 @@ def _errors(routes: Sequence[Route], announced: Sequence[Json]) -> Iterator[str]
         yield f"has a proxy that does not answer ({error}): see 'flotilla logs'"
         return
     for route in (route for route in routes if route.socket in running):
-        places = {fields_of(replica)["endpoint"] for replica in announced if replica["service"] == route.service}
-        if not places:
+        replicas = [replica for replica in announced if replica["service"] == route.service]
+        places = {fields_of(replica)["endpoint"] for replica in replicas}
+        if not any(route.unit in ("", replica["unit"]) for replica in replicas):
             yield f"has no replica of {route.service} to send requests to: see 'flotilla ps' and 'flotilla logs'"
         elif places != running[route.socket].get(route.backend):
             yield f"has a proxy that has not taken up the replicas of {route.service}: see 'flotilla logs'"

@@ -150,7 +150,7 @@ def parser() -> Parser:
         "rollback", "releases", "return to an earlier release, or cancel the one being deployed", "rollback 7"
     )
     _add_release(rollback)
-    rollback.add_argument("number", nargs="?", type=count, default=0, metavar="N", help="default: the one before")
+    rollback.add_argument("number", nargs="?", type=count, metavar="N", help="default: the one before")
     rollback.add_argument("--force", action="store_true", help="although a migration has run since")
     scale = verb("scale", "releases", "change numbers of replicas, until the next up", "scale web=5")
     _add_release(scale)

@@ -38,7 +38,7 @@ def _release(context: Context, run: Callable[[Observer], Outcome]) -> Outcome:
     try:
         outcome = run(Messages() if context.as_json else Progress(name, options))
     except KeyboardInterrupt:
-        err(f"\nThe cluster finishes or rolls back what was submitted: see 'flotilla -p {name} history'")
+        err(f"\nIf a release was submitted, the cluster finishes it or rolls it back: see 'flotilla -p {name} history'")
         raise
     if context.as_json:
         record = {
@@ -153,9 +153,13 @@ def down_command(context: Context) -> int:
 
 def rollback_command(context: Context) -> int:
     given, cluster, state = context.arguments, context.cluster, context.state
+    if given.number == 0:
+        raise UsageError("releases are counted from 1: choose one from 'flotilla history', or give no number")
     _release(
         context,
-        lambda observer: operations.roll_back(cluster, state, given.number, given.force, _options(context), observer),
+        lambda observer: operations.roll_back(
+            cluster, state, given.number or 0, given.force, _options(context), observer
+        ),
     )
     return 0
 

@@ -5,23 +5,30 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
 import os
 import shlex
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
+from functools import partial
 
 from ...client.errors import CtlError, UsageError
-from ...client.session import local_machine_id
+from ...client.session import local_machine_id, out
 from ...client.ssh import AS_ROOT, Ssh, call
 from ...common.releases import StoredUnit
 from ...common.unit.file import runs_once
 from ...common.unit.name import expand, instance_of, is_template, template_of
 from ...common.unit.progress import Goal
 from ...deploy import operations
+from ...deploy.follow import await_proxies
 from ...deploy.render.replica import PROGRAM, one_off_arguments
+from ...deploy.spec import order
+from ...deploy.spec.deployment import Deployment
 from ...deploy.stored import claims_of, options_of
 from ..fleetctl import change, journal, remote, restart
 from ..fleetctl.commands import COMMANDS
-from .context import Context
+from .context import Context, short_name
 
 
 def _units(context: Context, words: list[str]) -> list[StoredUnit]:
@@ -95,36 +102,78 @@ def run_command(context: Context) -> int:
     return call(ssh.command(context.session.machine(machine).primary_ip, [shlex.join(words)]), keep_input=True)
 
 
-def _long_running(context: Context, state: str) -> list[str]:
-    """Return the names of the units in this desired state that run all the time, timers among them."""
-    units = _units(context, context.arguments.services)
-    return [unit.name for unit in units if unit.state == state and not runs_once(options_of(unit.content))]
+def _with_guests(context: Context, words: list[str]) -> list[str]:
+    """Return the services that these words name, and those in their namespaces, which stop and start with them."""
+    services, deployment = context.services(words), Deployment.from_json(context.state.release.description)
+    for service in order.in_order(deployment.services) if deployment else ():
+        services += [service.name] if service.joins in services and service.name not in services else []
+    return services
+
+
+def _long_running(context: Context, services: Collection[str], state: str) -> list[StoredUnit]:
+    """Return the units of services that are in this desired state and run all the time, timers among them."""
+    units = (unit for unit in context.state.own_units if unit.service in services and not is_template(unit.name))
+    return [unit for unit in units if unit.state == state and not runs_once(options_of(unit.content))]
+
+
+def _quietly(work: Callable[[], int]) -> int:
+    """Call code of fleetctl without its line for each unit and sidekick; its errors go to standard error."""
+    with contextlib.redirect_stdout(io.StringIO()):
+        return work()
+
+
+def _start(context: Context, units: Sequence[StoredUnit]) -> int:
+    """Launch units, and return 0 once they are up and the proxies send requests to them."""
+    goals = [_launch(context, unit.name) for unit in units]
+    if status := _quietly(lambda: change.finish(context.session, goals, "start")):
+        return status
+    await_proxies(context.cluster, context.name, {unit.service for unit in units})
+    return 0
+
+
+def _tell(context: Context, units: Sequence[StoredUnit], done: str) -> None:
+    for service in dict.fromkeys(unit.service for unit in units):
+        out(f"{short_name(context.name, service)} {done}")
 
 
 def restart_command(context: Context) -> int:
     context.set_flags(COMMANDS["restart"].flags)
-    names = {*_long_running(context, "launched"), *_long_running(context, "loaded")}
-    units = _replicas(context, context.arguments.services) or _units(context, context.arguments.services)
-    if not (chosen := [unit.name for unit in units if unit.name in names]):
+    named, services = context.services(context.arguments.services), _with_guests(context, context.arguments.services)
+    stopped, running = (_long_running(context, services, state) for state in ("loaded", "launched"))
+    if not stopped and not running:
         raise CtlError("nothing of that runs all the time: run a job with 'flotilla run'")
-    stopped = [_launch(context, name) for name in _long_running(context, "loaded")]
-    running = [name for name in chosen if name not in {goal.name for goal in stopped}]
-    return change.finish(context.session, stopped, "start") or (
-        restart.restart(context.session, running) if running else 0
-    )
+    own = [unit for unit in running if unit.service in named]
+    chosen = [unit for unit in own if claims_of(unit.content).container] or ([] if stopped else own)
+    if status := _start(context, stopped):
+        return status
+    for unit in chosen:
+        if status := _quietly(partial(restart.restart, context.session, [unit.name])):
+            return status
+        # before the next replica stops
+        await_proxies(
+            context.cluster, context.name, [unit.service], unit.name if unit in _replicas(context, []) else ""
+        )
+    guests = [unit for unit in running if unit not in own]
+    _tell(context, stopped, "is started")
+    return _start(context, guests) if guests else 0
 
 
 def stop_command(context: Context) -> int:
     context.set_flags(COMMANDS["stop"].flags)
-    names = _long_running(context, "launched")
-    return change.stop(context.session, names) if names else 0
+    units = _long_running(context, _with_guests(context, context.arguments.services), "launched")
+    status = _quietly(lambda: change.stop(context.session, [unit.name for unit in units])) if units else 0
+    _tell(context, () if status else units, "is stopped")
+    return status
 
 
 def start_command(context: Context) -> int:
     context.set_flags(COMMANDS["start"].flags)
-    down = {unit.name for unit in context.state.own_units if not unit.up}
-    names = [*_long_running(context, "loaded"), *(name for name in _long_running(context, "launched") if name in down)]
-    return change.finish(context.session, [_launch(context, name) for name in names], "start")
+    services = _with_guests(context, context.arguments.services)
+    down = [unit for unit in _long_running(context, services, "launched") if not unit.up]
+    units = [*_long_running(context, services, "loaded"), *down]
+    status = _start(context, units)
+    _tell(context, () if status else units, "is started")
+    return status
 
 
 def _launch(context: Context, name: str) -> Goal:

@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import typing as t
 
@@ -38,6 +39,13 @@ def read(name: str, project: Project, report: Report) -> Build | None:
         return None
     inline = str(build.get("dockerfile_inline") or "")
     context = Context(project.path(folder), INLINE if inline else build.get("dockerfile") or "Dockerfile", inline)
+    if (
+        not inline
+        and os.path.isdir(context.folder)
+        and not os.path.isfile(os.path.join(context.folder, context.dockerfile))
+    ):
+        report.refuse(path, f"{folder} has no {context.dockerfile}: create it, or correct context or dockerfile")
+        return None
     words = [word for key, option in _OPTIONS.items() if build.get(key) for word in options.words(option, build[key])]
     try:
         digest = project.digests[name] = project.digests.get(name) or context.digest(*words)

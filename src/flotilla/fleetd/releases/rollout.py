@@ -234,7 +234,8 @@ class Phase:
         """Return the last lines that the failed unit wrote; after a rollback they may be hard to find."""
         if not failure.machine:
             return ()
-        text, request = "", Request("journal", failure.unit, JOURNAL_LINES, "cat")
+        # not what earlier releases have written
+        text, request = "", Request("journal", failure.unit, JOURNAL_LINES, "cat", since=self._status.created)
         # the release is rolled back whether or not the machine answers
         with suppress(e.EtcdError, TimeoutError):
             async with asyncio.timeout(LOG_SECONDS):
