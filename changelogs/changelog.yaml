@@ -477,6 +477,8 @@ releases:
         - role service - earlier versions of passwords and other files stay in the
           cluster, encrypted, for as long as one of the ten releases has them.
       bugfixes:
+        - compose files - a port that is published for TCP and for UDP, as 443 of
+          Caddy, answers by TCP too. Such a service is updated once.
         - image_load - an archive that gzip has compressed is loaded on Debian 12's
           podman too.
         - role service - a deployment ends only when the proxies send requests to
@@ -512,6 +514,7 @@ releases:
       - applications.yml
       - proxies-and-podman.yml
       - releases.yml
+      - tcp-beside-udp.yml
     modules:
       - description: Deploy an application from compose files and service descriptions.
         name: deploy

@@ -498,3 +498,10 @@ def test_nobody_waits_for_an_optional_service_that_is_left_out(files: Files) -> 
 def test_limits_of_zero(files: Files) -> None:
     service = files.described("services: {a: {image: x, ulimits: {nofile: {soft: 0, hard: 10}, core: 0}}}")["a"]
     assert service["arguments"] == ["--ulimit=core=0:0", "--ulimit=nofile=0:10"]
+
+
+def test_a_port_for_udp_does_not_stand_in_for_the_same_one_for_tcp(files: Files) -> None:
+    """As Caddy has them, for HTTP/3."""
+    units = files.read("services: {a: {image: x, ports: ['443:443', '443:443/udp']}}").planned.units
+    (content,) = (unit["content"] for unit in units if unit["name"] == "shop-a@1.service")
+    assert {"--publish=443:443/udp", "--publish=443"} <= {*content.split()}

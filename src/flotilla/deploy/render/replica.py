@@ -29,7 +29,7 @@ def _unpublished(service: Service) -> list[int]:
     """Ports that are announced and not published yet: docker chooses one of the machine for each."""
     if any(text.startswith(("--network=host", "--net=host")) for text in service.arguments):
         return []
-    published = {int(match["container"]) for match in service.published}
+    published = {int(match["container"]) for match in service.published if match["protocol"] in (None, "tcp")}
     return [port for port in service.announce if port not in published]
 
 
