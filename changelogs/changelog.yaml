@@ -483,6 +483,8 @@ releases:
           podman too.
         - role service - a deployment ends only when the proxies send requests to
           the new replicas.
+        - role service - the update of a global service is no longer rolled back if
+          it takes more than ten seconds.
       major_changes:
         - fleetd - a deployment is a release in etcd, with the digests of its images
           and the versions of its files. The cluster finishes it or rolls it back
@@ -512,6 +514,7 @@ releases:
         as release 1, and restarts no container.
     fragments:
       - applications.yml
+      - global-update.yml
       - proxies-and-podman.yml
       - releases.yml
       - tcp-beside-udp.yml

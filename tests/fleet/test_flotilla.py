@@ -26,6 +26,7 @@ from support.wait import wait
 from flotilla.cli.flotilla import releases
 from flotilla.cli.flotilla.main import main
 from flotilla.common.machine_requests import Image
+from flotilla.common.unit import actions
 from flotilla.common.unit.file import parse_unit, serialize
 from flotilla.deploy.application import Application, Sources
 from flotilla.deploy.render.units import service_units
@@ -236,6 +237,21 @@ def test_a_release_that_follows_at_once_does_not_end_the_watch(shop: Shop) -> No
     shop.cluster.crash(WEB[0])
     shop.cluster.until("deployed", "rolled-back", "rolled-back")
     assert shop.runs(1)
+
+
+def test_a_global_service_may_take_its_time_on_each_machine(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(actions, "_UNPLACED_SECONDS", 0.0)
+    agent = "agent: {image: 'agent:%s', deploy: {mode: global}}"
+    shop.up(1, agent % 1)
+    with shop.deploying(1, agent % 2) as process:
+        wait(
+            "the second machine to wait",
+            SECONDS,
+            lambda: "update waits" in str(shop.cluster.history().latest),
+            pause=0.05,
+        )
+        shop.cluster.hold_updates(False)
+        assert process.wait(SECONDS) == 0
 
 
 def test_a_second_deployment_is_refused_and_the_first_goes_on(shop: Shop) -> None:

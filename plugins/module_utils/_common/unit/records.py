@@ -62,7 +62,7 @@ class Unit(NamedTuple):
 
         One that sticks to a machine that is away or drained, or is kept there, has that machine all the same.
         """
-        waits = self.reason.startswith(("waits ", "leaves ", "moves ", HAS_RUN))
+        waits = self.reason.startswith(("waits ", "update waits ", "leaves ", "moves ", HAS_RUN))
         sticks = self.reason.startswith(("sticks ", KEPT))
         return sticks or (bool(self.reason) and not self.machine_id and not waits)
 
