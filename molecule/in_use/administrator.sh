@@ -11,7 +11,9 @@ cat >/etc/docker/daemon.json <<'END'
   "labels": ["owner=shop"]
 }
 END
-DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends docker.io busybox-static iptables
+# Debian 13 has docker's command in a package of its own; on Debian 12 the pattern matches nothing
+DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends docker.io '?exact-name(docker-cli)' \
+    busybox-static iptables
 root=$(mktemp -d)
 mkdir "$root/bin"
 cp /bin/busybox "$root/bin/"

@@ -141,11 +141,11 @@ def test_another_machine_goes_on_in_the_middle_of_a_deployment(lab: Lab) -> None
 def test_an_image_is_built_from_the_commit_and_reaches_all_machines(lab: Lab) -> None:
     web = {"build": ".", "command": "httpd -f -p 8080 -h /www", "ports": [f"{PORT}:8080"], "stop_grace_period": "1s"}
     (lab.folder / "clone/compose.yaml").write_text(json.dumps({"services": {"web": web}}))
-    (lab.folder / "clone/Dockerfile").write_text("FROM flotilla/busybox:1\nRUN echo built s3cret >/www/index.html")
+    (lab.folder / "clone/Dockerfile").write_text("FROM flotilla/busybox:1\nRUN echo built >/www/index.html")
     git(lab, "add", ".")
     git(lab, "commit", "--quiet", "--message=Build")
     git(lab, "push", "--quiet")
-    wait("the new page", 300, lambda: says(lab, "built"))
+    wait("the new page", 300, lambda: lab.get(PORT).strip() == "built")
     assert all(lab.on_all("docker image ls --quiet shop-web").values())
 
 
