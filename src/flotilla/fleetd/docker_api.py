@@ -9,6 +9,7 @@ this one too where podman is the engine or anything goes wrong here.
 
 from __future__ import annotations
 
+import asyncio
 import os
 from urllib.parse import quote
 
@@ -28,9 +29,14 @@ async def answer(request: MachineRequest) -> MachineReport | None:
     """Return the report for a request that asks for images alone; None if ``fleetctl`` has to answer it."""
     if request != MachineRequest(images=request.images) or _is_podman():
         return None
-    found, timeout = {}, aiohttp.ClientTimeout(SECONDS)
+    found = {}
+    # a timeout of aiohttp 3.8, which Debian 12 has, leaves the task marked as cancelled
+    no_limit = aiohttp.ClientTimeout(total=None)
     try:
-        async with aiohttp.ClientSession(connector=aiohttp.UnixConnector(SOCKET), timeout=timeout) as docker:
+        async with (
+            asyncio.timeout(SECONDS),
+            aiohttp.ClientSession(connector=aiohttp.UnixConnector(SOCKET), timeout=no_limit) as docker,
+        ):
             for name in request.images:
                 async with docker.get(f"http://docker/images/{quote(name)}/json") as response:
                     if response.status != 404:

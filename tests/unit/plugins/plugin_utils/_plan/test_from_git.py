@@ -44,7 +44,7 @@ def test_the_job_runs_on_one_machine_and_has_its_secrets_in_a_file():
     settings = json.loads(plan.settings["content"])
     assert settings["files"] == {"login": "username=bot\npassword=t0p\n", "vault": "v\n"}
     assert settings["variables"] == {
-        "service_builds": False, "service_allow_downtime": True,
+        "service_allow_downtime": True,
         "compose": "compose.yaml", "service_group": "shop", "a": "s3cret"
     }  # fmt: skip
     options = parse_unit(plan.unit)
