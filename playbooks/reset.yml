@@ -51,16 +51,6 @@
         services: "{{ __reset_plan.first }}"
       when: __reset_plan.first | length > 0
 
-    # Else it would still be drained when it is added again. site.yml does so for a machine that was never reset.
-    - name: Remove the machine's records from the remaining cluster
-      flotilla.cluster.etcd_kv:
-        keys: "{{ __reset_plan.etcd_keys }}"
-        state: absent
-      module_defaults:
-        group/flotilla.cluster.etcd: "{{ __reset.etcd_access.login }}"
-      when: __reset_plan.etcd_keys | length > 0
-      ignore_errors: true # noqa: ignore-errors a machine can leave a cluster that does not answer
-
     # A fleetd that is stopped stops its units, but one that had died before has left them. Containers are stopped by their
     # units, which need docker for that. systemd refuses to stop what it has not loaded, such as a template.
     - name: Stop the units that fleet has started
@@ -84,6 +74,27 @@
       register: __reset_units
       changed_when: __reset_units.stdout is search('^stopping ')
       when: not ansible_check_mode
+
+    # after the containers, which are on its bridge
+    - name: Take the machine out of the network
+      ansible.builtin.shell:
+        cmd: |
+          set -eu
+          systemctl stop flotilla-network.socket flotilla-network.service flotilla-proxy.service
+          /usr/lib/flotilla/network --remove
+        removes: /usr/lib/flotilla/network
+      changed_when: true
+      when: __flotilla_look.host.paths.network_role.kind != 'absent'
+
+    # Else it would stay a peer, and be drained when it is added again. site.yml does so for a machine that was never reset.
+    - name: Remove the machine's records from the remaining cluster
+      flotilla.cluster.etcd_kv:
+        keys: "{{ __reset_plan.etcd_keys }}"
+        state: absent
+      module_defaults:
+        group/flotilla.cluster.etcd: "{{ __reset.etcd_access.login }}"
+      when: __reset_plan.etcd_keys | length > 0
+      ignore_errors: true # noqa: ignore-errors a machine can leave a cluster that does not answer
 
     # Replicas save their volumes when they stop, which may have failed.
     - name: List volumes that have no backup now

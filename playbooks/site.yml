@@ -1,7 +1,7 @@
 ---
-# Turns the hosts of an inventory into one cluster: etcd on the hosts of the group "etcd", docker and fleet on those of
-# the group "machines". For groups of other names: -e etcd_group=... -e fleet_group=...
-# Tags: bootstrap, pki, etcd, docker, fleet and firewall, one for each role. The preflight always runs.
+# Turns the hosts of an inventory into one cluster: etcd on the hosts of the group "etcd", docker, fleet and the network on
+# those of the group "machines". For groups of other names: -e etcd_group=... -e fleet_group=...
+# Tags: bootstrap, pki, etcd, docker, fleet, network and firewall, one for each role. The preflight always runs.
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml
   tags: [always]
@@ -17,7 +17,7 @@
   # A cluster is made of all its hosts: when one fails, none goes on.
   any_errors_fatal: true
   vars:
-    __flotilla_roles: [bootstrap, pki, etcd, docker, fleet, firewall]
+    __flotilla_roles: [bootstrap, pki, etcd, docker, fleet, network, firewall]
     __flotilla_by_tags: true
   tasks:
     # One task runs the services of all roles, so the plan applies the tags, and all tasks are tagged "always".
@@ -38,7 +38,7 @@
 
     # This task shows the tags to --list-tags. It runs only when --tags names one of them.
     - name: Require the preflight for the roles that --tags selects
-      tags: [never, bootstrap, pki, etcd, docker, fleet, firewall]
+      tags: [never, bootstrap, pki, etcd, docker, fleet, network, firewall]
       ansible.builtin.assert:
         that: __flotilla_plan is defined
         fail_msg: No role can run without the preflight. Remove "always" from --skip-tags.

@@ -7,7 +7,7 @@
 
 - name: look | Find each host's part in the cluster
   flotilla.cluster.cluster_plan:
-    roles: [pki, etcd, docker, fleet]
+    roles: [pki, etcd, docker, fleet, network]
     by_group: true
     refuse: false
   register: __flotilla_plan

@@ -21,7 +21,10 @@ from ..plugin_utils._plan.etcd_programs import Release
 from ..plugin_utils._plan.hosts import Cluster, Host
 
 # What a host that takes no part in the play has to say is in the inventory.
-OF_OTHERS = ("ansible_host", "etcd_address", "etcd_name", "fleet_public_ip", "fleet_listen", "docker_listen")
+OF_OTHERS = (
+    *("ansible_host", "etcd_address", "etcd_name", "fleet_public_ip", "fleet_listen", "docker_listen"),
+    "network_address",
+)
 
 
 def signed_for(name: str, answer: t.Any) -> dict[str, t.Any] | None:

@@ -21,7 +21,7 @@ from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ..module_utils._pki.directory import PKI_DIRECTORY
 
 #: Roles that make a cluster.
-ROLES = ("bootstrap", "pki", "etcd", "docker", "fleet", "firewall")
+ROLES = ("bootstrap", "pki", "etcd", "docker", "fleet", "network", "firewall")
 #: Roles beside it, whose variables are read only where they run.
 BESIDE = ("cloud_config", "discovery", "netboot")
 #: Variables that belong to no role, or to none any more, with default and type.

@@ -15,8 +15,10 @@ import typing as t
 from dataclasses import dataclass
 from pathlib import Path
 
+from .network import CERTIFICATES
+
 _RENEW = "run site.yml, which renews what role pki has made"
-SERVED = Path("/run/fleet/files")
+SERVED = Path(CERTIFICATES)
 """Where the certificates are that proxies serve, which no play renews."""
 _RENEW_SERVED = "see why with 'fleetctl journal' of the proxy's unit -acme, or deploy a new one, if it is your own"
 

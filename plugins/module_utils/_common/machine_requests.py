@@ -14,6 +14,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from .network import NetworkReport
+
 QUICK_SECONDS = 8
 SLOW_SECONDS = 1800
 _SETTINGS = ("Cmd", "Entrypoint", "Env", "ExposedPorts", "Healthcheck", "StopSignal", "User", "Volumes", "WorkingDir")
@@ -57,19 +59,6 @@ class ImageDelivery:
 
 
 @dataclass(frozen=True)
-class Route:
-    """A backend of the HAProxy with this admin socket, and the announced service that its servers are.
-
-    :ivar unit: a replica that has to be among them; "" if any will do
-    """
-
-    socket: str
-    backend: str
-    service: str
-    unit: str = ""
-
-
-@dataclass(frozen=True)
 class MachineRequest:
     """What machines are to do and report.
 
@@ -78,11 +67,11 @@ class MachineRequest:
     :ivar pull: names of images to pull first
     :ivar fetch: images to copy from other machines first
     :ivar deliver: images to send to other machines
-    :ivar routes: to wait for, where their proxy runs, until they lead to the replicas that are announced
+    :ivar network: whether to apply what etcd holds of the network, and report on it; it is asked alone
     :ivar health: whether to list the units whose containers are unhealthy
     :ivar resources: whether to list programs, volumes, containers and listening ports, and the firewall's state
     :ivar hosts: host names to resolve
-    :ivar probe_image: an image with ``nc``, with which to test that containers reach their machine; "" for no test
+    :ivar probe_image: an image with ``nc``, with which to test that containers reach the resolver; "" for no test
     :ivar environment_of: an application whose replicas with outdated environment files are to be listed
     :ivar all_backups: whether to check the backups of replicas that are on other machines, too
     """
@@ -92,7 +81,7 @@ class MachineRequest:
     pull: tuple[str, ...] = ()
     fetch: tuple[ImageFetch, ...] = ()
     deliver: tuple[ImageDelivery, ...] = ()
-    routes: tuple[Route, ...] = ()
+    network: bool = False
     health: bool = False
     resources: bool = False
     hosts: tuple[str, ...] = ()
@@ -107,7 +96,7 @@ class MachineRequest:
         """How long a machine may take to answer."""
         if self.pull or self.fetch or self.deliver or self.backups or self.remove_volumes:
             return SLOW_SECONDS
-        return 60 if self.resources or self.routes or self.hosts or self.probe_image else QUICK_SECONDS
+        return 60 if self.resources or self.network or self.hosts or self.probe_image else QUICK_SECONDS
 
 
 @dataclass(frozen=True)
@@ -193,6 +182,7 @@ class MachineReport:
     unknown_hosts: tuple[str, ...] = ()
     blocks_containers: bool = False
     outdated: tuple[str, ...] = ()
+    network: NetworkReport = NetworkReport()
 
 
 @dataclass(frozen=True)

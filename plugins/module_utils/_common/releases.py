@@ -20,6 +20,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from .codec import SHARED
+from .network import ApplicationNetwork
 from .unit.records import BUILT
 
 DEPLOYING, MONITORING, DEPLOYED = "deploying", "monitoring", "deployed"
@@ -112,6 +113,9 @@ class Release:
     :ivar remove_files: names of files to remove when it is deployed
     :ivar remove_files_on_undo: names of files to remove when it is rolled back
     :ivar removes: whether the application ends with it, and its records and files go
+    :ivar network: its services' names and its routes
+    :ivar undo_network: the same before it
+    :ivar undoes_network: whether a rollback has to bring that back, even if ``undo`` has no unit
     """
 
     units: tuple[ReleaseUnit, ...] = ()
@@ -131,6 +135,14 @@ class Release:
     remove_files: tuple[str, ...] = ()
     remove_files_on_undo: tuple[str, ...] = ()
     removes: bool = False
+    network: ApplicationNetwork = ApplicationNetwork()
+    undo_network: ApplicationNetwork = ApplicationNetwork()
+    undoes_network: bool = False
+
+    @property
+    def can_be_undone(self) -> bool:
+        """Whether a failure leads to a rollback."""
+        return bool(self.undo or self.undoes_network)
 
 
 @dataclass(frozen=True)
@@ -287,13 +299,14 @@ class StoredUnit:
 
 @dataclass(frozen=True)
 class ClusterMachine:
-    """A machine that is present."""
+    """A machine that is present. ``subnet`` is its part of the cluster's network, "" if it has not joined that."""
 
     id: str
     name: str = ""
     address: str = ""
     metadata: Mapping[str, str] = field(default_factory=dict)
     draining: bool = False
+    subnet: str = ""
 
 
 @dataclass(frozen=True)
@@ -303,6 +316,7 @@ class ClusterState:
     :ivar release: the content of the application's current release
     :ivar missing: names of machines that are away and expected back
     :ivar announced: names of the services that are announced now
+    :ivar networks: the names and routes of all applications, by application
     """
 
     application: Application
@@ -311,6 +325,11 @@ class ClusterState:
     machines: tuple[ClusterMachine, ...] = ()
     missing: tuple[str, ...] = ()
     announced: tuple[str, ...] = ()
+    networks: Mapping[str, ApplicationNetwork] = field(default_factory=dict)
+
+    @property
+    def other_networks(self) -> dict[str, ApplicationNetwork]:
+        return {name: network for name, network in self.networks.items() if name != self.application.name}
 
     @property
     def own_units(self) -> tuple[StoredUnit, ...]:

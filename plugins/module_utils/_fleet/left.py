@@ -20,7 +20,7 @@ if t.TYPE_CHECKING:
 
 
 #: Keys that tell which machines are present, and those that nobody else removes.
-KINDS = ("presence/", "drain/", "metadata/")
+KINDS = ("presence/", "drain/", "metadata/", "peer/", "endpoints/")
 
 #: Options of what removes users of machines that left; C(machines) are those that stay.
 LEFT_ARGUMENTS: dict[str, t.Any] = {

@@ -38,6 +38,7 @@ SYSTEM = (
 ROLES = (
     "busybox-static",
     "ca-certificates",
+    "conntrack",
     "docker.io",
     "etcd-client",
     "etcd-server",
@@ -48,9 +49,12 @@ ROLES = (
     "python3-aiohttp",
     "python3-cryptography",
     "python3-dbus-fast",
+    "python3-dnspython",
     "python3-requests",
     "python3-yaml",
     "restic",
+    "wireguard-go",
+    "wireguard-tools",
 )
 
 #: Services that those packages enable and that a role has to start itself.

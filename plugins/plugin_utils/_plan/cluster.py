@@ -10,7 +10,7 @@ import dataclasses
 import typing as t
 
 from .. import _variables
-from . import docker, etcd, firewall, fleet, host_keys, member, packages, pki, preflight, secrets, steps, tags
+from . import docker, etcd, firewall, fleet, host_keys, member, network, packages, pki, preflight, secrets, steps, tags
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host
@@ -47,6 +47,7 @@ class HostPlan:
     etcd: etcd.Plan | None
     docker: docker.Plan | None
     fleet: fleet.Plan | None
+    network: network.Plan | None
     firewall: firewall.Plan | None
 
 
@@ -118,12 +119,13 @@ class _Parts:
     etcd: etcd.Plan | None = None
     docker: docker.Plan | None = None
     fleet: fleet.Plan | None = None
+    network: network.Plan | None = None
     firewall: firewall.Plan | None = None
     member: member.Plan | None = None
 
     @property
     def present(self) -> list[t.Any]:
-        parts = (self.pki, self.etcd, self.docker, self.fleet, self.firewall, self.member)
+        parts = (self.pki, self.etcd, self.docker, self.fleet, self.network, self.firewall, self.member)
         return [part for part in parts if part is not None]
 
     def without(self, roles: t.Collection[str]) -> _Parts:
@@ -150,6 +152,7 @@ def _parts(
         etcd=etcd.plan(host, cluster, controller, access, options) if "etcd" in roles else None,
         docker=docker.plan(host, cluster, controller) if "docker" in roles else None,
         fleet=fleet.plan(host, cluster, controller, users) if "fleet" in roles else None,
+        network=network.plan(host, cluster, controller, by_group) if "network" in roles else None,
         firewall=firewall.plan(host, cluster, controller, by_group, options.first_boot)
         if "firewall" in roles
         else None,
@@ -189,7 +192,7 @@ def _together(parts: t.Mapping[str, _Parts], cluster: Cluster, users: fleet.User
 
 def _services(host: Host, parts: _Parts, together: _Together | None) -> list[dict[str, t.Any]]:
     """The host's services, in the order in which they start."""
-    services = []
+    services = [*parts.network.services] if parts.network else []
     if parts.etcd:
         asks = together and together.users and together.asker == host.name
         services.append({**parts.etcd.service, **({"etcd_auth": together.users} if together and asks else {})})
@@ -228,6 +231,7 @@ def _due_in_roles(host: Host, parts: _Parts) -> dict[str, object]:
     """Map the steps that depend on a single role's decision to a value that is true if the host needs them."""
     return {
         "token": parts.etcd and parts.etcd.token_judged and host.values["etcd_discovery_token"],
+        "network_probe": parts.network and parts.network.probes,
         "admit": parts.firewall and parts.firewall.admit,
         "firewall": parts.firewall and parts.firewall.due,
         "repository": parts.docker and parts.docker.repository and parts.docker.repository.due,
@@ -286,6 +290,7 @@ def _host_plan(
         etcd=parts.etcd,
         docker=parts.docker,
         fleet=parts.fleet,
+        network=parts.network,
         firewall=parts.firewall,
     )
 
@@ -369,7 +374,7 @@ def plan(
     at_rest = any(part.etcd is not None and part.etcd.at_rest for part in parts.values())
     together = _together(parts, cluster, users)
     warnings = [text for part in parts.values() if part.pki for text in part.pki.warnings]
-    warnings += [text for part in parts.values() if part.firewall for text in part.firewall.warnings]
+    warnings += [text for part in parts.values() for one in (part.firewall, part.network) if one for text in one.warnings]
     warnings += [text for host in hosts if not current for text in _left(host, cluster, roles)]
     plans = {
         host.name: _host_plan(host, parts[host.name], cluster, controller, at_rest, together, base) for host in hosts

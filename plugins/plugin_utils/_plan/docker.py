@@ -13,6 +13,7 @@ import shlex
 import typing as t
 from urllib.parse import urlsplit
 
+from ...module_utils._common.unit.records import UNLIMITED_LINES
 from . import docker_files, docker_values
 from .hosts import Cluster, Controller, Host
 from .settings import Docker
@@ -387,6 +388,8 @@ class Machine:
         program = self._render("container.j2", {**self.host.values, "root": CONTAINER_PROGRAM})
         drop_in = (
             f"{WRITTEN}[Unit]\n# However often it dies, it is needed.\nStartLimitIntervalSec=0\n\n[Service]\n"
+            # it writes the output of all replicas to the journal (findings/systemd-log-rate-limit-zero.sh)
+            f"LogRateLimitBurst={UNLIMITED_LINES}\n"
             # "-": a container that cannot be removed must not keep docker from starting
             f"ExecStartPost=-{LIBRARY}/docker-leftovers\n"
         )

@@ -13,7 +13,7 @@ import typing as t
 from ...module_utils._common.etcd_versions import floor_warning, parse
 from ...module_utils._etcd.local import parse_data_dir
 from . import etcd_programs, etcd_start, etcd_values
-from .hosts import Cluster, Controller, Host, address, in_url
+from .hosts import Cluster, Controller, Host, address, in_url, listen_address
 from .settings import Etcd
 
 #: Exists from the decision to form or join a cluster until the member has joined, which removes it.
@@ -53,7 +53,8 @@ DEFAULT = Options()
 class Plan:
     """Decisions about one member.
 
-    :ivar members: those that the inventory names: C(host), C(name), C(address), C(url_host), C(peer_url)
+    :ivar members: those that the inventory names: C(host), C(name), C(address), C(url_host), C(peer_url), and
+        C(listen_address), which is another one behind NAT
     :ivar by_host: the same by the names of their hosts
     :ivar undecided: whether nothing says yet where the programs come from
     :ivar wanted: the release that would run, should the programs come from one
@@ -127,6 +128,7 @@ def members_of(cluster: Cluster, hosts: t.Iterable[str], peer_port: int) -> list
                 "name": str(host.values.get("etcd_name") or name),
                 "address": address(host, "etcd_address"),
                 "url_host": place,
+                "listen_address": listen_address(host, "etcd_address"),
                 "peer_url": f"https://{place}:{peer_port}",
             }
         )
@@ -356,7 +358,7 @@ def _idle(settings: Etcd, cluster: Cluster, members: t.Sequence[t.Mapping[str, s
     listening = []
     for member in members:
         host = cluster.hosts[member["host"]]
-        if etcd_start.listens(host, "etcd.service", settings.peer_port, member["address"]):
+        if etcd_start.listens(host, "etcd.service", settings.peer_port, member["listen_address"]):
             listening += [] if host.path("etcd_unfinished")["text"] else [host.name]
     return [name for name in watched if name not in listening]
 

@@ -176,7 +176,7 @@ def problems(
             f"{host} is not in the group {settings.group}: run the role only on members, or name"
             " their group in etcd_group"
         )
-    if mine and addresses and _usable(mine["address"]) and mine["address"] not in addresses:
+    if mine and addresses and _usable(mine["address"]) and mine.get("listen_address", mine["address"]) not in addresses:
         sentences.append(
             f"etcd_address of {host} is {mine['address']}, which is not one of the host's addresses"
             f" ({', '.join(sorted(addresses))})"

@@ -12,6 +12,7 @@ import json
 import re
 import typing as t
 
+from ...module_utils._common.network import BRIDGE, MESH
 from ...module_utils._common.reserved_ports import NAMES_PORT, REPLICA_PORTS
 from .docker_values import OF_DOCKER
 from .hosts import Cluster, Controller, Host, address
@@ -100,7 +101,7 @@ def _own_addresses(host: Host) -> list[str]:
     return [
         one
         for interface, addresses in host.facts.get("interfaces", {}).items()
-        if not OF_DOCKER.match(interface) and interface != _bridge(host)
+        if not OF_DOCKER.match(interface) and interface not in (_bridge(host), BRIDGE, MESH)
         for one in addresses
         if not ipaddress.ip_address(one).is_link_local
     ]
@@ -238,6 +239,7 @@ def _rules(host: Host, cluster: Cluster, hosts: t.Mapping[str, list[str]], open_
         },
         "program": PROGRAM,
         "names_port": NAMES_PORT,
+        "mesh": MESH,
         "ssh_ports": _ssh_ports(host, [*own, NAMES_PORT], spans),
         "controller": host.facts.get("client_address", "") if needs_controller else "",
         "default_bridges": default_bridges,

@@ -17,7 +17,7 @@ from ...module_utils._fleet.users import machine_role
 from ...module_utils._host.credentials import ETCD_CREDENTIALS, FILES, FILES_KEY, OTHER_FILES_KEYS
 from .._variables import defaults
 from . import secrets
-from .hosts import Cluster, Controller, Host, address, in_url
+from .hosts import Cluster, Controller, Host, address, in_url, is_translated
 from .removal import removed
 from .settings import Fleet
 
@@ -77,7 +77,7 @@ def problems_of(
     rest = {key: value for key, value in configuration.items() if not told.get(key)}
     problems = [*of_servers, *of_metadata, *configuration_problems(rest)]
     addresses = host.facts.get("addresses", ())
-    if public_ip and addresses and public_ip not in addresses:
+    if public_ip and addresses and public_ip not in addresses and not is_translated(host, public_ip):
         known = ", ".join(addresses)
         problems.append(
             f"fleet_public_ip of {host.name} is {public_ip}, which is not one of the host's addresses ({known})"
@@ -108,11 +108,12 @@ API = (
     "backup/",
     "application/",
     "release/",
+    "network/",
 )
 # with playbooks/reboot.yml: its lock, and which machines it has drained
 REBOOT = {"access": "readwrite", "key": "/flotilla/reboot/", "prefix": True}
 UNITS = {"access": "readwrite", "key": "/_coreos.com/keys/", "prefix": True}
-MACHINE = ("presence/{id}", "state/{id}/", "announce/{id}/", "ask/{id}/", "answer/{id}/")
+MACHINE = ("presence/{id}", "state/{id}/", "announce/{id}/", "ask/{id}/", "answer/{id}/", "peer/{id}", "endpoints/{id}")
 
 
 def _role(name: str, prefix: str, writes: t.Iterable[str]) -> dict[str, t.Any]:
@@ -375,6 +376,16 @@ def _coreos(render: t.Callable[[str], str]) -> dict[str, t.Any]:
     }
 
 
+def _venv(host: Host, controller: Controller) -> str:
+    requirements = controller.render("fleet", "requirements.txt", {}) if host.values["fleet_python"] == "venv" else ""
+    return f"{ROOT}-venv/{hashlib.sha256(requirements.encode()).hexdigest()[:12]}" if requirements else ""
+
+
+def interpreter(host: Host, controller: Controller) -> str:
+    """Return the path of the Python that has fleet's libraries."""
+    return f"{venv}/bin/python3" if (venv := _venv(host, controller)) else "/usr/bin/python3"
+
+
 def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users | None) -> Plan:
     """Decide about one machine.
 
@@ -384,8 +395,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
     settings, servers = Fleet.of(host.values), servers_of(host, cluster)
     public_ip, machine_id = address(host, "fleet_public_ip"), host.facts["machine_id"]
     login = host.facts.get("login")
-    requirements = controller.render("fleet", "requirements.txt", {}) if settings.python == "venv" else ""
-    venv = f"{ROOT}-venv/{hashlib.sha256(requirements.encode()).hexdigest()[:12]}" if requirements else ""
+    venv = _venv(host, controller)
     parts = _parts(settings, machine_id)
     directory = secrets.directory(host.values)
     configuration = _configuration(settings, servers, public_ip, with_users)
@@ -399,7 +409,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
         **host.values,
         "root": ROOT,
         "fleetd": "/usr/local/bin/fleetd",
-        "interpreter": f"{venv}/bin/python3" if venv else "/usr/bin/python3",
+        "interpreter": interpreter(host, controller),
         "configuration": configuration,
         "credentials": {part: f"{name}:{password(part, name)}" for part, name in parts.items()} if with_users else {},
     }

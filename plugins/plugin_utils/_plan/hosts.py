@@ -16,6 +16,9 @@ from . import distributions
 
 Values = t.Mapping[str, t.Any]
 
+#: RFC 1918 and RFC 6598.
+PRIVATE_NETWORKS = tuple(map(ipaddress.ip_network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10")))
+
 
 @dataclasses.dataclass(frozen=True)
 class Host:
@@ -219,6 +222,28 @@ def in_url(address: str) -> str:
 def address(host: Host, variable: str) -> str:
     """Where other hosts reach a host, by the rule that all roles follow."""
     return address_of(host.name, host.values, variable, host.facts)
+
+
+def is_translated(host: Host, outer: str) -> bool:
+    """Whether an address that is none of a host's own may lead to it by 1:1 NAT, as in many clouds.
+
+    That is so if the host has a private address, and Ansible has reached it at the other one or that is a public one.
+    """
+    inner = str(host.facts.get("default_address") or "")
+    if outer in host.facts.get("addresses", ()) or not (is_address(outer) and is_address(inner)):
+        return False
+
+    def is_private(text: str) -> bool:
+        return any(ipaddress.ip_address(text) in network for network in PRIVATE_NETWORKS)
+
+    reached_at = canonical(host.values.get("ansible_host") or host.name)
+    return is_private(inner) and ":" not in outer and (outer == reached_at or not is_private(outer))
+
+
+def listen_address(host: Host, variable: str) -> str:
+    """Return the host's own address at which connections to the address of a variable arrive."""
+    outer = address(host, variable)
+    return str(host.facts["default_address"]) if is_translated(host, outer) else outer
 
 
 def on_controller(path: str, here: str) -> str:

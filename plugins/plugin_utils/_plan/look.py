@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import typing as t
 
+from ...module_utils._common.network import SETTINGS_FILE
 from .etcd import BOOTSTRAP_FILE, UNFINISHED
 from .etcd_programs import ROOT
 from .firewall import RULES
@@ -59,6 +60,7 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "etcd_role": "/etc/flotilla/etcdctl.env",
             "docker_role": "/usr/lib/flotilla/fleet",
             "fleet_role": "/usr/lib/flotilla/fleet",
+            "network_role": SETTINGS_FILE,
             "docker_configured": "/etc/systemd/system/docker.service.d/flotilla-leftovers.conf",
             "fleet_at_boot": "/etc/systemd/system/multi-user.target.wants/fleet.service",
             "fleet_coreos": "/usr/local/lib/systemd/system/fleet-coreos.service",

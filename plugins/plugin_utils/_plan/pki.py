@@ -16,7 +16,7 @@ import typing as t
 from ...module_utils._host.credentials import KEYS_BY_HOST, RENEWAL_SETTINGS
 from . import authorities as stored_authorities
 from . import host_keys, secrets
-from .hosts import Cluster, Controller, Host, address, in_url
+from .hosts import Cluster, Controller, Host, address, in_url, listen_address
 from .removal import removed
 from .settings import Pki
 
@@ -209,7 +209,7 @@ class Renewal:
             "settings": RENEWAL_SETTINGS,
             "program": PROGRAM,
             "issuers": [issuer(name) for name in self.authorities],
-            "listen": f"{in_url(self.members.get(host.name, ''))}:{settings.renewal_port}",
+            "listen": f"{in_url(listen_address(host, 'etcd_address') if own else '')}:{settings.renewal_port}",
         }
         units = ["flotilla-certificates.service", TIMER, *(["flotilla-issuer@.service", ISSUER] if own else [])]
         return {

@@ -13,7 +13,7 @@ import re
 import typing as t
 
 from . import distributions
-from .hosts import Cluster, Host, address
+from .hosts import Cluster, Host, address, is_translated
 from .settings import Bootstrap
 
 Hosts = t.Sequence[Host]
@@ -112,7 +112,9 @@ def address_problems(host: Host, addresses: t.Mapping[str, str]) -> t.Iterator[s
             continue
         if parsed.is_loopback or parsed.is_unspecified or parsed.is_multicast or parsed.is_link_local:
             yield f"{shown} cannot be reached by other hosts; give an address of its network card."
-        elif not any(ipaddress.ip_address(own.split("%")[0]) == parsed for own in host.facts["addresses"]):
+        elif not is_translated(host, value) and not any(
+            ipaddress.ip_address(own.split("%")[0]) == parsed for own in host.facts["addresses"]
+        ):
             yield (
                 f"{shown} is not an address of the host ({', '.join(host.facts['addresses']) or 'it has none'});"
                 f" set {variables} to the one at which the other hosts reach it."

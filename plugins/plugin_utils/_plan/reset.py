@@ -45,6 +45,7 @@ def _paths(values: Values, present: Values) -> list[str]:
         *(f"{pki}/{name}{suffix}" for name in names for suffix in (".crt", ".key")),
         *("/etc/flotilla", "/opt/flotilla", "/usr/lib/flotilla", "/var/lib/flotilla/images"),
         *("/var/cache/flotilla/restic", "/var/lib/flotilla/volumes", ETCD_WAITS),
+        *("/var/lib/flotilla/network", "/run/flotilla-network"),
         *(("/etc/fleet", "/run/fleet") if present["fleet"] else ()),
     ]
 
@@ -52,7 +53,8 @@ def _paths(values: Values, present: Values) -> list[str]:
 def _keys(host: Host) -> list[dict[str, t.Any]]:
     """All others of a machine end with its lease."""
     prefix, machine = normal_prefix(host.values["fleet_etcd_key_prefix"]), host.facts["machine_id"]
-    return [{"key": f"{prefix}drain/{machine}"}, {"key": f"{prefix}metadata/{machine}/", "prefix": True}]
+    single = [{"key": f"{prefix}{kind}/{machine}"} for kind in ("drain", "peer", "endpoints")]
+    return [*single, {"key": f"{prefix}metadata/{machine}/", "prefix": True}]
 
 
 def _beside(discovery_data: str) -> list[dict[str, t.Any]]:

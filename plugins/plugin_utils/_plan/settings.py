@@ -165,6 +165,21 @@ class Fleet(Settings):
 
 
 @dataclasses.dataclass(frozen=True)
+class Network(Settings):
+    ROLE = "network"
+
+    enabled: bool | None
+    container_range: str
+    subnet_size: int
+    service_range: str
+    port: int
+    incoming: bool
+    encryption: bool
+    packages: list[str]
+    ready_timeout: int
+
+
+@dataclasses.dataclass(frozen=True)
 class Firewall(Settings):
     ROLE = "firewall"
     state: str

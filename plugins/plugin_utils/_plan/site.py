@@ -16,7 +16,7 @@ import textwrap
 import typing as t
 
 from ...module_utils._common.etcd_versions import parse
-from . import steps
+from . import network, steps
 from .groups import DEFAULTS
 from .hosts import Cluster, Controller, Host
 from .steps import Step
@@ -115,6 +115,8 @@ def _remaining(run: Run, check_mode: bool) -> list[Step]:
                 due[name].add("restart")
             if unit.name == "fleet.service" and not unit.ready and not check_mode:
                 due[name].add("wait")
+            if unit.name == network.UNIT and unit.change and not check_mode:
+                due[name].add("network")
     return steps.needed(steps.FINISH, due)
 
 

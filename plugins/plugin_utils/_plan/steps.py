@@ -30,9 +30,10 @@ class Step:
 
 #: The steps up to the start of the services, in their order.
 SETUP = (
-    # An archive or a token that is unusable stops the play before any host is changed.
+    # An archive or a token that is unusable, or a closed port, stops the play before any host is changed.
     Step("download", "Download the etcd release", "etcd", "download"),
     Step("token", "Check the discovery token", "etcd", "token_check"),
+    Step("network_probe", "Check that the machines reach one another", "network", "probe"),
     Step("package_lists", "Update the package lists", "bootstrap", "update"),
     Step("apt", "Install packages", "bootstrap", "install_apt"),
     Step("package", "Install packages", "bootstrap", "install_package"),
@@ -60,6 +61,7 @@ FINISH = (
     Step("delete_token", "Delete the discovery token", "etcd", "discovered"),
     Step("users", "Update fleet's users in etcd", "fleet", "users"),
     Step("wait", "Wait for fleet", "fleet", "wait"),
+    Step("network", "Wait for the network", "network", "wait"),
     Step("coreos", "Install CoreOS compatibility", "fleet", "coreos"),
     Step("coreos_absent", "Remove CoreOS compatibility", "fleet", "coreos_absent"),
     Step("summary", "Show the summary", "", "site_summary"),

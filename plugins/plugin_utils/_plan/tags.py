@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import typing as t
 
-from . import docker, etcd, firewall, fleet, pki
+from . import docker, etcd, firewall, fleet, network, pki
 from .hosts import Host
 from .preflight import together
 
@@ -46,6 +46,8 @@ class Roles(t.Protocol):
     def docker(self) -> docker.Plan | None: ...
     @property
     def fleet(self) -> fleet.Plan | None: ...
+    @property
+    def network(self) -> network.Plan | None: ...
     @property
     def firewall(self) -> firewall.Plan | None: ...
 
@@ -87,6 +89,9 @@ def _needs(host: Host, plans: Roles) -> t.Iterator[Need]:
         yield Need("etcd", ["fleet"], "etcd does not run")
     if plans.etcd and host.values["pki_replace_authorities"]:
         yield Need("etcd", ["pki"], "etcd has to restart for the CAs that pki_replace_authorities brings")
+    if plans.network and plans.network.services and host.path("network_role")["kind"] == "absent":
+        yield Need("fleet", ["network"], "the network runs on what role fleet installs")
+        yield Need("network", ["fleet"], "applications that fleet places there would have no network")
     if plans.docker and host.path("docker_configured")["kind"] == "absent":
         yield Need("docker", ["fleet"], "docker is not set up, so the units that fleet places there would fail")
 

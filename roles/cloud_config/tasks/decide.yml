@@ -15,7 +15,7 @@
 
 - name: decide | Plan the host
   flotilla.cluster.cluster_plan:
-    roles: [pki, etcd, docker, fleet, firewall]
+    roles: [pki, etcd, docker, fleet, network, firewall]
     by_group: true
     first_boot: true
   register: __flotilla_plan # noqa: var-naming[no-role-prefix] all roles share it

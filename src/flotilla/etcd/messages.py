@@ -134,6 +134,11 @@ def if_mod(key: str, revision: int) -> Json:
     return {"key": b64(key), "target": "MOD", "result": "EQUAL", "modRevision": str(revision)}
 
 
+def if_unchanged_since(prefix: str, revision: int) -> Json:
+    """No key below the prefix was written after this revision."""
+    return {**key_range(prefix, prefix_end(prefix)), "target": "MOD", "result": "LESS", "modRevision": str(revision + 1)}
+
+
 def if_create(key: str, revision: int) -> Json:
     """The key was created at this revision; 0: the key does not exist."""
     return {"key": b64(key), "target": "CREATE", "result": "EQUAL", "createRevision": str(revision)}

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Answers the one request that every deployment sends to every machine, which images it has, by docker's socket.
 
-That takes a hundredth of the processor time of ``fleetctl machine-request``, which answers all other requests, and
+That starts no process, unlike ``fleetctl machine-request``, which answers all other requests, and
 this one too where podman is the engine or anything goes wrong here.
 """
 
@@ -21,13 +21,14 @@ SOCKET = "/run/docker.sock"
 SECONDS = 3.0
 
 
-def _is_podman() -> bool:
+def is_podman() -> bool:
+    """Whether podman answers at docker's socket."""
     return "podman" in os.path.realpath(SOCKET)
 
 
 async def answer(request: MachineRequest) -> MachineReport | None:
     """Return the report for a request that asks for images alone; None if ``fleetctl`` has to answer it."""
-    if request != MachineRequest(images=request.images) or _is_podman():
+    if request != MachineRequest(images=request.images) or is_podman():
         return None
     found = {}
     # a timeout of aiohttp 3.8, which Debian 12 has, leaves the task marked as cancelled

@@ -62,6 +62,15 @@ class Keys:
     def announce(self, machine: str, service: str, unit: str) -> str:
         return f"{self.prefix}announce/{machine}/{service}/{unit}"
 
+    def peer(self, machine: str = "") -> str:
+        return f"{self.prefix}peer/{machine}"
+
+    def endpoints(self, machine: str = "") -> str:
+        return f"{self.prefix}endpoints/{machine}"
+
+    def network(self, application: str = "") -> str:
+        return f"{self.prefix}network/{application}"
+
     def file(self, name: str = "") -> str:
         return f"{self.prefix}file/{name}"
 
@@ -84,6 +93,6 @@ class Keys:
         if kind in OF_MACHINES:
             machine, _slash, name = rest.partition("/")
             return kind, machine, name
-        if kind in ("presence", "member", "drain"):
+        if kind in ("presence", "member", "drain", "peer", "endpoints"):
             return kind, rest, ""
         return kind, "", rest

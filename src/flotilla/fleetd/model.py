@@ -12,6 +12,8 @@ from __future__ import annotations
 
 import hashlib
 import json
+import logging
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from typing import Any, Literal, TypeVar
@@ -22,6 +24,9 @@ from ..common.unit.file import Requirements, requirements, serialize, unit_hash
 from ..common.unit.name import is_part, is_quadlet
 from ..common.unit.option import UnitOption
 from ..common.unit.quadlet import dependencies, implied_by, own_options, references
+from ..etcd import KV
+
+log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
@@ -249,6 +254,22 @@ def decode_record(kind: type[T], key: str, text: bytes | str) -> T:
         return codec.decode(kind, record)
     except ValueError as exc:
         raise RecordError(f"the value of etcd key {key} is damaged: {exc}") from None
+
+
+@lru_cache(8192)
+def _readable(kind: Any, key: str, text: bytes) -> Any:
+    try:
+        return decode_record(kind, key, text)
+    except RecordError as exc:
+        log.warning("%s: it is left out", exc)
+        return None
+
+
+def decode_all(kind: type[T], prefix: str, kvs: Iterable[KV]) -> dict[str, T]:
+    """Return the records below a prefix by the rest of their keys. A damaged one is logged and left out."""
+    read: Any = _readable
+    found = {kv.key.removeprefix(prefix): read(kind, kv.key, kv.value) for kv in kvs if kv.key.startswith(prefix)}
+    return {name: record for name, record in found.items() if record is not None}
 
 
 def encode_unit(unit: Unit) -> str:

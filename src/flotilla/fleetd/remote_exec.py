@@ -27,7 +27,7 @@ from ..common import codec
 from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.unit.name import UnitNameError, validate_unit_name
 from ..common.unit.quadlet import restart_command, service_of
-from . import docker_api, usage
+from . import docker_api, network_client, usage
 from .files import Cipher, FileError, FileStore
 from .keys import Keys
 from .presence import Lease
@@ -238,7 +238,8 @@ class Executor:
         """Run ``fleetctl machine-request``. Its input is the request, and the decrypted files that it names."""
         try:
             wanted = machine_request(request)
-            if report := await docker_api.answer(wanted):
+            report = MachineReport(network=await network_client.report()) if wanted.network else None
+            if report := report or await docker_api.answer(wanted):
                 yield Answer(json.dumps(codec.encode(report)), 0)
                 return
             names = {check.file for check in wanted.backups}

@@ -25,11 +25,12 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from ..client.errors import CtlError, UsageError
-from ..client.session import Session, tell
+from ..client.session import Session, out, tell
 from ..client.wire import Connection, WireError
 from ..common.certificate import read_certificate
 from ..common.limits import Certificate
 from ..common.sd_notify import notify
+from .programs import mesh_address
 
 CHALLENGES = ".well-known/acme-challenge"
 REACHED = 30.0  # seconds in which all proxies have heard where this answers
@@ -149,9 +150,8 @@ class Issuer:
         self._answers.mkdir(parents=True, exist_ok=True)
         with _Server(("", 0), partial(_Handler, directory=str(self._directory / "www"))) as server:
             threading.Thread(target=server.serve_forever, daemon=True).start()
-            stream = self._session.client.announce(
-                service=self._service, unit=f"{self._service}.service", port=str(server.server_port)
-            )
+            place = {"port": str(server.server_port), **({"address": own} if (own := mesh_address()) else {})}
+            stream = self._session.client.announce(service=self._service, unit=f"{self._service}.service", **place)
             try:
                 yield
             finally:
@@ -223,9 +223,13 @@ def acme(session: Session, arguments: list[str]) -> int:
     notify("READY=1")
     due = {host: renewal(certificate) for host, certificate in certificates.items()}
     while True:
-        time.sleep(min(max(min(due.values()) - time.time(), 0), LOOK))
         for host, certificate in issuer.obtain([host for host, at in due.items() if at <= time.time()]).items():
             due[host] = renewal(certificate)
             if certificate.problem:
                 due[host] = time.time() + LOOK
                 tell(f"{certificate.problem} (trying again in an hour)")
+        rest = min(max(min(due.values()) - time.time(), 0), LOOK)
+        if session.options.on("once"):
+            out(f"{rest:.1f}")
+            return 0
+        time.sleep(rest)

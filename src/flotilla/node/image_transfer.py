@@ -34,10 +34,11 @@ from ..client.applications import Cluster
 from ..client.errors import CtlError, UsageError
 from ..client.session import Session, local_machine_id
 from ..common.machine_requests import ImageDelivery, ImageFetch, MachineRequest
+from ..common.network import MESH
 from ..common.reserved_ports import REPLICA_PORTS
 from . import images
 from .container.arguments import next_replica_port
-from .programs import output
+from .programs import mesh_address, output
 
 SPOOL = "/var/tmp"  # on the disk: /tmp may be in memory
 CONNECT_SECONDS = 10
@@ -96,7 +97,7 @@ def _connect(delivery: ImageDelivery) -> ssl.SSLSocket:
     try:
         connection = context.wrap_socket(socket.create_connection((delivery.address, delivery.port), CONNECT_SECONDS))
     except OSError as error:
-        hint = f"allow the TCP ports {REPLICA_PORTS[0]} to {REPLICA_PORTS[1]} between the machines"
+        hint = f"see 'flotilla network', and allow the TCP ports {REPLICA_PORTS[0]} to {REPLICA_PORTS[1]} on {MESH}"
         raise CtlError(f"cannot connect to {delivery.address}, port {delivery.port} ({error}): {hint}") from None
     if hashlib.sha256(connection.getpeercert(binary_form=True) or b"").hexdigest() != delivery.fingerprint:
         connection.close()
@@ -214,7 +215,7 @@ def _fetch_from(session: Session, name: str, source: str, whole: bool) -> int:
             receiver.listener.shutdown(socket.SHUT_RDWR)
 
     try:
-        with listening(name, session.machine(local_machine_id()).primary_ip) as receiver:
+        with listening(name, mesh_address() or session.machine(local_machine_id()).primary_ip) as receiver:
             threading.Thread(target=request_delivery, args=(receiver,), daemon=True).start()
             return receive(receiver, whole)
     except OSError as error:

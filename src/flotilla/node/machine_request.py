@@ -25,16 +25,16 @@ from ..client.errors import CtlError
 from ..client.session import Session, out
 from ..common import codec
 from ..common.machine_requests import ForeignContainer, Listener, MachineReport, MachineRequest
-from ..common.reserved_ports import NAMES_PORT
 from .images import images, pull
 from .programs import output, reason, run
-from .routes import await_routes
 
-#: Programs that proxies, names and backups need, by the Debian packages that have them.
-PROGRAMS = {"haproxy": "haproxy", "iproute2": "ip", "lego": "lego", "nftables": "nft", "restic": "restic"}
+#: Programs that proxies and backups need, by the Debian packages that have them.
+PROGRAMS = {"haproxy": "haproxy", "lego": "lego", "restic": "restic"}
 UNITS = Path("/run/fleet/units")
 INVOCATIONS = Path("/run/systemd/units")
-_PROBED_ADDRESS = "198.18.0.1"
+CONTAINER = "/usr/lib/flotilla/container"
+#: Tables of nftables that are ours, or in which the network service can let its packets through.
+_OPEN_TABLES = re.compile(r"flotilla.*|netavark|docker-bridges|filter|nat|mangle|raw")
 
 
 def _listeners(containers: Sequence[Mapping[str, Any]]) -> tuple[Listener, ...]:
@@ -86,14 +86,12 @@ def _resolves(host: str) -> bool:
 
 
 def _blocks_containers(image: str) -> bool:
-    """Whether a container gets no answer at all where the proxy for names will listen; a refusal is an answer."""
-    route = ("local", _PROBED_ADDRESS, "dev", "lo")
-    run("ip", "route", "replace", *route)
-    try:
-        done = run("docker", "run", "--rm", "--pull=never", image, "nc", "-w", "3", _PROBED_ADDRESS, str(NAMES_PORT))
-    finally:
-        run("ip", "route", "delete", *route)
-    return "timed out" in done.stdout + done.stderr
+    """Whether a firewall of the host's own keeps containers from the resolver. Without one, none is started to try."""
+    tables = [line.split()[1:] for line in run("nft", "list", "tables").stdout.splitlines()]
+    if all(_OPEN_TABLES.fullmatch(name) and (family, name) != ("inet", "filter") for family, name in tables):
+        return False
+    script = 'nc -w 3 "$(sed -n "s/^nameserver //p" /etc/resolv.conf)" 53 </dev/null || echo blocked'
+    return "blocked" in run(CONTAINER, "--once", "--join=", "--pull=never", image, "sh", "-c", script).stdout
 
 
 def outdated_units(application: str) -> Iterator[str]:
@@ -159,7 +157,6 @@ def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) 
     received, errors = _copy_images(session, request) if request.fetch or request.deliver else (0, [])
     errors += [error for name in request.pull for error in pull(name)]
     errors += [error for name in request.remove_volumes for error in _remove_volume(name)]
-    errors += await_routes(request.routes, session.client.announcements) if request.routes else ()
     errors += _backup_errors(session, request, files) if request.backups else ()
     report = MachineReport(
         errors=tuple(errors),

@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 
 from ..client.errors import CtlError
+from ..common.network import MESH
 
 
 def run(*words: str) -> subprocess.CompletedProcess[str]:
@@ -33,3 +35,9 @@ def output(*words: str) -> str:
     if done.returncode:
         raise CtlError(reason(done))
     return done.stdout
+
+
+def mesh_address() -> str:
+    """Return this machine's address in the cluster's network, which others reach also behind NAT; "" without one."""
+    links = json.loads(run("ip", "-4", "-json", "address", "show", MESH).stdout or "[]")
+    return next((str(one["local"]) for link in links for one in link["addr_info"]), "")

@@ -279,6 +279,7 @@ class Requirements:
     memory: int = 0  # bytes that the unit reserves
     cpus: float = 0.0  # processors that the unit reserves
     spread_by: str = ""  # metadata key over whose values the group is spread
+    affinity: str = ""  # it prefers the machine that has most units with the same word
     max_per_machine: int = 0  # units of the group on one machine, 0: any number
     sticky: bool = False  # placed once and never moved
     start_first: bool = False  # where it goes to it is up before it stops where it was
@@ -306,6 +307,7 @@ _GLOBAL = ("Global",)
 _MEMORY = "MemoryReservation"
 _CPU = "CPUReservation"
 _SPREAD = "SpreadBy"
+_AFFINITY = "Affinity"
 _MOST = "MaxPerMachine"
 _STICKY = "Sticky"
 _ANEW = "anew"
@@ -314,7 +316,7 @@ _START_FIRST = "StartFirst"
 _PARTITION = "OnPartition"
 _ROLLING = "RollingUpdate"
 _UPDATE = "UpdateBy"
-_OURS = (_MEMORY, _CPU, _SPREAD, _MOST, _STICKY, _DATA, _START_FIRST, _PARTITION, _ROLLING, _UPDATE)
+_OURS = (_MEMORY, _CPU, _SPREAD, _AFFINITY, _MOST, _STICKY, _DATA, _START_FIRST, _PARTITION, _ROLLING, _UPDATE)
 _KNOWN = frozenset(_MACHINE_ID + _METADATA + _PEERS + _CONFLICTS + _REPLACES + _GLOBAL + _OURS)
 _TRUE = ("true", "yes", "1", "on", "t")
 _FALSE = ("false", "no", "0", "off", "f")
@@ -429,6 +431,7 @@ def _requirements(values: dict[str, list[str]]) -> Requirements:
         memory=cast("int", _read(values, _MEMORY) or 0),
         cpus=cast("float", _read(values, _CPU) or 0.0),
         spread_by=_last(values, _SPREAD),
+        affinity=_last(values, _AFFINITY),
         max_per_machine=cast("int", _read(values, _MOST) or 0),
         sticky=_read(values, _STICKY) in (*_TRUE, _ANEW),
         begins_anew=_read(values, _STICKY) == _ANEW,

@@ -28,6 +28,8 @@ BUILT = "built-image."
 """Beginning of keys of metadata which say that a machine has an image that no registry has."""
 NO_IMAGE = "lacks the image that was built for it"
 """What fleet says of a machine without such a key."""
+UNLIMITED_LINES = 100_000_000
+"""For LogRateLimitBurst=, so that journald drops none of a container's output."""
 UNHEALTHY = "/run/flotilla/unhealthy-"
 """Before the name of a unit, a file that is there while its container is not announced for being unhealthy."""
 FILES = "/run/fleet/files"

@@ -111,6 +111,7 @@ COMMANDS = {
             Flag("email", "", "contact address for the CA"),
             Flag("directory", "", "URL of the ACME directory (default: Let's Encrypt)"),
             Flag("authority", "", "CA certificate of the ACME server (default: the system's)", completes="file"),
+            Flag("once", False, "do what is due, and print the seconds until the next run"),
         ),
         example="fleetctl acme --email=ops@shop.example front-acme /run/fleet/files/shop-tls shop.example",
         for_units=True,
@@ -295,6 +296,7 @@ COMMANDS = {
         example="fleetctl load web@1.service",
         completes="file unit",
     ),
+    "await-network": Command("...node.network:await_network", "", "SECONDS"),
     "machine-request": Command("...node.machine_request:machine_request", ""),
     "metadata": Command(
         ".machines:metadata",

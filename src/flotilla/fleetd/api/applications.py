@@ -180,7 +180,7 @@ class Applications:
                 status = replace(status, seen=True)
             elif status == application.active and status.state in (DEPLOYING, MONITORING):
                 release = await self.store.release(name, number)
-                state = ROLLING_BACK if release and release.undo else FAILED
+                state = ROLLING_BACK if release and release.can_be_undone else FAILED
                 status = replace(status, state=state, message=body["cancel"], seen=True)
             if stored := await self.store.write(history.with_status(application, status)):
                 return _answer(stored)

@@ -35,6 +35,9 @@ from .transactions import Write, batches, describe, writes_of
 
 log = logging.getLogger(__name__)
 
+#: Kinds of keys whose change needs no new plan.
+NOT_FOR_PLACEMENT = ("announce", "ask", "answer", "notices", "application", "release", "peer", "endpoints", "network")
+
 GATHER = 0.01  # seconds in which changes that come together are planned together
 PAUSE = 0.05  # least seconds between two plans: a lone change is planned at once, those that follow it closely together
 PAUSE_MOST = 0.4
@@ -272,7 +275,7 @@ class Engine:
         """Whether a change can change the plan. Most are units that come up as planned, and planning looks at all."""
         kind, machine, name = self.keys.split(change.key)
         if kind != "state":
-            return kind not in ("announce", "ask", "answer", "notices", "application", "release")
+            return kind not in NOT_FOR_PLACEMENT
         if change.kv is None:
             # Others may have waited for a unit that left.
             return (machine, name) not in self.image.assigns

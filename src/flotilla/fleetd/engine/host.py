@@ -63,6 +63,7 @@ class Host:
     memory: int = 0
     cpus: float = 0.0
     groups: Counter[str] = field(default_factory=Counter)
+    affinities: Counter[str] = field(default_factory=Counter)
     kept: set[str] = field(default_factory=set)
     """Replicas that stay even during a drain, as their data are in no backup, and the units that run beside them."""
 
@@ -80,6 +81,8 @@ class Host:
         self.memory += sign * needs.memory
         self.cpus += sign * needs.cpus
         self.groups[group_of(name)] += sign
+        if needs.affinity:
+            self.affinities[needs.affinity] += sign
 
     def no_room(self, name: str, needs: Requirements) -> str:
         """Why what is reserved or limited leaves no room for one more, or ""; only asked when a unit is placed."""
@@ -102,7 +105,7 @@ class Host:
 
     def mismatch(self, needs: Requirements) -> str:
         """Why the machine itself is wrong for the unit, or ""."""
-        # A replica that stays needs the units beside it, and global ones such as the proxy for names.
+        # A replica that stays needs the units beside it, and global ones such as a proxy.
         if self.machine.draining and not (self.kept and (needs.is_global or self.kept.intersection(needs.peers))):
             return "is being drained"
         if needs.machine_id and needs.machine_id not in (self.machine.id, self.machine.id[:8]):

@@ -26,7 +26,8 @@ def rebalance(snapshot: Snapshot, most: int) -> tuple[Move, ...]:
     """At most ``most`` moves that even out the number of units on machines, each to a machine where the unit fits.
 
     A unit takes with it what follows it. A move is worth its stop only when the machines differ by more units than go.
-    Units that stick, that have data, that follow others, and one-shot units that ran are left where they are.
+    Units that stick, that have data, that follow others or are beside those of their affinity, and one-shot units that
+    ran are left where they are.
     """
     planner = Planner(snapshot)
     planner.keep_what_may_stay()
@@ -58,7 +59,8 @@ def _best_move(planner: Planner, moved: Collection[str]) -> tuple[Move, list[str
         here = [name for name in source.holds if name in planner.placed and name not in moved]
         for name in sorted(here, key=lambda name: (-source.groups[group_of(name)], name)):
             needs = source.holds[name]
-            units = [] if needs.peers else _with_followers(planner, source, name)
+            is_tied = needs.peers or source.affinities[needs.affinity] > 1
+            units = [] if is_tied else _with_followers(planner, source, name)
             for target in order if units else ():
                 if len(source.holds) - len(target.holds) <= len(units):
                     break

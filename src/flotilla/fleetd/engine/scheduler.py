@@ -341,20 +341,21 @@ class Planner:
         return home, why and self._sticks(home, why)
 
     def _candidates(self, name: str, needs: Requirements, order: list[tuple[int, str]]) -> Iterable[tuple[int, str]]:
-        """Machines in the order in which they are asked: one that was asked for first, then by load and id.
+        """Machines in the order in which they are asked: one that was asked for, then by affinity, load and id.
 
         Those that have instances of the same template come after all others.
         """
         asked = self.snap.moves.get(name)
-        if not needs.spread_by and not asked:
+        if not (needs.spread_by or needs.affinity or asked):
             return self._apart(group_of(name), order)
         group, values = group_of(name), Counter[str]()
         for host in self.hosts.values():
             values[host.machine.metadata.get(needs.spread_by, "")] += host.groups[group]
 
-        def rank(entry: tuple[int, str]) -> tuple[bool, int, tuple[int, str]]:
-            value = self.hosts[entry[1]].machine.metadata.get(needs.spread_by, "")
-            return entry[1] != asked, values[value] if needs.spread_by else 0, entry
+        def rank(entry: tuple[int, str]) -> tuple[bool, int, int, tuple[int, str]]:
+            host = self.hosts[entry[1]]
+            spread = values[host.machine.metadata.get(needs.spread_by, "")] if needs.spread_by else 0
+            return entry[1] != asked, spread, -host.affinities[needs.affinity], entry
 
         return sorted(order, key=rank)
 

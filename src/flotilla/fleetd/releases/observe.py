@@ -5,10 +5,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from functools import lru_cache
 
+from ...common.network import Peer
 from ...common.releases import (
     DEPLOYED,
     SECTION,
@@ -109,10 +110,14 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
     return tuple(units)
 
 
-def cluster_machines(image: Image) -> tuple[ClusterMachine, ...]:
+def cluster_machines(image: Image, peers: Mapping[str, Peer]) -> tuple[ClusterMachine, ...]:
     """Return the machines that are present, by name."""
     machines = sorted(image.machines().values(), key=lambda one: (one.name, one.id))
-    return tuple(ClusterMachine(one.id, one.name or one.id[:8], one.ip, one.metadata, one.draining) for one in machines)
+    subnets = {machine: peer.subnet for machine, peer in peers.items()}
+    return tuple(
+        ClusterMachine(one.id, one.name or one.id[:8], one.ip, one.metadata, one.draining, subnets.get(one.id, ""))
+        for one in machines
+    )
 
 
 def adopt(image: Image, name: str) -> tuple[Application, Release]:

@@ -19,7 +19,8 @@ from functools import partial
 from typing import Any, cast
 
 from ... import etcd as e
-from ...common.machine_requests import MachineRequest
+from ...common.machine_requests import MachineReport, MachineRequest
+from ...common.network import ApplicationNetwork
 from ...common.releases import (
     DEPLOYED,
     DEPLOYING,
@@ -45,9 +46,9 @@ from ...common.unit.actions import (
 )
 from ...common.unit.file import parse_unit
 from ..engine.engine import Engine
-from ..model import LAUNCHED, JobState, RecordError, Unit, encode_unit
+from ..model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
 from ..remote_exec import Request, ask_machine, execute
-from . import history
+from . import history, transition
 from .observe import observe, with_names
 from .store import ReleaseStore
 
@@ -112,6 +113,8 @@ class Phase:
         self._status = status
         self._name = application.name
         self._reported_at = 0.0
+        self._network: ApplicationNetwork | None = None
+        """What this phase has stored last."""
         self.is_ending = False
         """Whether it stores the next state and cleans up, which must not be cancelled."""
 
@@ -144,7 +147,7 @@ class Phase:
             delay = await e.backoff(delay)
 
     async def _deploy(self, release: Release) -> None:
-        if failure := await self._converge(release, release.units):
+        if failure := await self._converge(release, release.units, release.undo_network, release.network):
             await self._fail(release, failure)
         elif release.monitor and (release.replaced or release.created):
             await self._end(MONITORING)
@@ -181,11 +184,8 @@ class Phase:
 
     async def _unhealthy(self, names: Collection[str]) -> Failure | None:
         """Ask the machines of these replicas for one that fails its health check; its unit runs on all the same."""
-        machines = sorted({machine for machine, name in self._engine.image.states if name in names})
-        run_there = partial(execute, self._store.etcd, self._store.keys)
-        reports = await asyncio.gather(*(ask_machine(run_there, one, MachineRequest(health=True)) for one in machines))
-        # a machine that does not answer says nothing about the release
-        for machine, report in zip(machines, reports, strict=True):
+        machines = {machine for machine, name in self._engine.image.states if name in names}
+        for machine, report in (await self._ask(machines, MachineRequest(health=True))).items():
             if name := next((name for name in report.unhealthy if name in names), ""):
                 return Failure(f"Unit {name} turned unhealthy on machine {machine} after it had come up", name, machine)
         return None
@@ -200,7 +200,8 @@ class Phase:
     async def _roll_back(self, release: Release) -> None:
         image = self._engine.image
         unplaced = {name for name, unit in observe(image, image.units).units.items() if unit.has_no_place}
-        if failure := await self._converge(replace(release, unplaced=(*release.unplaced, *unplaced)), release.undo):
+        release = replace(release, unplaced=(*release.unplaced, *unplaced))
+        if failure := await self._converge(release, release.undo, release.network, release.undo_network):
             text = with_names(self._engine.image, failure.text)
             return await self._end(FAILED, message=f"{self._status.message}. The rollback failed too: {text}")
         keys = self._store.keys
@@ -228,7 +229,7 @@ class Phase:
         text = with_names(self._engine.image, failure.text)
         if failure.timed_out:
             text = f"No replica came up within {release.timeout} s: {text}"
-        await self._end(ROLLING_BACK if release.undo else FAILED, message=text, logs=await self._logs(failure))
+        await self._end(ROLLING_BACK if release.can_be_undone else FAILED, message=text, logs=await self._logs(failure))
 
     async def _logs(self, failure: Failure) -> tuple[str, ...]:
         """Return the last lines that the failed unit wrote; after a rollback they may be hard to find."""
@@ -251,16 +252,53 @@ class Phase:
         wanted = [WantedUnit(unit.name, unit.state, options[unit.content], frozenset(unit.after)) for unit in units]
         return plan_actions(wanted, observe(self._engine.image, {unit.name for unit in units}).units)
 
-    async def _converge(self, release: Release, units: Sequence[ReleaseUnit]) -> Failure | None:
-        """Store the units step by step, each step when the one before is up."""
-        actions = self._actions(units)
+    async def _converge(
+        self, release: Release, units: Sequence[ReleaseUnit], before: ApplicationNetwork, after: ApplicationNetwork
+    ) -> Failure | None:
+        """Bring up the units that come, then switch the routes, then remove the units that go last."""
+        end = max((number for number, unit in enumerate(units, 1) if unit.state != "absent"), default=0)
         done: set[str] = set()
-        for step in steps(actions):
+        await self._store_network(transition.while_coming(before, after))
+        if failure := await self._run_steps(release, units[:end], done):
+            return failure
+        await self._store_network(transition.while_going(before, after))
+        if before.routes != after.routes and (failure := await self._unserved_route()):
+            return failure
+        if failure := await self._run_steps(release, units[end:], done):
+            return failure
+        await self._store_network(after)
+        return None
+
+    async def _run_steps(self, release: Release, units: Sequence[ReleaseUnit], done: set[str]) -> Failure | None:
+        """Store the units step by step, each step when the one before is up. ``done`` gets their names."""
+        for step in steps(self._actions(units)):
             await self._store_units(release, step)
             if failure := await self._wait(release, step, release.unplaced, done):
                 return failure
             done.update(action.name for action in step)
         return None
+
+    async def _store_network(self, network: ApplicationNetwork) -> None:
+        key = self._store.keys.network(self._name)
+        if network != self._network:
+            is_empty = network == ApplicationNetwork()
+            await self._guarded([e.op_delete(key) if is_empty else e.op_put(key, encode_record(network))])
+            self._network = network
+
+    async def _unserved_route(self) -> Failure | None:
+        """Wait until all proxies have the routes, and return why one does not serve them.
+
+        A rollback goes on all the same: it brings back what was there, with whatever was wrong with that.
+        """
+        for machine, report in (await self._ask(self._engine.image.presence, MachineRequest(network=True))).items():
+            if (errors := report.network.route_errors.get(self._name)) and self._status.state == DEPLOYING:
+                return Failure(f"Machine {machine} {errors[0]}")
+        return None
+
+    async def _ask(self, machines: Iterable[str], request: MachineRequest) -> dict[str, MachineReport]:
+        """Return the reports by machine. That of one which does not answer is empty, and says nothing of the release."""
+        ids, run_there = sorted(machines), partial(execute, self._store.etcd, self._store.keys)
+        return dict(zip(ids, await asyncio.gather(*(ask_machine(run_there, one, request) for one in ids)), strict=True))
 
     async def _store_units(self, release: Release, step: Sequence[Action]) -> None:
         # A machine that has given up an update tries it again when the unit has another revision.

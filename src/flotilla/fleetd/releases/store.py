@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Any, cast
 
 from ... import etcd as e
+from ...common.network import ApplicationNetwork, Peer
 from ...common.releases import (
     Application,
     ApplicationSummary,
@@ -26,12 +27,12 @@ from ..engine.host import release_order
 from ..engine.image import Image
 from ..engine.notices import missed
 from ..files import FileStore, is_versioned
-from ..model import LAUNCHED, decode_record, encode_record
+from ..model import LAUNCHED, decode_all, decode_record, encode_record
 from . import history, observe
 
 _KINDS = ("unit", "target", "state", "presence", "metadata", "drain", "application")
-#: The first version of fleetd whose leader rolls out releases.
-_FIRST_VERSION = "2.1.0"
+#: The first version of fleetd whose leader rolls out all that a release holds.
+_FIRST_VERSION = "3.0.0"
 
 
 class ConflictError(Exception):
@@ -46,10 +47,13 @@ class ReleaseStore:
         self.etcd = files.etcd
         self.keys = files.keys
 
-    async def _image(self, *more: str) -> Image:
+    async def _image(self) -> Image:
+        return Image(self.keys, await self._read())
+
+    async def _read(self, *more: str) -> list[e.KV]:
         prefixes = [*map(self.keys.all, (*_KINDS, *more)), self.keys.notices]
         result = await self.etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes])
-        return Image(self.keys, (kv for kvs in result.ranges for kv in kvs))
+        return [kv for kvs in result.ranges for kv in kvs]
 
     async def application(self, name: str) -> Application:
         """Return the stored history of an application; it is empty, with revision 0, if there is none."""
@@ -77,15 +81,18 @@ class ReleaseStore:
 
     async def state(self, name: str) -> ClusterState:
         """Return all that a client needs to plan or show an application."""
-        image = await self._image("announce")
+        kvs = await self._read("announce", "peer", "network")
+        image = Image(self.keys, kvs)
+        peers = decode_all(Peer, self.keys.peer(), kvs)
         announce = self.keys.all("announce")
         expected = missed(image.places.get("", {}), image)
         return ClusterState(
             *await self._current(image, name),
             units=observe.stored_units(image, {name}),
-            machines=observe.cluster_machines(image),
+            machines=observe.cluster_machines(image, peers),
             missing=tuple(sorted(place.partition("/")[0] for key, place in expected.items() if image.is_gone(key))),
             announced=tuple(sorted({key.split("/")[-2] for key in image.creates if key.startswith(announce)})),
+            networks=decode_all(ApplicationNetwork, self.keys.network(), kvs),
         )
 
     async def summaries(self) -> list[ApplicationSummary]:

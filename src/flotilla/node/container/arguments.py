@@ -18,7 +18,7 @@ SECRETS = "--secret-arguments"
 # Options of this program for large files and for writable ones; see files.py.
 JOINED, WRITABLE = "--joined-file=", "--writable-file="
 JOINED_FILES = f"{STATE}/joined"
-# Host ports at which other machines reach replicas. Role firewall closes them to everybody else.
+# Host ports at which other machines send images, and reach replicas of version 2. Role firewall closes them to everybody else.
 REPLICA_PORTS = range(62100, 63000)
 
 
@@ -49,8 +49,8 @@ def next_replica_port() -> int:
 def with_replica_ports(arguments: list[str]) -> list[str]:
     """Return a replica's arguments with a host port of REPLICA_PORTS in each "--publish=NUMBER".
 
-    The role writes that form for ports that only the cluster needs, ahead of its label. The engine would choose from
-    the kernel's range, which differs between hosts and also holds ports that users publish.
+    Units of version 2 have that form, ahead of their label, for ports that only the cluster needs. The engine would
+    choose from the kernel's range, which differs between hosts and also holds ports that users publish.
     """
     end = next((n for n, word in enumerate(arguments) if word.startswith("--label=flotilla.service=")), 0)
     words = list(arguments)

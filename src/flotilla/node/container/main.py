@@ -2,6 +2,7 @@
 
     container NAME READY ARGUMENT...
     container --update beside|instead GRACE
+    container --stop NAME GRACE
     container --remove NAME
     container --once ARGUMENT...
 
@@ -9,26 +10,41 @@ READY says when systemd is told that the service is up: "started"; "healthy"; "i
 image's own check and fails without one; or "up[:PORT,...]", which is healthy if it has a check, else listening at one
 of these ports, or without any still running after a second.
 
-ARGUMENT... is what "docker run" takes from its options to the image and its command. The container belongs to dockerd,
-not to this process: it lives on while dockerd restarts (live-restore), and this process waits for it and copies its
-output to the journal. The unit's ExecStop stops it and its ExecStopPost removes it, so that it is gone even when this
+ARGUMENT... is what "docker run" takes from its options to the image and its command, after --join (see network.py). The
+container belongs to dockerd, not to this process: it lives on while dockerd restarts (live-restore), and the unit's main
+process waits for it. The unit's ExecStop stops it and its ExecStopPost removes it, so that it is gone even when that
 process was killed.
 
 The second form is for the unit's ExecReload: it puts a container with the unit's new command in place of the one that
 runs. The new one is up before the old one stops (beside), or where they cannot run side by side its image is there by
 then (instead). One that does not come up goes again, and the old one is what it was. GRACE is for "docker stop".
 
-The third form is for ExecStopPost. A container that no unit has made is never removed: people have theirs, with data.
+The third form is for ExecStop: other machines turn away from the container before it is stopped.
 
-The fourth form is for "flotilla run": "docker run --rm" in the foreground, with secrets filled in.
+The fourth form is for ExecStopPost. A container that no unit has made is never removed: people have theirs, with data.
+
+The fifth form is for "flotilla run": "docker run --rm" in the foreground, with secrets filled in.
 """
 
 from __future__ import annotations
 
 import os
 
-from . import run
+from . import network, run
 from .arguments import JOINED_FILES, with_secrets
+from .engines import Podman
+from .system import write
+
+
+def once(arguments: list[str]) -> int:
+    """Become "docker run --rm"; returns 125, as that does, if it cannot."""
+    try:
+        is_podman = isinstance(run.Container("").engine, Podman)
+        arguments = network.with_network(with_secrets(run.with_files(arguments)), "", is_podman)
+    except OSError as error:
+        write(2, f"Error: {error}\n".encode())
+        return 125
+    os.execvp("docker", ["docker", "run", "--rm", "--label=flotilla", *arguments])
 
 
 def main(words: list[str]) -> int:
@@ -37,8 +53,13 @@ def main(words: list[str]) -> int:
         from .update import update  # it loads much that the first form does not need
 
         return update(*words[1:])
+    if words[0] == "--resume":
+        return run.resume(*words[1:])
+    if words[0] == "--stop":
+        network.tell_leaving(words[1])
+        os.execvp("docker", ["docker", "stop", f"--time={words[2]}", words[1]])
     if words[0] == "--once":
-        os.execvp("docker", ["docker", "run", "--rm", "--label=flotilla", *with_secrets(run.with_files(words[1:]))])
+        return once(words[1:])
     if words[0] == "--remove":
         # systemd kills an update that takes too long: its container would have the volumes beside the next one
         run.Container(f"{words[1]}.new").remove()

@@ -1,7 +1,6 @@
 """Makes a container and follows it, for the program "container".
 
-There is one such process for each container, and most of the time that it takes to start one is the processor's. So it
-loads little.
+It runs at each start of a container, and most of the time that takes is the processor's. So it loads little.
 """
 
 from __future__ import annotations
@@ -11,7 +10,9 @@ import os
 import select
 import sys
 import time
+import zlib
 
+from . import network
 from .arguments import JOINED, WORDS, WRITABLE, with_replica_ports, with_secrets
 from .engines import SOCKET, Docker, Podman
 from .system import STATE, docker, notify, spawn, write
@@ -129,6 +130,7 @@ class Container:
         """Why there is no container, "" when it runs."""
         try:
             arguments = with_secrets(with_files(with_replica_ports(arguments)))
+            arguments = network.with_network(arguments, self.name, isinstance(self.engine, Podman))
         except OSError as error:
             return f"Error: {error}\n"
         words = ["--name", self.name, "--label=flotilla", *arguments]
@@ -280,17 +282,19 @@ class Container:
         fcntl.flock(lock, fcntl.LOCK_EX)
         return lock
 
-    def follow(self, known: bytes, early: Thread | None = None) -> int:
-        """Copy the output until the container has ended and none has replaced it; returns its exit code.
+    def follow(self, known: bytes, failures: Failures, early: Thread | None = None) -> int:
+        """Return the exit code when the container has ended and none has replaced it.
 
-        ``early`` is the thread that copies it already, if there is one.
+        Until then it copies the output, which the thread ``early`` may do already. Where nothing has to be copied, it
+        does not return while the container runs: a shell waits, and calls :func:`resume`.
         """
         since = 0.0
         while True:
+            pipe = network.open_pipe(known) if network.needs_no_process(known) else None
             if early:
                 early.join()
                 early = None
-            else:
+            elif pipe is None:
                 self.copy_output(since, known)
             since = time.time()
             os.close(self.updating())
@@ -300,7 +304,12 @@ class Container:
             state = state_of(known)
             if state["Status"] not in ("running", "restarting", "paused"):
                 return int(state["ExitCode"])
-            time.sleep(0.2)
+            if pipe is None:
+                time.sleep(0.2)
+            elif network.needs_no_process(known):
+                network.wait_in_shell(pipe, ["--resume", self.name, *failures.words()])
+            else:
+                os.close(pipe)
 
 
 class Check:
@@ -316,7 +325,7 @@ class Check:
         self._child = 0
 
     def has_passed(self, known: bytes) -> bool:
-        """Whether it has. "fleetctl announce" is told, as docker goes on to say that the container starts."""
+        """Whether it has. "fleetctl announce" of older units is told, as docker goes on to say that it starts."""
         if not self._child:
             if time.monotonic() >= self._next and (command := check_of(self._name, known)):
                 self._child = spawn(command, [(os.POSIX_SPAWN_DUP2, 1, 2)])
@@ -422,16 +431,21 @@ class Failures:
     again rests longer each time. Who stops the unit ends the rest, and another version has none.
     """
 
-    def __init__(self, name: str, arguments: list[str]) -> None:
+    def __init__(self, name: str, version: str, count: str = "0", begun: str = "0") -> None:
+        """``version`` stands for the container's arguments. All but ``name`` may come from :meth:`words`."""
         self._path = f"{STATE}/failures-{name}"
-        self._text = "\0".join(arguments)
-        self._count = 0
-        self._begun = 0.0
+        self._text = version
+        self._count = int(count)
+        self._begun = float(begun)
+
+    def words(self) -> list[str]:
+        """Return what a later process needs to go on counting."""
+        return [self._text, str(self._count), f"{self._begun:.1f}"]
 
     def rest(self) -> None:
         """Sleep for the back-off that the last failures have earned."""
         try:
-            with open(self._path, errors="surrogateescape") as file:
+            with open(self._path) as file:
                 count, _newline, text = file.read().partition("\n")
             os.unlink(self._path)
         except FileNotFoundError:  # it has not failed before
@@ -445,10 +459,7 @@ class Failures:
     def note(self, code: int) -> None:
         if code in STOPPED or time.monotonic() - self._begun > 10:
             return
-        # its arguments may hold a secret
-        with open(
-            self._path, "w", errors="surrogateescape", opener=lambda path, flags: os.open(path, flags, 0o600)
-        ) as file:
+        with open(self._path, "w") as file:
             file.write(f"{self._count + 1}\n{self._text}")
 
 
@@ -465,23 +476,29 @@ def aside(work: Callable[[], object]) -> None:
         os._exit(0)
 
 
-def supervise(container: Container, ready: str) -> int:
+def supervise(container: Container, ready: str, failures: Failures) -> int:
     """Tell systemd when a started container is up, and follow it to its end; returns its exit code."""
     known, early = container.look(), None
     has_check = b'"Health":' in known and bool(health_of(state_of(known)))
     if ready != "started":
         # what it says while it starts tells why it does not come up
-        early = container.copy_output_meanwhile(known)
+        early = None if network.needs_no_process(known) else container.copy_output_meanwhile(known)
         ready = "healthy" if has_check else ready
         is_checked = ready == "healthy"
         known = container.await_health(known=known) if is_checked else container.await_up(known, awaited_ports(ready))
     runs = says(known, "Running")
     if runs:
+        try:
+            network.tell_up(known)
+        except OSError as error:
+            container.say(f"gets no connections: {error}")
+            notify(f"ERRNO=5\nSTATUS={error}")
+            return 1
         notify(f"READY=1\nERRNO=0\nSTATUS=container is {ready.partition(':')[0]}{container.restored()}")
-        if ready == "started" and has_check:
+        if ready == "started" and has_check and not network.has_joined(known):
             aside(container.await_health)  # "fleetctl announce" waits for the image's check
         remove_old_images()
-    code = container.follow(known, early)
+    code = container.follow(known, failures, early)
     if code:
         container.say(f"ended with {code}")
     elif not runs:
@@ -491,7 +508,7 @@ def supervise(container: Container, ready: str) -> int:
 
 def main(name: str, ready: str, arguments: list[str]) -> int:
     os.makedirs(STATE, mode=0o755, exist_ok=True)
-    failures = Failures(name, arguments)
+    failures = Failures(name, str(zlib.crc32("\0".join(arguments).encode(errors="surrogateescape"))))
     failures.rest()
     container = Container(name)
     code = 1
@@ -499,6 +516,16 @@ def main(name: str, ready: str, arguments: list[str]) -> int:
         # who waits for the unit hears of it at once, and need not see it fail again and again
         notify(f"ERRNO=5\nSTATUS={sentence_of(problem)}")
     else:
-        code = supervise(container, ready.removeprefix("image-"))
+        code = supervise(container, ready.removeprefix("image-"), failures)
+    failures.note(code)
+    return code
+
+
+def resume(name: str, *counted: str) -> int:
+    """Go on following a container that may have ended; returns its exit code. ``counted`` is of its Failures."""
+    container, failures = Container(name), Failures(name, *counted)
+    os.close(container.updating())
+    if code := container.follow(container.look(), failures):
+        container.say(f"ended with {code}")
     failures.note(code)
     return code

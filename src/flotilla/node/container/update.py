@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 
+from . import network
 from .run import Container, awaited_ports, health_of, listening, remove_old_images, sentence_of, state_of
 from .system import docker, notify, spawn
 
@@ -33,9 +34,11 @@ def own_unit() -> tuple[list[str], float]:
 
 
 def published(known: bytes) -> set[int]:
-    """Return the TCP ports of a container that are published on its machine."""
+    """Return the TCP ports of a container that are published on its machine, or that proxies send requests to."""
     bindings = json.loads(known or "{}").get("HostConfig", {}).get("PortBindings") or {}
-    return {int(port.removesuffix("/tcp")) for port in bindings if port.endswith("/tcp")}
+    labels = json.loads(known or "{}").get("Config", {}).get("Labels") or {}
+    announced = {int(port) for port in labels.get("flotilla.announce", "").split(",") if port}
+    return announced | {int(port.removesuffix("/tcp")) for port in bindings if port.endswith("/tcp")}
 
 
 def await_ports(container: Container, before: set[int], end: float) -> bool:
@@ -87,6 +90,26 @@ def is_up(container: Container, ports: set[int], before: set[int], end: float) -
     return bool(state["Status"] == "running" and health_of(state) != "unhealthy")
 
 
+def _gets_connections(container: Container) -> bool:
+    """Tell the network that a container is up; returns whether that has worked."""
+    try:
+        network.tell_up(container.look())
+    except OSError as error:
+        container.status = f"the container gets no connections: {error}"
+        notify(f"STATUS={container.status}")
+        return False
+    return True
+
+
+def _replace_main_process(name: str) -> None:
+    """The one that version 2 has started would stay, and copy the output that the journal has already."""
+    follower = os.posix_spawn(sys.argv[0], [sys.argv[0], "--resume", name, ""], os.environ)
+    notify(f"MAINPID={follower}")
+    # systemd reads that message before it looks for processes that have ended
+    if os.environ.get("MAINPID"):
+        os.kill(int(os.environ["MAINPID"]), signal.SIGTERM)
+
+
 def update(way: str, grace: str) -> int:
     """Replace the running container by one with the unit's new command; returns 0 if that has come up."""
     signal.signal(signal.SIGTERM, lambda *_args: sys.exit(1))
@@ -106,23 +129,28 @@ def update(way: str, grace: str) -> int:
     # the unit's main process waits until it is decided which container is the unit's
     lock = Container(name).updating()
     try:
-        ports = listening(Container(name).look())
+        ports = listening(before := Container(name).look())
         if way == "instead":
+            if network.has_joined(before):
+                network.tell_leaving(name)
             docker("stop", f"--time={grace}", name)
         volumes, problem = new.copy_files(arguments)
         new.status = problem.strip()
         replaced = not problem and docker("start", new.name) == 0 and is_up(new, awaited_ports(ready), ports, end)
+        replaced = replaced and _gets_connections(new)
         if replaced:
             docker("rename", name, old)
             docker("rename", new.name, name)
     finally:
         if not replaced:
-            docker("logs", "--tail=20", new.name, to=2)
+            if not network.needs_no_process(new.look()):  # else the journal has them
+                docker("logs", "--tail=20", new.name, to=2)
             docker("rm", "--force", "--volumes", new.name)
             for volume in volumes:
                 volume.undo()
             old_one = "the old one still runs"
             again = "did not start again" if docker("start", name) else "was started again"
+            _gets_connections(Container(name))
             if way == "instead":
                 old_one = f"the old one was stopped for it, and {again}"
                 notify(f"STATUS={new.status[:300] or 'docker did not start the new version'}; {old_one}")
@@ -132,6 +160,8 @@ def update(way: str, grace: str) -> int:
         return os.EX_UNAVAILABLE if way == "instead" else 1  # fleet does not stop it for another try
     for volume in volumes:
         volume.commit()
+    if network.joins(arguments) and not network.has_joined(before):
+        _replace_main_process(name)
     notify("STATUS=container runs its new version")
     # by a unit of its own, as nobody has to wait for that
     remove = f"docker stop --time={grace} {old}; docker rm --force --volumes {old}"

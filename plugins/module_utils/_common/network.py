@@ -1,0 +1,250 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The cluster's network: what applications ask of it, and what machines record and report (with :mod:`.codec`).
+
+Each machine has a subnet for its containers, and a tunnel to every other machine. Each service has one address that
+never changes, which the kernel of a client's machine translates to that of a replica. ``docs/network.md`` has more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from ipaddress import IPv4Network
+
+#: The interface between machines, the bridge of a machine's containers, and what the engine calls that bridge.
+MESH, BRIDGE, ENGINE_NETWORK = "flotilla-mesh", "flotilla0", "flotilla"
+SETTINGS_FILE = "/etc/flotilla/network.json"
+CONTROL_SOCKET = "/run/flotilla-network.sock"
+#: Holds ``APPLICATION-tls/HOST.pem`` for each certificate that the machine's proxy serves.
+CERTIFICATES = "/run/flotilla-network/certificates"
+#: Queries to port 53 of the resolver arrive here, so that port 53 stays free for the machine and its containers.
+RESOLVER_PORT = 61953
+#: The numbers that services can have. A service's address is the beginning of the services' range plus its number.
+SERVICE_NUMBERS = range(256, 65535)
+MOVE_OVER = "run the playbook flotilla.cluster.network"
+
+JOINING, STARTING, READY, UNHEALTHY, STOPPING = "joining", "starting", "ready", "unhealthy", "stopping"
+
+
+@dataclass(frozen=True)
+class NetworkSettings:
+    """The content of ``SETTINGS_FILE``, which role network writes.
+
+    :ivar subnet_size: prefix length of each machine's part of ``container_range``
+    :ivar address: at which other machines reach this one's UDP ``port``
+    :ivar private_ports: TCP ports of the cluster's hosts that containers must not reach
+    """
+
+    container_range: str
+    service_range: str
+    subnet_size: int
+    address: str
+    port: int
+    encryption: bool = True
+    private_ports: tuple[int, ...] = ()
+
+    def service_address(self, number: int) -> str:
+        return str(IPv4Network(self.service_range)[number])
+
+    @property
+    def resolver(self) -> str:
+        """The address at which containers ask for names, the same on all machines."""
+        return self.service_address(1)
+
+
+@dataclass(frozen=True)
+class Peer:
+    """A machine of the network, as it has recorded itself. ``public_key`` is "" without encryption."""
+
+    name: str
+    subnet: str
+    address: str
+    port: int
+    public_key: str = ""
+
+    @property
+    def gateway(self) -> str:
+        """The machine's own address in the network."""
+        return str(IPv4Network(self.subnet)[1])
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """A container in the network.
+
+    :ivar address: its own, or that of its machine if it is in the machine's network
+    :ivar unit: "" for a container of ``flotilla run``, which gets no connections for its service
+    :ivar names: of this container alone: the one in the engine, and its host name
+    :ivar state: joining (it does not run yet), starting, ready, unhealthy or stopping
+    """
+
+    address: str
+    service: str
+    unit: str = ""
+    names: tuple[str, ...] = ()
+    state: str = JOINING
+
+
+@dataclass(frozen=True)
+class Endpoints:
+    """All of one machine."""
+
+    endpoints: tuple[Endpoint, ...] = ()
+
+
+@dataclass(frozen=True)
+class NetworkService:
+    """What the network knows of a service.
+
+    :ivar number: one of ``SERVICE_NUMBERS``, which no other service of the cluster has
+    :ivar networks: for each network that it is in, its names there beside ``name``
+    :ivar uses: further names that it resolves, each with the service that it may then connect to
+    :ivar internal: whether its containers reach nothing outside of these
+    :ivar announce: ports that are announced, for ``fleetctl follow`` and other applications' proxies
+    :ivar dns: the servers that are asked for all other names; empty for those of the machine
+    :ivar resolver_lines: further lines of its ``/etc/resolv.conf``, ``search`` and ``options``
+    :ivar socket_unit: its unit, if it reads the engine's socket and so sees the containers of one machine only
+    """
+
+    name: str
+    number: int
+    networks: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    uses: Mapping[str, str] = field(default_factory=dict)
+    internal: bool = False
+    host_network: bool = False
+    announce: tuple[int, ...] = ()
+    dns: tuple[str, ...] = ()
+    resolver_lines: tuple[str, ...] = ()
+    socket_unit: str = ""
+
+
+@dataclass(frozen=True)
+class Route:
+    """What the machines' proxy does with a port, or with one host name at a port.
+
+    :ivar proxy: the name of the application's entry in ``service_proxies`` that it comes from
+    :ivar announced: the name under which its replicas are announced; "" if it only redirects
+    :ivar service: the service behind that name if it is the application's own, with the containers' port ``target``
+    :ivar address: to listen at; "" for all
+    :ivar host: "" for all requests that no other route of the port takes
+    :ivar redirect: the beginning of the URL to which requests are sent instead
+    :ivar challenges: the announced name of what answers a certificate authority for this host
+    :ivar metadata: ``KEY=VALUE`` of the machines that serve it; empty for all
+    """
+
+    proxy: str
+    port: int
+    announced: str = ""
+    service: str = ""
+    target: int = 0
+    address: str = ""
+    host: str = ""
+    mode: str = "http"
+    tls: bool = False
+    redirect: str = ""
+    challenges: str = ""
+    metadata: tuple[str, ...] = ()
+    trusted_proxies: tuple[str, ...] = ()
+
+    @property
+    def key(self) -> tuple[str, int, str]:
+        """What only one route of a machine can have."""
+        return self.address, self.port, self.host
+
+    def conflict(self, other: Route) -> str:
+        """Return what both routes want and only one can have, such as "port 80"; "" if they can share a machine."""
+        if self.port != other.port or (self.address and other.address and self.address != other.address):
+            return ""
+        if self.host and self.host == other.host:
+            return f"the host name {self.host}"
+        shares = self.mode == other.mode == "http" and (self.address, self.tls) == (other.address, other.tls)
+        return "" if shares and self.host != other.host else f"port {self.port}"
+
+
+@dataclass(frozen=True)
+class ApplicationNetwork:
+    """The services and routes of one application."""
+
+    services: tuple[NetworkService, ...] = ()
+    routes: tuple[Route, ...] = ()
+
+    def service(self, name: str) -> NetworkService | None:
+        return next((service for service in self.services if service.name == name), None)
+
+
+@dataclass(frozen=True)
+class Link:
+    """The way from one machine to another. ``mtu`` is the largest packet that was answered, 0 if none was."""
+
+    machine: str
+    name: str
+    mtu: int = 0
+    milliseconds: float = 0.0
+
+    @property
+    def problem(self) -> str:
+        """What to say, after the name of the first machine, if the link is down."""
+        hint = "open the UDP port of the tunnels (network_port) between them, or see 'journalctl -u flotilla-network'"
+        return f"does not reach {self.name} through the network: {hint}"
+
+
+@dataclass(frozen=True)
+class NetworkReport:
+    """How one machine sees the network, once it has applied all that etcd held when it was asked.
+
+    :ivar errors: what it cannot do, a sentence each
+    :ivar route_errors: for each application, why routes of it are not served
+    :ivar links: to the other machines that are present
+    """
+
+    errors: tuple[str, ...] = ()
+    route_errors: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    subnet: str = ""
+    service_range: str = ""
+    encrypted: bool = False
+    links: tuple[Link, ...] = ()
+    endpoints: tuple[Endpoint, ...] = ()
+
+    def problems(self) -> list[str]:
+        """Return what is wrong with the machine's part of the network, each as the words that follow its name."""
+        if self.errors or not self.subnet:
+            return list(self.errors) or ["has not joined the network yet"]
+        return [link.problem for link in self.links if not link.mtu]
+
+
+def title(service: str, ports: Iterable[int], port: int) -> str:
+    """Return the name under which a port is announced: ``SERVICE`` for the first one, else ``SERVICE.PORT``."""
+    return service if port == next(iter(ports), 0) else f"{service}.{port}"
+
+
+def allowed_values(metadata: Iterable[str]) -> dict[str, set[str]]:
+    """Map each key of ``KEY=VALUE`` constraints to its allowed values."""
+    values: dict[str, set[str]] = {}
+    for text in metadata:
+        key, _equals, value = text.partition("=")
+        values.setdefault(key, set()).add(value)
+    return values
+
+
+def names_for(client: str, applications: Mapping[str, ApplicationNetwork]) -> dict[str, list[NetworkService]]:
+    """Map each name that a service resolves, in lower case, to the services behind it.
+
+    Where services of several applications have one name in a shared network, the client's own application wins.
+    """
+    owner = next((name for name, network in applications.items() if network.service(client)), "")
+    asking = applications[owner].service(client) if owner else None
+    if asking is None:
+        return {}
+    own: dict[str, list[NetworkService]] = {}
+    others: dict[str, list[NetworkService]] = {}
+    used = {}
+    for application, network in sorted(applications.items()):
+        for service in network.services:
+            shared = asking.networks.keys() & service.networks.keys()
+            names = ((name, one) for one in shared for name in (service.name, *service.networks[one]))
+            for name in {text.lower() for name, one in names for text in (name, f"{name}.{one}")}:
+                (own if application == owner else others).setdefault(name, []).append(service)
+            used.update({name.lower(): [service] for name, target in asking.uses.items() if target == service.name})
+    return {**others, **own, **used}

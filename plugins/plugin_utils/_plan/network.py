@@ -1,0 +1,244 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a machine gets of the cluster's network, and what keeps it from joining."""
+
+from __future__ import annotations
+
+import dataclasses
+import hashlib
+import json
+import typing as t
+from ipaddress import IPv4Network, ip_network
+
+from ...module_utils._common import codec
+from ...module_utils._common.network import (
+    BRIDGE,
+    CONTROL_SOCKET,
+    MESH,
+    RESOLVER_PORT,
+    SETTINGS_FILE,
+    NetworkSettings,
+)
+from ...module_utils._common.reserved_ports import NETWORK_PROBE
+from . import fleet
+from .hosts import Cluster, Controller, Host, address, is_address
+from .settings import Network
+
+UNIT, SOCKET = "flotilla-network.service", "flotilla-network.socket"
+PROGRAM = "/usr/lib/flotilla/network"
+#: Units that the service starts when it needs them.
+HELPERS = ("flotilla-tunnel.service", "flotilla-proxy.service")
+#: Settings that addresses in use depend on.
+FIXED = ("container_range", "subnet_size", "service_range")
+
+
+@dataclasses.dataclass(frozen=True)
+class Probe:
+    """A machine's part in the test of the tunnels' port, as M(flotilla.cluster.network_probe) takes it."""
+
+    listen: int = 0
+    targets: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """Decisions about one machine.
+
+    :ivar services: as M(flotilla.cluster.host_service) takes them; [] if it gets no network
+    :ivar probes: whether it takes part in the test of the port
+    :ivar warnings: about a cluster that stays without the network
+    """
+
+    problems: list[str]
+    packages: list[str] = dataclasses.field(default_factory=list)
+    services: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
+    probe: Probe = Probe()
+    probes: bool = False
+    warnings: list[str] = dataclasses.field(default_factory=list)
+
+
+def _has_network(host: Host) -> bool:
+    return bool(host.path("network_role")["kind"] != "absent")
+
+
+def _address(host: Host) -> str:
+    return address(host, "network_address" if host.values.get("network_address") else "fleet_public_ip")
+
+
+def _is_wanted(host: Host, machines: t.Sequence[Host]) -> bool:
+    """Whether site.yml gives a machine the network. A cluster from before it needs an explicit step."""
+    if (enabled := Network.of(host.values).enabled) is not None:
+        return enabled
+    is_new = all(one.path("fleet_role")["kind"] == "absent" for one in machines)
+    return not host.values["docker_rootless_user"] and (is_new or any(map(_has_network, machines)))
+
+
+def _range(text: str) -> IPv4Network | None:
+    try:
+        return IPv4Network(text)
+    except ValueError:
+        return None
+
+
+def _taken(host: Host) -> t.Iterator[tuple[str, str]]:
+    """Yield each network that a machine has or will have, with words for it."""
+    for route in host.facts.get("networks", ()):
+        if route["interface"] not in (MESH, BRIDGE):
+            yield route["network"], f"the route to {route['network']} on {route['interface']}"
+    for interface, addresses in host.facts.get("interfaces", {}).items():
+        yield from ((one, f"the address {one} of {interface}") for one in addresses if interface not in (MESH, BRIDGE))
+    for pool in host.values["docker_address_pools"]:
+        yield str(pool.get("base")), "docker_address_pools"
+    yield host.values["docker_bridge_address"], "docker_bridge_address"
+
+
+def _overlaps(wanted: IPv4Network, text: str) -> bool:
+    try:
+        return wanted.overlaps(t.cast("IPv4Network", ip_network(text, strict=False)))
+    except ValueError:  # the role that owns the value says so
+        return False
+
+
+def _range_problems(settings: Network, host: Host, machines: t.Sequence[Host]) -> t.Iterator[str]:
+    containers, services = _range(settings.container_range), _range(settings.service_range)
+    if containers is None:
+        yield f'network_container_range is "{settings.container_range}": give an IPv4 network such as 10.68.0.0/14'
+    if services is None or services.prefixlen != 16:
+        yield f'network_service_range is "{settings.service_range}": give an IPv4 network of /16, such as 10.67.0.0/16'
+    if containers is None or services is None:
+        return
+    if containers.overlaps(services):
+        yield f"network_container_range {containers} overlaps network_service_range {services}: choose another for one"
+    least, most = max(containers.prefixlen, 16), min(containers.prefixlen + 16, 28)
+    if not least <= settings.subnet_size <= most:
+        yield f"network_subnet_size is {settings.subnet_size}: give {least} to {most} for the range {containers}"
+    elif (room := 2 ** (settings.subnet_size - containers.prefixlen)) < len(machines):
+        yield f"network_container_range {containers} has room for {room} machines, not {len(machines)}: give a larger one"
+    taken = [*_taken(host), *((_address(one), f"the address of {one.name}") for one in machines)]
+    for name, wanted in (("network_container_range", containers), ("network_service_range", services)):
+        if what := next((words for text, words in taken if _overlaps(wanted, text)), ""):
+            yield f"{name} {wanted} overlaps {what}: set it to a range that no machine uses"
+
+
+def _present(host: Host) -> NetworkSettings | None:
+    try:
+        return codec.decode(NetworkSettings, json.loads(host.path("network_role")["text"]))
+    except ValueError:  # there is none, or a damaged one that is written anew
+        return None
+
+
+def _cluster_problems(settings: Network, host: Host, machines: t.Sequence[Host]) -> t.Iterator[str]:
+    """What a machine asks for that does not fit what it has, or what the others ask for."""
+    inspected = [one for one in machines if one.facts]
+    present = next(filter(None, map(_present, (host, *inspected))), None)
+    for name in FIXED:
+        if present and str(getattr(present, name)) != str(getattr(settings, name)):
+            had = getattr(present, name)
+            yield f"network_{name} is {getattr(settings, name)}, but the cluster's addresses are made of {had}: set it back"
+    for name in (*FIXED, "encryption", *(() if settings.encryption else ("port",))):
+        if other := next((one for one in inspected if one.values[f"network_{name}"] != getattr(settings, name)), None):
+            yield f"network_{name} differs from that of {other.name}: set it once, for all machines"
+    closed = [one.name for one in inspected if not one.values["network_incoming"] and one.name != host.name]
+    if not settings.incoming and closed:
+        yield (
+            f"it cannot meet {', '.join(closed)}, as network_incoming is false for both: forward the UDP port"
+            f" {settings.port} to one of them, and set its network_address and network_incoming"
+        )
+    if not settings.incoming and not settings.encryption:
+        yield "network_incoming and network_encryption are false, but only WireGuard passes NAT: set one of them to true"
+
+
+def _host_problems(settings: Network, host: Host) -> t.Iterator[str]:
+    if not is_address(_address(host)):
+        yield f'network_address is "{_address(host)}": give the IP address at which the other machines reach this one'
+    if not settings.port:
+        yield "network_port is 0: give a UDP port from 1 to 65535"
+    if host.values["docker_rootless_user"]:
+        yield "docker_rootless_user is set, and such containers cannot join the network: set network_enabled to false"
+    for entry in host.facts.get("listening", ()):
+        # the kernel's own socket has no process
+        is_ours = entry["process"] == NETWORK_PROBE or entry["unit"] in HELPERS or (_has_network(host) and not entry["pid"])
+        if (entry["proto"], entry["port"]) == ("udp", settings.port) and not is_ours:
+            yield f"the UDP port {settings.port} is used by {entry['process'] or 'the kernel'}: set another network_port"
+            break
+
+
+def _probe(host: Host, machines: t.Sequence[Host], cluster: Cluster) -> Probe:
+    """Machines that are new to the network listen, as their port is still free, and all others send to them."""
+    playing = [one for one in machines if one.facts and one.name in cluster.playing]
+    new = [one for one in playing if one.values["network_incoming"] and not _has_network(one) and len(playing) > 1]
+    return Probe(
+        host.values["network_port"] if any(one is host for one in new) else 0,
+        [{"name": one.name, "address": _address(one), "port": one.values["network_port"]} for one in new if one is not host],
+    )
+
+
+def _service(settings: Network, host: Host, controller: Controller) -> dict[str, t.Any]:
+    private = tuple(sorted({host.values[name] for name in ("etcd_client_port", "etcd_peer_port", "pki_renewal_port")}))
+    own = NetworkSettings(
+        settings.container_range,
+        settings.service_range,
+        settings.subnet_size,
+        _address(host),
+        settings.port,
+        settings.encryption,
+        () if host.values["fleet_coreos_compat"] else private,
+    )
+    values = {
+        **host.values,
+        "root": fleet.ROOT,
+        "interpreter": fleet.interpreter(host, controller),
+        "program": PROGRAM,
+        "interface": MESH,
+        "control_socket": CONTROL_SOCKET,
+        "resolver": f"{own.resolver}:{RESOLVER_PORT}",
+        "version": hashlib.sha256(controller.program("fleet").encode()).hexdigest()[:12],
+    }
+
+    def unit(name: str) -> dict[str, t.Any]:
+        return {"path": f"/etc/systemd/system/{name}", "content": controller.render("network", f"{name}.j2", values)}
+
+    return {
+        "name": UNIT,
+        "sockets": [SOCKET],
+        "files": [
+            # first: by it the next run knows a cluster that was to get the network, if this one is killed
+            {"path": SETTINGS_FILE, "content": json.dumps(codec.encode(own), indent=2, sort_keys=True) + "\n"},
+            {"path": PROGRAM, "content": controller.render("network", "network.j2", values), "mode": "0755"},
+            unit(SOCKET),
+            unit(UNIT),
+            *({**unit(name), "restart": False} for name in HELPERS),
+        ],
+        "ready_timeout": settings.ready_timeout,
+    }
+
+
+def _without(host: Host, settings: Network) -> Plan:
+    if _has_network(host):
+        return Plan(["network_enabled is false, but applications need the network that it has: remove the variable"])
+    if settings.enabled is None and not host.values["docker_rootless_user"]:
+        hint = "run the playbook flotilla.cluster.network, which first lists what restarts"
+        return Plan([], warnings=[f"The cluster has no network yet. Its units run on; before the next deployment, {hint}."])
+    return Plan([])
+
+
+def plan(host: Host, cluster: Cluster, controller: Controller, by_group: bool) -> Plan:
+    """Decide about one machine.
+
+    :arg by_group: whether the play goes by groups and so by C(network_enabled), as site.yml does
+    """
+    settings, names = Network.of(host.values), cluster.group(host.values["fleet_group"]) or cluster.playing
+    machines = [cluster.hosts[name] for name in names if name in cluster.hosts]
+    if by_group and not _is_wanted(host, [one for one in machines if one.facts]):
+        return _without(host, settings)
+    if of_ranges := list(_range_problems(settings, host, machines)):
+        return Plan(of_ranges)
+    probe = _probe(host, machines, cluster)
+    return Plan(
+        problems=[*_host_problems(settings, host), *_cluster_problems(settings, host, machines)],
+        packages=settings.packages,
+        services=[_service(settings, host, controller)],
+        probe=probe,
+        probes=bool(probe.listen or probe.targets) and not cluster.check_mode,
+    )

@@ -1,0 +1,13 @@
+---
+galaxy_info:
+  author: flotilla.cluster contributors
+  description: Joins the machines in one private network for containers
+  license: GPL-3.0-or-later
+  min_ansible_version: "2.18"
+  platforms:
+    - name: Debian
+      versions: [bookworm, trixie]
+    - name: Ubuntu
+      versions: [jammy, noble]
+  galaxy_tags: [networking, wireguard, nftables]
+dependencies: []

@@ -1,0 +1,5 @@
+---
+- name: wait | Wait until the machine reaches all others through its tunnels
+  ansible.builtin.command:
+    argv: [/usr/local/bin/fleetctl, await-network, "{{ __flotilla_look.settings.network_ready_timeout }}"]
+  changed_when: false

@@ -1,0 +1,397 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""flotilla-network.service: wires the parts together, and answers requests at its control socket.
+
+A request and its answer are one line of JSON each. ``action`` is ``join``, ``up`` or ``leave`` from the program
+"container", or ``report`` from fleetd.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import json
+import logging
+import os
+import signal
+import socket
+import sys
+from collections.abc import Awaitable, Sequence
+from contextlib import suppress
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from ... import etcd as e
+from ...common import codec
+from ...common.config import Config, ConfigError, load
+from ...common.network import READY, SETTINGS_FILE, Endpoints, Link, NetworkReport, NetworkService, NetworkSettings, Peer
+from ...common.sd_notify import notify
+from ..files import Cipher, FileStore
+from . import announcer, haproxy, kernel, leases, mesh, probe, proxy
+from .containers import Containers
+from .engine import Engine
+from .registry import Registry
+from .resolver import Resolver
+from .rules import BridgePort
+from .system import Job
+from .view import View
+
+log = logging.getLogger("flotilla.network")
+
+FLEET_CONF = Path("/etc/fleet/fleet.conf")
+#: Has the private key and the peers, by which the tunnels come up at boot without etcd.
+LASTING = Path("/var/lib/flotilla/network")
+RUNTIME = Path(haproxy.DIRECTORY)
+#: Seconds between two probes of the other machines.
+PROBE_SECONDS = 10.0
+#: Seconds between two repairs of what was changed without an event, as in legacy iptables.
+REPAIR_SECONDS = 60.0
+#: Seconds that a unit waits for its news to be in etcd, and that a start waits for etcd. Neither needs a quorum.
+ETCD_SECONDS = 2.0
+#: Seconds for which a container waits for the network of a machine that has just booted or joined.
+JOIN_SECONDS = 60.0
+#: Seconds in which all machines turn away from a replica, before it is stopped.
+LINGER = 0.5
+_FIRST_PASSED_FD = 3
+
+
+async def _within(seconds: float, *works: Awaitable[object]) -> None:
+    # what takes longer goes on by itself
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await asyncio.gather(*works)
+
+
+def _etcd_hosts(config: Config) -> tuple[str, ...]:
+    hosts = []
+    for url in config.etcd_servers:
+        # a member that is given by name is guarded by its own firewall alone
+        with suppress(ValueError):
+            hosts.append(str(ip_address(urlsplit(url).hostname or "")))
+    return tuple(hosts)
+
+
+class NetworkDaemon:
+    """The network service of the machine with this id."""
+
+    def __init__(self, settings: NetworkSettings, machine: str) -> None:
+        self._settings, self._machine = settings, machine
+        config = load(FLEET_CONF)[0]
+        self._registry = Registry(lambda: load(FLEET_CONF)[0], machine, self._on_change, self._on_file)
+        self._engine = Engine()
+        self._containers = Containers(settings, self._engine, RUNTIME, self._on_change, self._on_engine)
+        # by its name, a disk that is cloned for another machine gets a key of its own
+        self._mesh = mesh.Mesh(settings, LASTING / f"{machine}.key")
+        self._kernel, self._proxy = kernel.Kernel(settings), proxy.Proxy()
+        self._announcer = announcer.Announcer(config.socket)
+        self._known = View(settings, machine, metadata=config.metadata, etcd_hosts=_etcd_hosts(config))
+        self._is_stale = True
+        self._own = Peer(socket.gethostname(), "", settings.address, settings.port)
+        self._links: dict[str, Link] = {}
+        self._tunnels: object = None
+        """What the interface was last set to."""
+        self._engine_subnet = ""
+        self._certificate_groups: set[str] | None = None
+        self._register = Job("join the cluster's network", self._do_register)
+        self._publish = Job("tell other machines of its containers", self._do_publish)
+        self._tunnel = Job("set up the tunnels", self._do_tunnel)
+        self._bridge = Job("make the network of its containers", self._do_bridge)
+        self._probe = Job("probe the other machines", self._do_probe)
+        self._prepare = Job("let the network's packets through", self._kernel.prepare)
+        self._rules = Job("load the network's rules", lambda: self._kernel.load(self.view(), self._ports()))
+        self._cleanup = Job("end stale connections", self._do_cleanup)
+        self._certificates = Job("fetch certificates", self._do_certificates)
+        self._routes = Job("run its proxy", self._do_routes)
+        self._local_jobs = (self._prepare, self._rules, self._cleanup, self._routes)
+        self._jobs: tuple[Job, ...] = (self._register, self._publish, self._tunnel, self._bridge, self._probe, self._certificates)
+        self._jobs += self._local_jobs
+
+    def view(self) -> View:
+        """Return what is known now."""
+        if self._is_stale:
+            self._is_stale, old = False, self._known
+            peers = {self._machine: self._own} if self._own.subnet else {}
+            endpoints = {self._machine: leases.endpoints(self._containers.leases.values(), self._settings.address)}
+            own = View(
+                self._settings,
+                self._machine,
+                peers,
+                applications=old.applications,
+                endpoints=endpoints,
+                metadata=old.metadata,
+                etcd_hosts=old.etcd_hosts,
+            )
+            self._known = self._registry.complete(own)
+        return self._known
+
+    def _ports(self) -> list[BridgePort]:
+        return sorted(self._containers.ports.values())
+
+    def _others(self) -> dict[str, Peer]:
+        return {machine: peer for machine, peer in self.view().peers.items() if machine != self._machine}
+
+    # what starts work
+
+    def _on_change(self) -> None:
+        self._is_stale = True
+        for job in (self._register, self._publish, self._tunnel, self._bridge, self._rules, self._cleanup, self._routes):
+            job.kick()
+
+    def _on_file(self, name: str) -> None:
+        if not name or name.partition("/")[0] in (self._certificate_groups or ()):
+            self._certificates.kick()
+
+    def _on_engine(self) -> None:
+        self._engine_subnet = ""
+        self._bridge.kick()
+        self._prepare.kick()
+
+    def _repair(self) -> None:
+        self._tunnels = None
+        self._kernel.forget()
+        self._proxy.forget()
+        self._prepare.kick()
+        self._on_change()
+
+    async def _tick(self) -> None:
+        while True:
+            for _round in range(int(REPAIR_SECONDS / PROBE_SECONDS)):
+                await asyncio.sleep(PROBE_SECONDS)
+                self._probe.kick()
+                self._save()
+            self._repair()
+
+    def _save(self) -> None:
+        try:
+            self._registry.save(RUNTIME / "records.json")
+        except OSError as error:
+            log.warning("cannot keep what is known for a restart: %s", error)
+
+    # the work
+
+    async def _do_register(self) -> None:
+        if self._registry.is_current.is_set():
+            own = await self._registry.register(self._settings, self._own)
+            if own != self._own:
+                self._own = own
+                self._on_change()
+
+    async def _do_publish(self) -> None:
+        self._announcer.set(announcer.queries(self.view()))
+        if self._registry.is_current.is_set() and self._containers.is_known.is_set():
+            await self._registry.publish(Endpoints(self.view().endpoints[self._machine]))
+
+    async def _do_tunnel(self) -> None:
+        if not (own := self._own).subnet:
+            return
+        others = self._others()
+        mtus = {machine: link.mtu for machine, link in self._links.items() if 0 < link.mtu < self._mesh.mtu}
+        if (own, others, mtus) != self._tunnels:
+            self._tunnels = None
+            await self._mesh.apply(own, others, mtus)
+            self._tunnels = own, others, mtus
+            if others.keys() != self._links.keys():
+                self._probe.kick()
+            self._registry.save(LASTING / "peers.json", self._registry.keys.peer())
+
+    async def _do_bridge(self) -> None:
+        own = self._own
+        if not own.subnet or self._engine_subnet == own.subnet:
+            return
+        try:
+            await self._engine.ensure_network(own, await mesh.uplink_mtu())
+        finally:
+            self._tunnels = None  # it may have taken the interface's address away
+            await self._tunnel.done()
+        self._engine_subnet = own.subnet
+
+    async def _do_probe(self) -> None:
+        links = await probe.measure(self._others(), self._mesh.mtu)
+        for machine, link in links.items():
+            if link.mtu != self._links.get(machine, Link("", "", -1)).mtu:
+                log.info("%s %s", link.name, f"answers packets of {link.mtu} bytes" if link.mtu else "does not answer")
+        self._links = links
+        self._tunnel.kick()
+
+    async def _do_cleanup(self) -> None:
+        view = self.view()
+        await self._rules.done()  # else a connection could get the same replica again
+        await self._kernel.drop_stale_connections(view)
+
+    async def _do_certificates(self) -> None:
+        groups = proxy.certificate_groups(self.view())
+        if groups:
+            self._registry.watches_files.set()
+        store = FileStore(self._registry.etcd(), self._registry.keys, Cipher()) if groups else None
+        proxy.store_certificates(groups, await store.read(f"{group}/" for group in groups) if store else ())
+        self._certificate_groups = groups
+        self._routes.kick()
+
+    async def _do_routes(self) -> None:
+        if proxy.certificate_groups(self.view()) != self._certificate_groups and self._registry.is_current.is_set():
+            await self._certificates.done()
+        await self._proxy.apply(self.view())
+
+    # requests
+
+    async def _join(self, name: str, unit: str, mode: str) -> list[str]:
+        async with asyncio.timeout(JOIN_SECONDS):
+            while self._why_not_joinable(name):
+                # the release stores a service before its units, so this machine may only be late
+                with suppress(e.EtcdError):
+                    await self._registry.read()
+                await self._bridge.done()
+                if self._why_not_joinable(name):
+                    await asyncio.sleep(0.2)
+        view = self.view()
+        service = view.services.get(name) or NetworkService(name, 0)
+        options = await self._containers.join(service, unit, mode, self._own.subnet)
+        if error := await self._rules.done() or self._prepare.error:
+            raise OSError(f"this machine {error}")
+        used = {alias: view.services[other] for alias, other in service.uses.items() if other in view.services}
+        hosts = [f"--add-host={alias}:{self._settings.service_address(one.number)}" for alias, one in used.items()]
+        return [*options, *hosts] if mode == "host" else options
+
+    def _why_not_joinable(self, service: str) -> str:
+        if not self._own.subnet or self._engine_subnet != self._own.subnet:
+            return f"this machine {self._register.error or self._bridge.error or 'has not joined the network yet'}"
+        # a container of no service, as that of the preflight, reaches the resolver alone
+        return "" if service in ("", *self.view().services) else f"the network has no service {service}: deploy it again"
+
+    async def _tell_others(self) -> None:
+        await _within(ETCD_SECONDS, self._rules.done(), self._publish.done())
+
+    async def _leave(self, container: str) -> None:
+        lease = await self._containers.set_leaving(container)
+        if lease and lease.state == READY:
+            await self._tell_others()
+            if self.view().ready(lease.service):  # else there is nowhere to turn to
+                await asyncio.sleep(LINGER)
+
+    async def report(self) -> NetworkReport:
+        """Apply what etcd holds now, and return how the network is."""
+        errors = []
+        try:
+            await self._registry.read()
+        except e.EtcdError as error:
+            errors.append(f"cannot read the network from etcd: {error}")
+        await self._register.done()
+        await asyncio.gather(self._tunnel.done(), self._bridge.done(), self._certificates.done(), self._rules.done())
+        await self._routes.done()
+        view = self.view()
+        present = {machine: peer for machine, peer in self._others().items() if machine in view.present}
+        if doubtful := {one: peer for one, peer in present.items() if not self._links.get(one, Link("", "")).mtu}:
+            self._links |= await probe.measure(doubtful, self._mesh.mtu)
+        return NetworkReport(
+            (*errors, *(job.error for job in self._jobs if job.error and not errors)),
+            {application: tuple(dict.fromkeys(texts)) for application, texts in self._proxy.errors.items()},
+            self._own.subnet,
+            self._settings.service_range,
+            self._settings.encryption,
+            tuple(self._links[machine] for machine in sorted(present) if machine in self._links),
+            view.endpoints[self._machine],
+        )
+
+    async def _answer(self, request: dict[str, str]) -> dict[str, Any]:
+        action = request["action"]
+        if action == "report":
+            return codec.encode(await self.report())
+        if action == "join":
+            try:
+                return {"options": await self._join(request["service"], request["unit"], request["mode"])}
+            except TimeoutError:
+                return {"error": self._why_not_joinable(request["service"]) or "the network was not ready in time"}
+        if action == "up":
+            await self._containers.set_up(request["container"])
+            await self._tell_others()
+        elif action == "leave":
+            await self._leave(request["container"])
+        return {}
+
+    async def _serve_request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        try:
+            answer = await self._answer(json.loads(await reader.readline()))
+        except (OSError, ValueError, KeyError, TypeError) as error:
+            answer = {"error": str(error)}
+        writer.write(json.dumps(answer).encode() + b"\n")
+        writer.close()
+
+    async def _serve(self, sockets: Sequence[socket.socket]) -> None:
+        """Begin once it is known what runs; until then systemd holds queries and requests."""
+        await _within(ETCD_SECONDS, self._registry.is_current.wait(), self._containers.is_known.wait())
+        self._repair()
+        resolver = Resolver(self.view)
+        works: list[Awaitable[object]] = [job.run() for job in self._local_jobs]
+        for one in sockets:
+            if one.family == socket.AF_UNIX:
+                works.append((await asyncio.start_unix_server(self._serve_request, sock=one)).serve_forever())
+            elif one.type == socket.SOCK_STREAM:
+                works.append((await asyncio.start_server(resolver.serve_connection, sock=one)).serve_forever())
+            else:
+                works.append(resolver.serve_udp(one))
+        await asyncio.gather(*works)
+
+    async def run(self, sockets: Sequence[socket.socket]) -> None:
+        """Work until SIGTERM. Tunnels, rules and the proxy stay as they are then."""
+        stop = asyncio.Event()
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
+        for path in (LASTING / "peers.json", RUNTIME / "records.json"):
+            self._registry.restore(path)
+        had = self._registry.peers().get(self._machine, self._own).subnet
+        self._own = Peer(self._own.name, had, self._own.address, self._own.port, await self._mesh.public_key())
+        works = [job.run() for job in self._jobs if job not in self._local_jobs]
+        works += [self._registry.run(), self._containers.follow(), self._containers.redirect_queries()]
+        works += [kernel.watch(self._repair), self._tick(), self._serve(sockets)]
+        tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
+        self._on_change()
+        await _within(ETCD_SECONDS, self._tunnel.done())
+        notify("READY=1")
+        done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        self._save()
+        done.pop().result()
+        # Closing the servers would remove systemd's socket, and nothing else has to be undone.
+        os._exit(0)
+
+
+def passed_sockets() -> list[socket.socket]:
+    """Return the sockets that systemd hands over (flotilla-network.socket)."""
+    count = int(os.environ.get("LISTEN_FDS", "0"))
+    sockets = [socket.socket(fileno=_FIRST_PASSED_FD + index) for index in range(count)]
+    for one in sockets:
+        one.setblocking(False)
+        one.set_inheritable(False)
+    return sockets
+
+
+async def _remove(settings: NetworkSettings) -> None:
+    await mesh.remove_link()
+    await kernel.remove(settings)
+    engine = Engine()
+    try:
+        await engine.remove_network()
+    except OSError as error:  # the engine may be broken, and a machine has to be able to leave all the same
+        log.warning("the engine keeps its network: %s", error)
+    finally:
+        await engine.close()
+
+
+async def _run(settings: NetworkSettings) -> None:
+    await NetworkDaemon(settings, Path("/etc/machine-id").read_text("ascii").strip()).run(passed_sockets())
+
+
+def main(argv: Sequence[str] | None = None) -> int:
+    """Run the service, and return its exit status."""
+    parser = argparse.ArgumentParser(prog="network", description="The network service of a machine.")
+    parser.add_argument("--remove", action="store_true", help="remove the interfaces and rules that it has made")
+    options = parser.parse_args(argv)
+    logging.basicConfig(level=logging.INFO, format="%(levelname)s: %(message)s", stream=sys.stderr)
+    try:
+        settings = codec.decode(NetworkSettings, json.loads(Path(SETTINGS_FILE).read_bytes()))
+        asyncio.run(_remove(settings) if options.remove else _run(settings))
+    except (OSError, ValueError, ConfigError) as error:
+        print(f"network: {error}", file=sys.stderr)
+        return 1
+    return 0

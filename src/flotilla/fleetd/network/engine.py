@@ -1,0 +1,108 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The container engine, by docker's API, which podman has too."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+from collections.abc import AsyncIterator
+from typing import Any
+
+import aiohttp
+
+from ...common.network import BRIDGE, ENGINE_NETWORK, MESH, Peer
+from ..docker_api import SOCKET, is_podman
+from .system import succeeds
+
+Json = dict[str, Any]
+
+#: Labels of a container that has joined: the key of its lease, and its service.
+LEASE_LABEL, SERVICE_LABEL = "flotilla.lease", "flotilla.network-service"
+SECONDS = 30.0
+# "died" and "remove" are podman's words
+_EVENTS = ["start", "die", "died", "destroy", "remove", "pause", "unpause", "rename", "health_status"]
+
+
+class Engine:
+    """Every call raises OSError when the engine does not answer, or refuses."""
+
+    def __init__(self) -> None:
+        # a timeout of aiohttp 3.8, which Debian 12 has, leaves the task marked as cancelled
+        no_limit = aiohttp.ClientTimeout(total=None)
+        self._session = aiohttp.ClientSession(connector=aiohttp.UnixConnector(SOCKET), timeout=no_limit)
+
+    async def close(self) -> None:
+        await self._session.close()
+
+    async def _ask(self, method: str, path: str, body: Json | None = None, **query: str) -> Any:
+        """Return the answer; None if there is no such thing."""
+        try:
+            async with (
+                asyncio.timeout(SECONDS),
+                self._session.request(method, f"http://docker{path}", json=body, params=query) as response,
+            ):
+                text = await response.text()
+        except (aiohttp.ClientError, TimeoutError) as error:
+            raise OSError(f"the container engine does not answer: {error or 'timed out'}") from None
+        if response.status >= 400 and response.status != 404:
+            raise OSError(f"the container engine refuses {method} {path}: {text.strip()[:300]}")
+        return json.loads(text) if text and response.status != 404 else None
+
+    async def inspect(self, container: str) -> Json | None:
+        """Return what the engine knows of a container, by id or name."""
+        known: Json | None = await self._ask("GET", f"/containers/{container}/json")
+        return known
+
+    async def containers(self) -> list[str]:
+        """Return the ids of all containers that have joined the network, running or not."""
+        found = await self._ask("GET", "/containers/json", all="1", filters=json.dumps({"label": [LEASE_LABEL]}))
+        return [one["Id"] for one in found or ()]
+
+    async def events(self) -> AsyncIterator[str]:
+        """Yield "" once events flow, and then the id of each container that has changed."""
+        filters = json.dumps({"type": ["container"], "event": _EVENTS})
+        try:
+            async with self._session.get("http://docker/events", params={"filters": filters}) as response:
+                response.raise_for_status()
+                yield ""
+                async for line in response.content:
+                    if line.strip():
+                        yield json.loads(line)["Actor"]["ID"]
+        except (aiohttp.ClientError, ValueError) as error:
+            raise OSError(f"the container engine does not answer: {error}") from None
+
+    async def ensure_network(self, own: Peer, mtu: int) -> None:
+        """Have the engine's network with the machine's subnet. The machine may lose its address in the tunnels."""
+        known = await self._ask("GET", f"/networks/{ENGINE_NETWORK}")
+        if known and [one.get("Subnet") for one in known["IPAM"]["Config"] or ()] == [own.subnet]:
+            return
+        if known:
+            if (known.get("Labels") or {}).get("flotilla") is None:
+                raise OSError(f"the container engine has a network {ENGINE_NETWORK} of somebody else: remove it")
+            await self.remove_network()
+        await (self._create_in_podman if is_podman() else self._create_in_docker)(own, mtu)
+
+    async def _create_in_docker(self, own: Peer, mtu: int) -> None:
+        options = {"com.docker.network.bridge.name": BRIDGE, "com.docker.network.driver.mtu": str(mtu)}
+        # docker 28 drops what other machines send to a container's own address; the network's rules judge that
+        major = str((await self._ask("GET", "/version"))["Version"]).partition(".")[0]
+        if major.isdigit() and int(major) >= 28:
+            options["com.docker.network.bridge.gateway_mode_ipv4"] = "nat-unprotected"
+        ipam = {"Config": [{"Subnet": own.subnet, "Gateway": own.gateway}]}
+        body = {"Name": ENGINE_NETWORK, "CheckDuplicate": True, "IPAM": ipam, "Options": options}
+        await self._ask("POST", "/networks/create", {**body, "Labels": {"flotilla": ""}})
+
+    async def _create_in_podman(self, own: Peer, mtu: int) -> None:
+        """Only podman's own API leaves out its resolver, which would hide who asks."""
+        await succeeds("ip", "-4", "address", "flush", "dev", MESH)  # it refuses a subnet that the machine is in
+        body = {"name": ENGINE_NETWORK, "driver": "bridge", "network_interface": BRIDGE, "dns_enabled": False}
+        subnets = [{"subnet": own.subnet, "gateway": own.gateway}]
+        more = {"subnets": subnets, "options": {"mtu": str(mtu)}, "labels": {"flotilla": ""}}
+        await self._ask("POST", "/v4.0.0/libpod/networks/create", {**body, **more})
+
+    async def remove_network(self) -> None:
+        if os.path.exists(SOCKET):
+            await self._ask("DELETE", f"/networks/{ENGINE_NETWORK}")

@@ -1,0 +1,106 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The addresses of this machine's containers, and what is known of the container that has each one. Pure.
+
+A replica that restarts gets its address again, so that other machines reach it without news from etcd. An address that
+is free goes to another replica as late as possible, as they may not have heard that it is free.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from ipaddress import IPv4Network
+from typing import Any
+
+from ...common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY, Endpoint
+
+#: Seconds for which an address is kept for a container that has not been made, as its image may be on the way.
+PENDING_SECONDS = 3600.0
+
+
+@dataclass(frozen=True)
+class Lease:
+    """One container's place in the network.
+
+    :ivar key: its address; for a container that has none of its own, a word that begins with "host/" or "none/"
+    :ivar since: when it was handed out, in seconds of the monotonic clock
+    :ivar pending: whether its container has yet to be made
+    :ivar container: the container's id, "" while there is none
+    :ivar pid: of its first process while it runs, else 0
+    :ivar up: whether its unit has said that it is up
+    :ivar leaving: whether it is about to be stopped
+    """
+
+    key: str
+    service: str
+    unit: str = ""
+    since: float = 0.0
+    pending: bool = False
+    container: str = ""
+    names: tuple[str, ...] = ()
+    pid: int = 0
+    unhealthy: bool = False
+    up: bool = False
+    leaving: bool = False
+
+    @property
+    def has_address(self) -> bool:
+        return "/" not in self.key
+
+    @property
+    def state(self) -> str:
+        """As in an endpoint; "" if the lease stands for no container that runs or is about to."""
+        if not self.pid:
+            return JOINING if self.pending else ""
+        if self.leaving:
+            return STOPPING
+        return STARTING if not self.up else UNHEALTHY if self.unhealthy else READY
+
+
+@dataclass(frozen=True)
+class Leases:
+    """As they are kept for the next start of this process."""
+
+    leases: tuple[Lease, ...] = ()
+
+
+def free_address(leases: Mapping[str, Lease], subnet: str, unit: str, now: float) -> str:
+    """Return the address for a new container of a unit ("" for none). Raises OSError if all are taken."""
+    addresses = [str(one) for one in IPv4Network(subnet).hosts()][1:]
+    unused = [leases[one] for one in addresses if one in leases and not leases[one].container]
+    if own := [lease for lease in unused if unit and lease.unit == unit]:
+        return max(own, key=lambda lease: lease.since).key
+    if never := next((one for one in addresses if one not in leases), ""):
+        return never
+    if free := [lease for lease in unused if not lease.pending or now - lease.since > PENDING_SECONDS]:
+        return min(free, key=lambda lease: lease.since).key
+    raise OSError(f"all {len(addresses)} addresses of this machine's subnet are taken: run fewer containers here")
+
+
+def observed(lease: Lease, known: Mapping[str, Any]) -> Lease:
+    """Return a lease with what the engine's inspection says of its container."""
+    state, is_same = known["State"], lease.container in ("", known["Id"])
+    pid = int(state.get("Pid") or 0) if state.get("Running") or state.get("Paused") else 0
+    # during an update the new container has a suffix, and afterwards the old one
+    name = known["Name"].lstrip("/").removesuffix(".new")
+    return replace(
+        lease,
+        container=known["Id"],
+        pending=lease.pending and not pid and state.get("Status") in ("created", "configured", "initialized"),
+        names=tuple(dict.fromkeys(one.lower() for one in (name, known["Config"].get("Hostname")) if one)),
+        pid=pid,
+        unhealthy=bool(state.get("Paused")) or (state.get("Health") or {}).get("Status") == "unhealthy",
+        up=lease.up and is_same,
+        leaving=lease.leaving and is_same,
+    )
+
+
+def endpoints(leases: Iterable[Lease], machine_address: str) -> tuple[Endpoint, ...]:
+    """Return the endpoints of the containers that can have connections."""
+    return tuple(
+        Endpoint(lease.key if lease.has_address else machine_address, lease.service, lease.unit, lease.names, lease.state)
+        for lease in sorted(leases, key=lambda one: one.key)
+        if lease.state and not lease.key.startswith("none/")
+    )

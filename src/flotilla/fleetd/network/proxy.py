@@ -1,0 +1,220 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Keeps the machine's HAProxy in line with the routes of all applications. It runs only while there are any."""
+
+from __future__ import annotations
+
+import asyncio
+import csv
+import hashlib
+import os
+import shutil
+import socket
+import ssl
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
+
+from ...common.atomic_file import write_atomic
+from ...common.network import CERTIFICATES, Route
+from ...common.releases import certificates_group
+from ..files import File
+from . import haproxy
+from .haproxy import ADMIN_SOCKET, SERVER_OPTIONS, Configuration, Served, server_name
+from .system import CommandError, run
+from .view import View
+
+UNIT = "flotilla-proxy.service"
+FILE = Path(f"{haproxy.DIRECTORY}/haproxy.cfg")
+RELOAD_SECONDS = 10.0
+_HAS_IPV6 = "/proc/net/if_inet6"  # there unless the kernel was started without
+#: With it, connections that wait at a listener which closes go to another one of the same port (Linux 5.14).
+_MIGRATE = Path("/proc/sys/net/ipv4/tcp_migrate_req")
+
+
+def certificate_groups(view: View) -> set[str]:
+    """Return the groups of the cluster's files that hold certificates for routes."""
+    networks = view.applications.items()
+    return {certificates_group(name) for name, network in networks if any(route.tls for route in network.routes)}
+
+
+def store_certificates(groups: set[str], files: Sequence[File]) -> None:
+    """Make the machine's copies of certificates these. Raises OSError."""
+    root = Path(CERTIFICATES)
+    for group in groups:
+        (root / group).mkdir(mode=0o700, parents=True, exist_ok=True)
+    wanted = {root / file.name: file.content for file in files}
+    for path, content in wanted.items():
+        if not path.exists() or path.read_bytes() != content:
+            write_atomic(path, content, 0o400)
+    for path in [path for path in root.glob("*/*") if path not in wanted]:
+        path.unlink()
+    for folder in [folder for folder in root.glob("*") if folder.name not in groups]:
+        shutil.rmtree(folder)
+
+
+def _certificate(application: str, route: Route) -> Path:
+    return Path(CERTIFICATES, certificates_group(application), f"{route.host}.pem")
+
+
+def _bind_error(address: str, port: int) -> str:
+    """Return why HAProxy could not listen there, or "". It shares a port with another HAProxy, as this test does."""
+    families = [socket.AF_INET6 if ":" in address else socket.AF_INET]
+    for family in families + [socket.AF_INET6] * (not address and os.path.exists(_HAS_IPV6)):
+        with socket.socket(family) as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+            if family == socket.AF_INET6:
+                probe.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+            try:
+                probe.bind((address, port))
+            except OSError as error:
+                return str(error.strerror)
+    return ""
+
+
+async def ask(command: str) -> str:
+    """Return HAProxy's answer to a command of its management guide, section 9.3. Raises OSError."""
+    async with asyncio.timeout(RELOAD_SECONDS):
+        reader, writer = await asyncio.open_unix_connection(ADMIN_SOCKET)
+        try:
+            writer.write(f"{command}\n".encode())
+            return (await reader.read()).decode(errors="replace")
+        finally:
+            writer.close()
+
+
+async def _running_version() -> str:
+    try:
+        lines = (await ask("show info")).splitlines()
+    except OSError:
+        return ""
+    return next((line.partition(": ")[2] for line in lines if line.startswith("description: ")), "")
+
+
+class Proxy:
+    """:ivar errors: for each application, why routes of it are not served"""
+
+    def __init__(self) -> None:
+        self.errors: dict[str, list[str]] = {}
+        self._refused: dict[Served, str] = {}
+        """Routes that HAProxy has refused, with its words."""
+        self._applied: tuple[str, Configuration, frozenset[str]] | None = None
+
+    def forget(self) -> None:
+        """Have the next :meth:`apply` look at HAProxy, whether anything has changed or not."""
+        self._applied = None
+
+    def _refusal(self, application: str, route: Route) -> str:
+        if error := _bind_error(route.address, route.port):
+            return f"cannot listen at port {route.port} ({error}): free it, or publish another one"
+        return self._refused.get((application, route), "")
+
+    def _certificates(self, served: Sequence[Served]) -> dict[str, str]:
+        """Return the text of each list of certificates. A host that has no usable one fails alone."""
+        lists = {haproxy.certificate_list(route.address, route.port): "" for _application, route in served if route.tls}
+        for application, route in served:
+            if route.tls and route.host and (path := _certificate(application, route)).exists():
+                # by the digest in a comment a new certificate changes the list
+                digest = hashlib.sha256(path.read_bytes()).hexdigest()
+                if error := _certificate_error(path, digest):
+                    self.errors.setdefault(application, []).append(f"cannot use the certificate of {route.host}: {error}")
+                else:
+                    lists[haproxy.certificate_list(route.address, route.port)] += f"# {digest}\n{path} {route.host}\n"
+        return lists
+
+    async def _find_refused(self, view: View, served: Sequence[Served]) -> bool:
+        """Have HAProxy judge each route alone; returns whether it refuses any."""
+        count, trial = len(self._refused), FILE.with_suffix(".trial")
+        for one in served:
+            self._write(trial, haproxy.configuration(view, [one], False), self._certificates([one]), "trial")
+            try:
+                await run("haproxy", "-c", "-f", str(trial))
+            except CommandError as error:
+                self._refused[one] = f"has a proxy that refuses the route for port {one[1].port}: {error}"
+        return len(self._refused) > count
+
+    @staticmethod
+    def _write(path: Path, configuration: Configuration, lists: Mapping[str, str], version: str) -> None:
+        for name, text in lists.items():
+            write_atomic(Path(name), text, 0o600)
+        write_atomic(path, configuration.text(version), 0o600)
+
+    async def apply(self, view: View) -> None:
+        """Return when HAProxy serves what the view says. Raises OSError."""
+        served, self.errors = haproxy.select(view, self._refusal)
+        wanted, lists = haproxy.configuration(view, served, os.path.exists(_HAS_IPV6)), self._certificates(served)
+        version = hashlib.sha256(repr((wanted.lines, wanted.backends, lists)).encode()).hexdigest()[:16]
+        running = frozenset(one.address for _name, route in served for one in view.containers(route.service))
+        if (version, wanted, running) == self._applied:
+            return
+        self._applied = None
+        if not served:
+            if FILE.exists():
+                await run("systemctl", "stop", "--no-block", UNIT)
+                FILE.unlink()
+        elif await _running_version() == version:
+            self._write(FILE, wanted, {}, version)  # for a restart
+            await self._set_servers(view, wanted, running)
+        elif not await self._reload(view, served, wanted, lists, version):
+            return await self.apply(view)
+        self._applied = version, wanted, running
+        return None
+
+    async def _reload(
+        self, view: View, served: Sequence[Served], wanted: Configuration, lists: Mapping[str, str], version: str
+    ) -> bool:
+        """Returns False if routes have to be left out first."""
+        new = FILE.with_suffix(".new")
+        self._write(new, wanted, lists, version)
+        try:
+            await run("haproxy", "-c", "-f", str(new))
+        except CommandError:
+            if await self._find_refused(view, served):
+                return False
+            raise
+        new.replace(FILE)
+        # an older kernel drops those few connections when an application's own proxy of version 2 ends
+        with suppress(OSError):
+            _MIGRATE.write_text("1", "ascii")
+        await run("systemctl", "reload-or-restart", UNIT)
+        try:
+            async with asyncio.timeout(RELOAD_SECONDS):
+                while await _running_version() != version:  # HAProxy 2.6 has no way to tell that it has reloaded
+                    await asyncio.sleep(0.02)
+        except TimeoutError:
+            raise OSError(f"HAProxy has not taken its new configuration: see 'journalctl -u {UNIT}'") from None
+        return True
+
+    async def _set_servers(self, view: View, wanted: Configuration, running: frozenset[str]) -> None:
+        """Change the servers without a reload, which would leave a process behind for each lasting connection."""
+        rows = csv.DictReader((await ask("show stat -1 4 -1")).splitlines())  # of all backends, the servers alone
+        present = {(row["# pxname"], row["addr"]): row["status"] for row in rows}
+        for backend, places in wanted.servers.items():
+            for place in sorted(places):
+                name = f"{backend}/{server_name(place)}"
+                if (backend, place) not in present:
+                    said = await ask(f"experimental-mode on; add server {name} {place} {SERVER_OPTIONS}")
+                    if "New server registered" not in said:
+                        raise OSError(f"HAProxy does not add the server {name}: {said.strip()}")
+                if present.get((backend, place), "MAINT").startswith("MAINT"):
+                    await ask(f"enable health {name}; set server {name} state ready; set server {name} health up")
+        for backend, place in present:
+            if place not in wanted.servers.get(backend, ()):
+                name, address = f"{backend}/{server_name(place)}", place.rpartition(":")[0]
+                has_ended = not place.startswith("[") and view.is_container(address) and address not in running
+                end = f"shutdown sessions server {name}; " if has_ended else ""
+                # it refuses the last command while the server has connections
+                await ask(f"set server {name} state maint; {end}experimental-mode on; del server {name}")
+
+
+@lru_cache(4096)
+def _certificate_error(path: Path, _digest: str) -> str:
+    """Return why a file is no certificate with its key, or "". By the digest each content is judged once."""
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(path, password="")
+    except ssl.SSLError as error:
+        return f"{error.reason or error}; deploy another one"
+    return ""

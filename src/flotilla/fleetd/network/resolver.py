@@ -1,0 +1,171 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Answers containers' queries for names, each by who asks, and passes those for other names on (RFC 1035)."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections import Counter
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from ipaddress import IPv4Network, ip_address
+from pathlib import Path
+
+import dns.exception
+import dns.flags
+import dns.message
+import dns.rcode
+import dns.rdatatype
+import dns.reversename
+import dns.rrset
+
+from ...common.network import Endpoint
+from . import names
+from .view import View
+
+#: Seconds for which an answer may be kept. The address of a service lasts, that of a container does not.
+TTL = 5
+UPSTREAM_SECONDS = 2.0
+IDLE_SECONDS = 10.0
+#: Queries and connections of one container at a time, so that it cannot use up this process's sockets.
+MOST_OPEN = 256
+_RESOLV_CONF = Path("/etc/resolv.conf")
+
+
+def machine_settings(keyword: str) -> list[str]:
+    """Return the values of a keyword in the machine's /etc/resolv.conf."""
+    lines = _RESOLV_CONF.read_text("utf-8", "replace").splitlines() if _RESOLV_CONF.exists() else []
+    return [value for words in map(str.split, lines) if words[:1] == [keyword] for value in words[1:]]
+
+
+def _records(view: View, client: Endpoint, question: dns.rrset.RRset) -> list[str] | None:
+    """Return the data that answer a question about one of the cluster's names; None for a foreign name."""
+    name = question.name.to_text(omit_final_dot=True).lower()
+    if question.rdtype == dns.rdatatype.PTR and name.endswith(".in-addr.arpa"):
+        found = names.name_of(view, client, ".".join(reversed(name.split(".")[:-2])))
+        return [f"{found}."] if found else None
+    addresses = names.addresses(view, client, name)
+    return addresses if addresses is None or question.rdtype == dns.rdatatype.A else []
+
+
+def _is_private(view: View, question: dns.rrset.RRset) -> bool:
+    """Whether it asks for the name of one of the network's addresses, which no other server knows."""
+    try:
+        address = ip_address(dns.reversename.to_address(question.name))
+    except (dns.exception.DNSException, ValueError):
+        return False
+    return address in view.container_range or address in IPv4Network(view.settings.service_range)
+
+
+def answer(view: View, source: str, query: dns.message.Message) -> dns.message.Message | Sequence[str]:
+    """Return the response to a container's query, or else the addresses of the servers to ask. Raises DNSException."""
+    response, client = dns.message.make_response(query, recursion_available=True), view.local.get(source)
+    service = view.services.get(client.service) if client else None
+    if client is None or service is None or len(query.question) != 1:
+        response.set_rcode(dns.rcode.REFUSED)
+        return response
+    question = query.question[0]
+    if (records := _records(view, client, question)) is not None:
+        kind = question.rdtype
+        # one by one, as dnspython shuffles the records of a set, and a container's own address has to be the first
+        response.answer += [dns.rrset.from_text(question.name, TTL, "IN", kind, record) for record in records]
+    elif service.internal or _is_private(view, question):
+        response.set_rcode(dns.rcode.NXDOMAIN)
+    else:
+        return service.dns or machine_settings("nameserver") or ["127.0.0.1"]
+    response.flags |= dns.flags.AA
+    return response
+
+
+async def _ask(server: str, data: bytes, over_tcp: bool) -> bytes:
+    if over_tcp:
+        reader, writer = await asyncio.open_connection(server, 53)
+        try:
+            writer.write(len(data).to_bytes(2, "big") + data)
+            return await reader.readexactly(int.from_bytes(await reader.readexactly(2), "big"))
+        finally:
+            writer.close()
+    loop = asyncio.get_running_loop()
+    with socket.socket(socket.AF_INET6 if ":" in server else socket.AF_INET, socket.SOCK_DGRAM) as upstream:
+        upstream.setblocking(False)
+        await loop.sock_connect(upstream, (server, 53))
+        upstream.send(data)
+        return await loop.sock_recv(upstream, 65535)
+
+
+async def forward(servers: Sequence[str], data: bytes, over_tcp: bool) -> bytes:
+    """Return the first useful response of these servers, else the last one; b"" if none answers."""
+    response = b""
+    for server in servers:
+        # the next one may answer
+        with suppress(OSError, TimeoutError, asyncio.IncompleteReadError):
+            async with asyncio.timeout(UPSTREAM_SECONDS):
+                response = await _ask(server, data, over_tcp)
+            if len(response) > 3 and response[3] & 15 not in (dns.rcode.SERVFAIL, dns.rcode.REFUSED):
+                break
+    return response
+
+
+class Resolver:
+    """``view`` returns what is known now."""
+
+    def __init__(self, view: Callable[[], View]) -> None:
+        self._view = view
+        self._open = Counter[str]()
+
+    async def respond(self, source: str, data: bytes, over_tcp: bool) -> bytes:
+        """Return the response to a query; b"" for what is none."""
+        try:
+            query = dns.message.from_wire(data)
+            response = answer(self._view(), source, query)
+            if not isinstance(response, dns.message.Message):
+                if forwarded := await forward(response, data, over_tcp):
+                    return forwarded
+                response = dns.message.make_response(query, recursion_available=True)
+                response.set_rcode(dns.rcode.SERVFAIL)
+            wire = response.to_wire(max_size=65535)
+            if over_tcp or len(wire) <= max(query.payload, 512):
+                return wire
+            response.answer.clear()
+            response.flags |= dns.flags.TC
+            return response.to_wire()
+        except (dns.exception.DNSException, ValueError):
+            return b""
+
+    async def serve_udp(self, listener: socket.socket) -> None:
+        """Answer datagrams for ever."""
+        loop, tasks = asyncio.get_running_loop(), set[asyncio.Task[None]]()
+
+        async def reply(data: bytes, client: tuple[str, int]) -> None:
+            try:
+                if response := await self.respond(client[0], data, over_tcp=False):
+                    listener.sendto(response, client)
+            except OSError:  # the client asks again
+                return
+            finally:
+                self._open[client[0]] -= 1
+
+        while True:
+            data, client = await loop.sock_recvfrom(listener, 4096)
+            if self._open[client[0]] < MOST_OPEN:
+                self._open[client[0]] += 1
+                tasks.add(task := asyncio.create_task(reply(data, client)))
+                task.add_done_callback(tasks.discard)
+            await asyncio.sleep(0)  # a flood of queries must leave time for all else
+
+    async def serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Answer the queries of one TCP connection."""
+        source = writer.get_extra_info("peername", ("",))[0]
+        self._open[source] += 1
+        # each of these is the end of the connection
+        with suppress(OSError, TimeoutError, asyncio.IncompleteReadError):
+            while self._open[source] <= MOST_OPEN:
+                async with asyncio.timeout(IDLE_SECONDS):
+                    data = await reader.readexactly(int.from_bytes(await reader.readexactly(2), "big"))
+                    response = await self.respond(source, data, over_tcp=True)
+                    writer.write(len(response).to_bytes(2, "big") + response)
+                    await writer.drain()
+        self._open[source] -= 1
+        writer.close()

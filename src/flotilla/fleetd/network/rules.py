@@ -1,0 +1,199 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The nftables rules of the network: the addresses of services, and who may reach whom. Pure.
+
+Each machine judges the connections that its own containers open. What comes through a tunnel has been judged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from ...common.network import BRIDGE, MESH, RESOLVER_PORT
+from .view import View
+
+#: Tables of their own, as docker rewrites its tables and the host may have a firewall.
+TABLE = "flotilla-network"
+_BRIDGE, _MESH, _OURS = f'"{BRIDGE}"', f'"{MESH}"', f'{{ "{BRIDGE}", "{MESH}" }}'
+_DNS = "meta l4proto { tcp, udp } th dport"
+# The translations come before the engine's, of which a connection gets only the first.
+_HOOKS = {
+    "prerouting": "type nat hook prerouting priority -110;",
+    "output": "type nat hook output priority -110;",
+    "postrouting": "type nat hook postrouting priority 90;",
+    "input": "type filter hook input priority -15;",
+    "forward": "type filter hook forward priority -15;",
+    "leaving": "type filter hook output priority -15;",
+    "ports": "type filter hook prerouting priority -300;",
+}
+
+
+class BridgePort(NamedTuple):
+    """The machine's end of a container's link, by the index of its interface, with the container's addresses."""
+
+    index: int
+    mac: str
+    address: str
+
+
+def _set(elements: Iterable[object]) -> str:
+    return f"{{ {', '.join(sorted({str(one) for one in elements}))} }}"
+
+
+def _table(family: str, chains: Mapping[str, Iterable[str]]) -> str:
+    """Return commands that replace all rules in one transaction. The chains stay, so that no packet is dropped."""
+    heads = "".join(f" chain {name} {{ {_HOOKS.get(name, '')} }}\n" for name in chains)
+    bodies = "".join(
+        f" chain {name} {{\n" + "".join(f"  {rule}\n" for rule in rules) + " }\n" for name, rules in chains.items()
+    )
+    table = f"table {family} {TABLE}"
+    return f"{table} {{\n{heads}}}\nflush {table}\n{table} {{\n{bodies}}}\n"
+
+
+def translations(view: View) -> dict[str, list[str]]:
+    """Map the address of each service that is used on this machine to the addresses of its replicas."""
+    clients = {one.service for one in view.local.values()}
+    clients |= {name for name, service in view.services.items() if service.host_network and service.uses}
+    return {
+        view.settings.service_address(view.services[name].number): sorted({one.address for one in view.targets(name)})
+        for name in sorted(set[str]().union(*map(view.reachable, clients)))
+    }
+
+
+def _services(view: View) -> Iterator[str]:
+    for address, found in translations(view).items():
+        if targets := [target for target in found if ":" not in target]:
+            choices = ", ".join(f"{number} : {target}" for number, target in enumerate(targets))
+            yield f"ip daddr {address} dnat ip to numgen inc mod {len(targets)} map {{ {choices} }}"
+
+
+def _permissions(view: View) -> Iterator[str]:
+    """One rule for all local containers that may reach the same services."""
+    sources: dict[tuple[str, ...], list[str]] = {}
+    for address, endpoint in view.local.items():
+        sources.setdefault(tuple(sorted(view.reachable(endpoint.service))), []).append(address)
+    for services, addresses in sorted(sources.items()):
+        found = (one.address for service in services for one in view.containers(service))
+        if targets := [address for address in found if view.is_container(address)]:
+            yield f"ip saddr {_set(addresses)} ip daddr {_set(targets)} accept"
+
+
+def _strangers(view: View) -> list[str]:
+    return [f"ip saddr != {_set(view.local)} drop"] if view.local else ["drop"]
+
+
+def _internal(view: View) -> list[str]:
+    """A container whose service is not known reaches nothing."""
+    known = view.services
+    closed = [address for address, one in view.local.items() if one.service not in known or known[one.service].internal]
+    return [f"ip saddr {_set(closed)} goto refuse"] if closed else []
+
+
+def _hosts(view: View) -> dict[str, list[str]]:
+    """The addresses of the cluster's hosts, by nftables' word for their family."""
+    addresses = {view.settings.address, *view.etcd_hosts, *(peer.address for peer in view.peers.values())}
+    families = {"ip": [one for one in addresses if ":" not in one], "ip6": [one for one in addresses if ":" in one]}
+    return {family: some for family, some in families.items() if some}
+
+
+def _from_container(view: View) -> Iterator[str]:
+    settings, hosts = view.settings, _hosts(view)
+    yield from _strangers(view)
+    yield f"ip daddr {settings.service_range} goto refuse"  # a service that has no replica
+    yield from _permissions(view)
+    yield from _internal(view)
+    # a port that the engine has published, by an address of the machine
+    yield f"ct status dnat ct original ip daddr != {settings.service_range} oifname {_BRIDGE} accept"
+    yield f"ip daddr {settings.container_range} goto refuse"
+    if settings.private_ports and "ip" in hosts:
+        yield f"ip daddr {_set(hosts['ip'])} tcp dport {_set(settings.private_ports)} goto refuse"
+
+
+def _forward(view: View) -> Iterator[str]:
+    settings = view.settings
+    # The tunnel takes smaller packets than the bridge, and ICMP that says so is often lost.
+    for side in ("iifname", "oifname"):
+        yield f"{side} {_MESH} tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
+    yield f"ip daddr {settings.container_range} oifname != {_OURS} goto refuse"  # never in clear, without a tunnel
+    if not settings.encryption:  # other machines would take a container's packets for this one's
+        yield from (f"{kind} daddr {_set(some)} udp dport {settings.port} drop" for kind, some in _hosts(view).items())
+    yield f"iifname != {_OURS} oifname != {_OURS} accept"
+    yield "ct state established,related accept"
+    yield "ct state invalid drop"
+    yield f"iifname {_BRIDGE} goto from_container"
+    yield f"iifname {_MESH} oifname {_BRIDGE} accept"
+    yield f"oifname {_BRIDGE} ct status dnat ip saddr != {settings.container_range} accept"  # a published port
+    yield "goto refuse"
+
+
+def _input(view: View) -> Iterator[str]:
+    settings = view.settings
+    yield 'iif "lo" accept'
+    if not settings.encryption:
+        for family, some in _hosts(view).items():
+            yield f"{family} saddr {_set(some)} udp dport {settings.port} accept"
+        yield f"udp dport {settings.port} drop"
+    yield "ct state established,related accept"
+    yield f"iifname != {_OURS} ip daddr {{ {settings.container_range}, {settings.service_range} }} drop"
+    yield f"iifname != {_BRIDGE} accept"
+    yield from _strangers(view)
+    yield f"ip daddr {settings.resolver} {_DNS} {RESOLVER_PORT} accept"
+    yield from _internal(view)
+    yield f"ip daddr {settings.service_range} goto refuse"
+    if settings.private_ports:
+        yield f"tcp dport {_set(settings.private_ports)} goto refuse"
+
+
+def _ports(ports: Sequence[BridgePort]) -> Iterator[str]:
+    """Containers of all applications share the bridge, so none may send with another one's addresses."""
+    if not ports:
+        return
+    own = _set(f"{port.index} . {port.mac} . {port.address}" for port in ports)
+    yield from (f"iif . ether saddr . {field} {own} accept" for field in ("ip saddr", "arp saddr ip"))
+    yield f"iif {_set(port.index for port in ports)} drop"
+    # from a container that has just started, and is not among the ports yet
+    yield f"ether saddr {_set(port.mac for port in ports)} drop"
+    yield from (f"{field} {_set(port.address for port in ports)} drop" for field in ("ip saddr", "arp saddr ip"))
+
+
+def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
+    """Return the input of ``nft --file``."""
+    settings = view.settings
+    containers, services, resolver = settings.container_range, settings.service_range, settings.resolver
+    chains: dict[str, Iterable[str]] = {
+        "refuse": ["meta l4proto tcp reject with tcp reset", "reject"],
+        "services": _services(view),
+        "from_container": _from_container(view),
+        "prerouting": [
+            f"iifname {_BRIDGE} ip daddr {resolver} {_DNS} 53 dnat ip to {resolver}:{RESOLVER_PORT}",
+            f"iifname {_BRIDGE} ip daddr {services} jump services",
+        ],
+        "output": [f"ip daddr {services} jump services"],
+        "postrouting": [
+            # keeps the address, and with that the engine's masquerade away
+            f"ip saddr {containers} ip daddr {containers} snat ip to ip saddr",
+            f"ip saddr {containers} oifname != {_OURS} oif != \"lo\" masquerade",
+        ],
+        "input": _input(view),
+        "forward": _forward(view),
+        "leaving": [f'ip daddr {containers} oifname != {_OURS} oif != "lo" goto refuse'],
+    }
+    return _table("inet", chains) + _table("bridge", {"ports": _ports(ports)})
+
+
+def container_ruleset(resolver: str) -> str:
+    """Return the rules for a container's own namespace, which lead queries for 127.0.0.11 to the resolver.
+
+    podman has nothing at that address, and docker's resolver knows the host names of other applications' containers.
+    """
+    return _table(
+        "ip",
+        {
+            "output": [f"ip daddr 127.0.0.11 {_DNS} 53 dnat to {resolver}:53"],
+            "postrouting": [f"ip saddr 127.0.0.0/8 ip daddr {resolver} masquerade"],
+            # route_localnet, which the first rule needs, would let neighbours reach what listens at 127.0.0.1
+            "ports": ['iif != "lo" ip daddr 127.0.0.0/8 drop'],
+        },
+    )

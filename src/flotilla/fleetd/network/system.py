@@ -1,0 +1,101 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Runs the machine's programs, and repeats a piece of work whenever it is asked for."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+log = logging.getLogger(__name__)
+
+COMMAND_SECONDS = 30.0
+RETRY_FIRST, RETRY_MOST = 0.2, 5.0
+
+
+class CommandError(OSError):
+    """A program has failed; the text has its name and its own words."""
+
+
+async def run(*words: str, text: str = "") -> str:
+    """Run a program with this input, and return its output. Raises CommandError, or OSError if there is none."""
+    pipe = asyncio.subprocess.PIPE
+    process = await asyncio.create_subprocess_exec(*words, stdin=pipe, stdout=pipe, stderr=pipe)
+    try:
+        async with asyncio.timeout(COMMAND_SECONDS):
+            output, said = await process.communicate(text.encode())
+    except TimeoutError:
+        raise CommandError(f"{words[0]} did not end within {COMMAND_SECONDS:g} s") from None
+    finally:
+        if process.returncode is None:
+            # it may have ended just now
+            with suppress(ProcessLookupError):
+                process.kill()
+    if process.returncode:
+        raise CommandError(f"{' '.join(words[:3])} failed: {' '.join(said.decode(errors='replace').split())[:500]}")
+    return output.decode(errors="replace")
+
+
+async def succeeds(*words: str) -> bool:
+    """Run a program whose exit status is the answer to a question."""
+    try:
+        await run(*words)
+    except CommandError:
+        return False
+    return True
+
+
+class Job:
+    """Work that brings a part of the machine in line with what is wanted now. One run serves all who asked before it.
+
+    :ivar error: why the last run failed, "" if it did not; a failed run is repeated
+    """
+
+    def __init__(self, what: str, work: Callable[[], Awaitable[None]]) -> None:
+        """:param what: the work in words that follow "cannot" """
+        self.error = ""
+        self._what, self._work = what, work
+        self._wanted = asyncio.Event()
+        self._next_done = asyncio.Event()
+
+    def kick(self) -> None:
+        """Have it run soon."""
+        self._wanted.set()
+
+    async def done(self) -> str:
+        """Return, with its error or "", when a run has ended that began after this call."""
+        ended = self._next_done
+        self.kick()
+        await ended.wait()
+        return self.error
+
+    async def run(self) -> None:
+        """Serve for ever."""
+        delay = RETRY_FIRST
+        while True:
+            await self._wanted.wait()
+            self._wanted.clear()
+            ended, self._next_done, begun = self._next_done, asyncio.Event(), time.monotonic()
+            await self._attempt()
+            ended.set()
+            if self.error:
+                asyncio.get_running_loop().call_later(delay, self.kick)
+            delay = min(2 * delay, RETRY_MOST) if self.error else RETRY_FIRST
+            # on a busy machine more changes come together
+            await asyncio.sleep(min(time.monotonic() - begun, 0.2))
+
+    async def _attempt(self) -> None:
+        before = self.error
+        try:
+            await self._work()
+            self.error = ""
+        except Exception as error:  # whatever it is, the other parts have to go on, and this one is tried again
+            self.error = f"cannot {self._what}: {error or type(error).__name__}"
+            if self.error != before:
+                log.warning("%s", self.error, exc_info=isinstance(error, (LookupError, TypeError, AttributeError)))
+        if before and not self.error:
+            log.info("can %s again", self._what)

@@ -1,0 +1,112 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What one machine knows of the network at one moment, and what follows from it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from ipaddress import IPv4Network, ip_address
+
+from ...common.network import (
+    READY,
+    STARTING,
+    ApplicationNetwork,
+    Endpoint,
+    NetworkService,
+    NetworkSettings,
+    Peer,
+    names_for,
+)
+from ..services import Announcement
+
+
+@dataclass(frozen=True)
+class View:
+    """The records of etcd, with this machine's own endpoints as they are now.
+
+    :ivar machine: the id of this machine
+    :ivar peers: by machine id, this machine among them
+    :ivar present: ids of the machines that fleet counts as alive
+    :ivar endpoints: by machine id
+    :ivar metadata: of this machine
+    :ivar etcd_hosts: addresses of etcd's members, which need not be machines
+    """
+
+    settings: NetworkSettings
+    machine: str
+    peers: Mapping[str, Peer] = field(default_factory=dict)
+    present: frozenset[str] = frozenset()
+    applications: Mapping[str, ApplicationNetwork] = field(default_factory=dict)
+    endpoints: Mapping[str, tuple[Endpoint, ...]] = field(default_factory=dict)
+    announced: tuple[Announcement, ...] = ()
+    metadata: Mapping[str, str] = field(default_factory=dict)
+    etcd_hosts: tuple[str, ...] = ()
+    _names: dict[str, dict[str, list[NetworkService]]] = field(default_factory=dict, compare=False, init=False)
+
+    @cached_property
+    def services(self) -> dict[str, NetworkService]:
+        return {service.name: service for network in self.applications.values() for service in network.services}
+
+    @cached_property
+    def container_range(self) -> IPv4Network:
+        return IPv4Network(self.settings.container_range)
+
+    def is_container(self, address: str) -> bool:
+        """Whether an address is a container's own, and not that of a machine."""
+        return ip_address(address) in self.container_range
+
+    @cached_property
+    def local(self) -> dict[str, Endpoint]:
+        """The containers on this machine's bridge, by address."""
+        return {one.address: one for one in self.endpoints.get(self.machine, ()) if self.is_container(one.address)}
+
+    @cached_property
+    def _by_service(self) -> dict[str, list[tuple[bool, Endpoint]]]:
+        """All containers of each service, each with whether its machine is present.
+
+        That a machine is absent may be etcd's fault alone. So its replicas count until they run elsewhere.
+        """
+        found = [
+            (machine == self.machine or machine in self.present, endpoint)
+            for machine, endpoints in sorted(self.endpoints.items())
+            if machine in self.peers or machine == self.machine
+            for endpoint in endpoints
+        ]
+        placed = {endpoint.unit for is_present, endpoint in found if is_present}
+        by_service: dict[str, list[tuple[bool, Endpoint]]] = {}
+        for is_present, endpoint in found:
+            if is_present or endpoint.unit not in placed:
+                by_service.setdefault(endpoint.service, []).append((is_present, endpoint))
+        return by_service
+
+    def containers(self, service: str) -> list[Endpoint]:
+        """Return the containers of a service that may have connections, whatever their state."""
+        return [endpoint for _is_present, endpoint in self._by_service.get(service, ())]
+
+    def _replicas(self, service: str, state: str) -> list[Endpoint]:
+        found = [pair for pair in self._by_service.get(service, ()) if pair[1].unit and pair[1].state == state]
+        return [one for is_present, one in found if is_present] or [one for _is_present, one in found]
+
+    def ready(self, service: str) -> list[Endpoint]:
+        """Return the healthy replicas of a service: those on present machines, if there are any."""
+        return self._replicas(service, READY)
+
+    def targets(self, service: str) -> list[Endpoint]:
+        """Return the replicas that get new connections to a service's address.
+
+        While none is healthy, those that have not been yet do: members of a cluster get healthy by finding each other.
+        """
+        return self.ready(service) or self._replicas(service, STARTING)
+
+    def names(self, client: str) -> dict[str, list[NetworkService]]:
+        """Map each name that a service resolves to the services behind it."""
+        if client not in self._names:
+            self._names[client] = names_for(client, self.applications)
+        return self._names[client]
+
+    def reachable(self, client: str) -> set[str]:
+        """Return the names of the services that a service may connect to."""
+        return {service.name for services in self.names(client).values() for service in services}

@@ -1,0 +1,31 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""An application's names and routes between two releases, while replicas of both run. Pure."""
+
+from __future__ import annotations
+
+from ...common.network import ApplicationNetwork, NetworkService
+
+
+def _services(before: ApplicationNetwork, after: ApplicationNetwork) -> tuple[NetworkService, ...]:
+    """Return the services of both, those that stay as the new release has them."""
+    return (*after.services, *(service for service in before.services if not after.service(service.name)))
+
+
+def while_coming(before: ApplicationNetwork, after: ApplicationNetwork) -> ApplicationNetwork:
+    """Return what holds until the new replicas are up.
+
+    A route that stays still leads to its old service. One that goes is gone, as a container may need its port. One that
+    comes is there, as a certificate authority has to reach it.
+    """
+    old = {route.key: route for route in before.routes}
+    kept = (old.get(route.key, route) for route in after.routes)
+    pairs = zip(kept, after.routes, strict=True)
+    routes = (one if (one.mode, one.tls, one.challenges) == (new.mode, new.tls, new.challenges) else new for one, new in pairs)
+    return ApplicationNetwork(_services(before, after), tuple(routes))
+
+
+def while_going(before: ApplicationNetwork, after: ApplicationNetwork) -> ApplicationNetwork:
+    """Return what holds until the old replicas are gone."""
+    return ApplicationNetwork(_services(before, after), after.routes)
