@@ -20,6 +20,7 @@ action_groups:
     - fleet_request
     - fleet_unit
     - fleet_unit_info
+    - network_move
 plugin_routing:
   modules:
     etcd_role:

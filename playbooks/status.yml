@@ -1,5 +1,5 @@
 ---
-# One report of the cluster: members of etcd, machines, units, docker and certificates. Changes nothing on the hosts.
+# One report of the cluster: members of etcd, machines, network, units, docker and certificates. Changes nothing on the hosts.
 #   ansible-playbook -i INVENTORY flotilla.cluster.status
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml
@@ -119,6 +119,17 @@
       failed_when: false
       check_mode: false
 
+    - name: Query the network
+      ansible.builtin.command:
+        argv: [/usr/local/bin/flotilla, network, --format=json]
+      register: __status_network
+      delegate_to: "{{ __status_machine }}"
+      run_once: true
+      changed_when: false
+      failed_when: false # what is wrong is part of the report
+      check_mode: false
+      when: hostvars[__status_machine].__flotilla_look.host.paths.network_role.kind != 'absent'
+
     - name: Build the report
       flotilla.cluster.decision:
         about: status
@@ -129,6 +140,7 @@
           units: "{{ __status_units }}"
           moves: "{{ __status_moves }}"
           reboots: "{{ __status_reboots }}"
+          network: "{{ __status_network }}"
           advice: "{{ __flotilla_plan.advice }}"
         refuse: false
       register: __status

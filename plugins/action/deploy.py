@@ -12,7 +12,6 @@ import os
 import typing as t
 
 from ansible.errors import AnsibleConnectionFailure
-from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils import _package  # noqa: F401  # pylint: disable=unused-import
@@ -148,7 +147,6 @@ class ActionModule(ActionBase):
             wait=asked["wait"],
             pull=asked["pull"],
             allow_downtime=asked["allow_downtime"],
-            firewall=boolean(template(variables.get("firewall_enabled", True)), strict=False),
             probe_image=str(template(variables.get("docker_probe_image", Options.probe_image))),
             builder=(lambda build, _machine: build_on_host(self, build, temporary=True)) if asked["build"] else None,
             check=lambda plan: removed_by_misspelling(asked, variables, plan),

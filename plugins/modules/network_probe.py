@@ -103,8 +103,8 @@ def main() -> None:
     if silent:
         places = ", ".join(f"{name} ({address}, UDP port {port})" for (address, port), name in silent.items())
         module.fail_json(
-            msg=f"Nothing was changed. This machine does not reach {places}: open that port between all machines, correct"
-            " network_address, or set network_incoming to false for a machine that accepts no connection",
+            msg=f"Nothing was changed. This machine does not reach {places}: open that port between all machines,"
+            " correct network_address, or set network_incoming to false for a machine that accepts no connection",
             silent=list(silent.values()),
         )
     module.exit_json(changed=False, silent=[])

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from .network import NetworkReport
+from .network import NO_REPORT, NetworkReport
 
 QUICK_SECONDS = 8
 SLOW_SECONDS = 1800
@@ -69,7 +69,7 @@ class MachineRequest:
     :ivar deliver: images to send to other machines
     :ivar network: whether to apply what etcd holds of the network, and report on it; it is asked alone
     :ivar health: whether to list the units whose containers are unhealthy
-    :ivar resources: whether to list programs, volumes, containers and listening ports, and the firewall's state
+    :ivar resources: whether to list programs, volumes, containers and listening ports
     :ivar hosts: host names to resolve
     :ivar probe_image: an image with ``nc``, with which to test that containers reach the resolver; "" for no test
     :ivar environment_of: an application whose replicas with outdated environment files are to be listed
@@ -162,7 +162,6 @@ class MachineReport:
     :ivar images: those that it has, by the names asked for
     :ivar fetched_bytes: how many it has received for the images that it was to fetch
     :ivar unhealthy: units whose containers fail their health checks
-    :ivar firewall: active, inactive, or absent if the cluster's firewall is not installed
     :ivar blocks_containers: whether a firewall drops what containers send to the machine
     :ivar outdated: units that were started before one of their environment files changed
     """
@@ -175,14 +174,13 @@ class MachineReport:
     fetched_bytes: int = 0
     unhealthy: tuple[str, ...] = ()
     missing_programs: tuple[str, ...] = ()
-    firewall: str = ""
     volumes: tuple[str, ...] = ()
     listeners: tuple[Listener, ...] = ()
     containers: tuple[ForeignContainer, ...] = ()
     unknown_hosts: tuple[str, ...] = ()
     blocks_containers: bool = False
     outdated: tuple[str, ...] = ()
-    network: NetworkReport = NetworkReport()
+    network: NetworkReport = NO_REPORT
 
 
 @dataclass(frozen=True)

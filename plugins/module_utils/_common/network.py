@@ -174,6 +174,10 @@ class ApplicationNetwork:
         return next((service for service in self.services if service.name == name), None)
 
 
+#: Of an application without services and routes.
+NO_NETWORK = ApplicationNetwork()
+
+
 @dataclass(frozen=True)
 class Link:
     """The way from one machine to another. ``mtu`` is the largest packet that was answered, 0 if none was."""
@@ -214,6 +218,10 @@ class NetworkReport:
         return [link.problem for link in self.links if not link.mtu]
 
 
+#: Of a machine that was not asked, or has not answered.
+NO_REPORT = NetworkReport()
+
+
 def title(service: str, ports: Iterable[int], port: int) -> str:
     """Return the name under which a port is announced: ``SERVICE`` for the first one, else ``SERVICE.PORT``."""
     return service if port == next(iter(ports), 0) else f"{service}.{port}"
@@ -243,8 +251,8 @@ def names_for(client: str, applications: Mapping[str, ApplicationNetwork]) -> di
     for application, network in sorted(applications.items()):
         for service in network.services:
             shared = asking.networks.keys() & service.networks.keys()
-            names = ((name, one) for one in shared for name in (service.name, *service.networks[one]))
-            for name in {text.lower() for name, one in names for text in (name, f"{name}.{one}")}:
+            pairs = ((alias, one) for one in shared for alias in (service.name, *service.networks[one]))
+            for name in {text.lower() for alias, one in pairs for text in (alias, f"{alias}.{one}")}:
                 (own if application == owner else others).setdefault(name, []).append(service)
             used.update({name.lower(): [service] for name, target in asking.uses.items() if target == service.name})
     return {**others, **own, **used}

@@ -20,7 +20,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from .codec import SHARED
-from .network import ApplicationNetwork
+from .network import NO_NETWORK, ApplicationNetwork
 from .unit.records import BUILT
 
 DEPLOYING, MONITORING, DEPLOYED = "deploying", "monitoring", "deployed"
@@ -135,9 +135,14 @@ class Release:
     remove_files: tuple[str, ...] = ()
     remove_files_on_undo: tuple[str, ...] = ()
     removes: bool = False
-    network: ApplicationNetwork = ApplicationNetwork()
-    undo_network: ApplicationNetwork = ApplicationNetwork()
+    network: ApplicationNetwork = NO_NETWORK
+    undo_network: ApplicationNetwork = NO_NETWORK
     undoes_network: bool = False
+
+    @property
+    def removed_units(self) -> set[str]:
+        """The names of the units that go. One of them may be changed first, to stop in another way."""
+        return {unit.name for unit in self.units if unit.state == "absent"}
 
     @property
     def can_be_undone(self) -> bool:
@@ -282,7 +287,8 @@ class StoredUnit:
     """A unit that the cluster has.
 
     :ivar application: "" for a unit of no application, whose content is left out
-    :ivar up: whether it is in its desired state; this and what follows is told only of the application asked for
+    :ivar up: whether it is in its desired state; this and what follows is told only of the application asked for,
+        but for the machines of ``replicas``
     :ivar reason: why it has no machine, or what it waits for
     """
 
@@ -326,6 +332,10 @@ class ClusterState:
     missing: tuple[str, ...] = ()
     announced: tuple[str, ...] = ()
     networks: Mapping[str, ApplicationNetwork] = field(default_factory=dict)
+
+    @property
+    def own_network(self) -> ApplicationNetwork:
+        return self.networks.get(self.application.name, NO_NETWORK)
 
     @property
     def other_networks(self) -> dict[str, ApplicationNetwork]:

@@ -7,7 +7,8 @@
 from __future__ import annotations
 
 #: First and last host port at which machines get images, and reach replicas of version 2; node/container/arguments.py
-#: hands them out. They lie above the kernel's default range, from which the engine picks ports for anybody's containers.
+#: hands them out. They lie above the kernel's default range, from which the engine picks ports for anybody's
+#: containers.
 REPLICA_PORTS = (62100, 62999)
 #: Port of the proxy by which containers of version 2 reach services by name.
 NAMES_PORT = 61980

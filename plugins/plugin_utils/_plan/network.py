@@ -114,7 +114,9 @@ def _range_problems(settings: Network, host: Host, machines: t.Sequence[Host]) -
     if not least <= settings.subnet_size <= most:
         yield f"network_subnet_size is {settings.subnet_size}: give {least} to {most} for the range {containers}"
     elif (room := 2 ** (settings.subnet_size - containers.prefixlen)) < len(machines):
-        yield f"network_container_range {containers} has room for {room} machines, not {len(machines)}: give a larger one"
+        yield (
+            f"network_container_range {containers} has room for {room} machines, not {len(machines)}: give a larger one"
+        )
     taken = [*_taken(host), *((_address(one), f"the address of {one.name}") for one in machines)]
     for name, wanted in (("network_container_range", containers), ("network_service_range", services)):
         if what := next((words for text, words in taken if _overlaps(wanted, text)), ""):
@@ -135,7 +137,10 @@ def _cluster_problems(settings: Network, host: Host, machines: t.Sequence[Host])
     for name in FIXED:
         if present and str(getattr(present, name)) != str(getattr(settings, name)):
             had = getattr(present, name)
-            yield f"network_{name} is {getattr(settings, name)}, but the cluster's addresses are made of {had}: set it back"
+            yield (
+                f"network_{name} is {getattr(settings, name)}, but the cluster's addresses are made of {had}: set it"
+                " back"
+            )
     for name in (*FIXED, "encryption", *(() if settings.encryption else ("port",))):
         if other := next((one for one in inspected if one.values[f"network_{name}"] != getattr(settings, name)), None):
             yield f"network_{name} differs from that of {other.name}: set it once, for all machines"
@@ -146,7 +151,9 @@ def _cluster_problems(settings: Network, host: Host, machines: t.Sequence[Host])
             f" {settings.port} to one of them, and set its network_address and network_incoming"
         )
     if not settings.incoming and not settings.encryption:
-        yield "network_incoming and network_encryption are false, but only WireGuard passes NAT: set one of them to true"
+        yield (
+            "network_incoming and network_encryption are false, but only WireGuard passes NAT: set one of them to true"
+        )
 
 
 def _host_problems(settings: Network, host: Host) -> t.Iterator[str]:
@@ -158,9 +165,13 @@ def _host_problems(settings: Network, host: Host) -> t.Iterator[str]:
         yield "docker_rootless_user is set, and such containers cannot join the network: set network_enabled to false"
     for entry in host.facts.get("listening", ()):
         # the kernel's own socket has no process
-        is_ours = entry["process"] == NETWORK_PROBE or entry["unit"] in HELPERS or (_has_network(host) and not entry["pid"])
+        is_ours = (
+            entry["process"] == NETWORK_PROBE or entry["unit"] in HELPERS or (_has_network(host) and not entry["pid"])
+        )
         if (entry["proto"], entry["port"]) == ("udp", settings.port) and not is_ours:
-            yield f"the UDP port {settings.port} is used by {entry['process'] or 'the kernel'}: set another network_port"
+            yield (
+                f"the UDP port {settings.port} is used by {entry['process'] or 'the kernel'}: set another network_port"
+            )
             break
 
 
@@ -170,7 +181,11 @@ def _probe(host: Host, machines: t.Sequence[Host], cluster: Cluster) -> Probe:
     new = [one for one in playing if one.values["network_incoming"] and not _has_network(one) and len(playing) > 1]
     return Probe(
         host.values["network_port"] if any(one is host for one in new) else 0,
-        [{"name": one.name, "address": _address(one), "port": one.values["network_port"]} for one in new if one is not host],
+        [
+            {"name": one.name, "address": _address(one), "port": one.values["network_port"]}
+            for one in new
+            if one is not host
+        ],
     )
 
 
@@ -219,7 +234,9 @@ def _without(host: Host, settings: Network) -> Plan:
         return Plan(["network_enabled is false, but applications need the network that it has: remove the variable"])
     if settings.enabled is None and not host.values["docker_rootless_user"]:
         hint = "run the playbook flotilla.cluster.network, which first lists what restarts"
-        return Plan([], warnings=[f"The cluster has no network yet. Its units run on; before the next deployment, {hint}."])
+        return Plan(
+            [], warnings=[f"The cluster has no network yet. Its units run on; before the next deployment, {hint}."]
+        )
     return Plan([])
 
 

@@ -24,7 +24,7 @@ Record = t.Mapping[str, t.Any]
 MANY_RESTARTS = 3
 RECENT = 60.0
 # those that the cluster is made of
-SERVICES = ("docker.service", "etcd.service", "fleet.service")
+SERVICES = ("docker.service", "etcd.service", "fleet.service", "flotilla-network.service")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -36,6 +36,7 @@ class Plan:
     :ivar members: of etcd
     :ivar hosts: with their machine in the fleet and docker
     :ivar units: with the machines on which they are
+    :ivar links: a line for each machine, with its links to the others
     """
 
     problems: list[str]
@@ -44,6 +45,7 @@ class Plan:
     hosts: list[dict[str, t.Any]]
     units: list[dict[str, t.Any]]
     time: str
+    links: list[str] = dataclasses.field(default_factory=list)
 
 
 def _failed(result: Record, what: str) -> list[str]:
@@ -188,6 +190,21 @@ def uneven(moves: Record | None) -> list[str]:
     return [f"units are unevenly spread over the machines: 'fleetctl rebalance --apply' would move {count} of them"]
 
 
+def network_of(result: Record | None) -> tuple[list[str], list[str]]:
+    """Return a line for each machine with its links, and what is wrong; nothing if nobody has asked."""
+    if not result or result.get("skipped"):
+        return [], []
+    try:
+        said = json.loads(result.get("stdout") or "")
+    except ValueError:
+        return [], [f"the network does not answer: {result.get('stderr') or result.get('msg') or 'no reason given'}"]
+    links: dict[str, list[str]] = {}
+    for link in said["links"]:
+        how = f"{link['state']}, {link['milliseconds']} ms, MTU {link['mtu']}" if link["mtu"] else link["state"]
+        links.setdefault(f"{link['from']:<16} {link['subnet']}", []).append(f"{link['to']} ({how})")
+    return [f"{machine} to {', '.join(own)}" for machine, own in links.items()], list(said["problems"])
+
+
 def _reboot_problems(hosts: t.Sequence[Record], reboots: Record) -> t.Iterator[str]:
     """Machines that C(reboot.yml) has drained, and not let be used again."""
     owner = reboots.get(LOCK)
@@ -235,6 +252,7 @@ def plan(
     reboots: Record | None = None,
     advice: t.Sequence[str] = (),
     now: float | None = None,
+    network: Record | None = None,
 ) -> Plan:
     """Put together what the tasks of the playbook have found.
 
@@ -246,6 +264,7 @@ def plan(
     :arg reboots: result of M(flotilla.cluster.etcd_kv_info) for the notes of C(reboot.yml)
     :arg advice: of M(flotilla.cluster.cluster_plan)
     :arg now: seconds since the epoch
+    :arg network: result of C(flotilla network --format=json)
     """
     there = cluster.playing
     others = set(cluster.group(first.values["fleet_group"])) - set(gathered)
@@ -263,6 +282,8 @@ def plan(
     if not others and all(looked_at(gathered[name]) for name in gathered):
         problems += _strangers(by_id.values(), names, units.get("units") or [])
     problems += [*_failed(reboots or {}, "etcd"), *_reboot_problems(hosts, (reboots or {}).get("data") or {})]
+    links, of_network = network_of(network)
+    problems += [] if machines.get("failed") else of_network
     for unit in judged:
         if unit["bad"]:
             states = ", ".join(f"{_word(place)} on {place['host']}" for place in unit["places"]) or "on no machine"
@@ -282,5 +303,6 @@ def plan(
         members=list(etcd.get("members") or []),
         hosts=hosts,
         units=judged,
+        links=links,
         time=f"{datetime.datetime.fromtimestamp(moment, datetime.timezone.utc):%Y-%m-%d %H:%M} UTC",
     )

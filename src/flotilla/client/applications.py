@@ -124,6 +124,12 @@ class Cluster:
         by_name = {file.name: answer for file, answer in zip(files, answers, strict=True)}
         return _decoded(ClusterState, state), _decoded(MachineReports, reports).reports, by_name
 
+    def network(self, application: str) -> tuple[ClusterState, Sequence[MachineReport]]:
+        """Return the state, and each machine's report on the network once it has applied what etcd holds."""
+        requests = Request("GET", f"/applications/{application}"), _machine_request(MachineRequest(network=True))
+        state, reports = self._send(*requests)
+        return _decoded(ClusterState, state), _decoded(MachineReports, reports).reports
+
     def ask(self, *requests: MachineRequest) -> list[MachineReport]:
         """Have machines answer requests, one request after the other."""
         answers = self._send(*map(_machine_request, requests))

@@ -116,6 +116,5 @@ class Application:
             [*others.proxies, *proxies],
             imported.builds,
             imported.external,
-            project.private(services),
         )
         return deployment, [*imported.warnings, *project.warnings]

@@ -17,11 +17,11 @@ from ..client.errors import CtlError
 from ..common import releases
 from ..common.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
 from ..common.releases import DEPLOYING, ClusterState, ImagePin, ReleaseStatus
-from . import images, preflight
+from . import images, network, preflight
 from .application import Application
 from .build import Builder
 from .errors import RefusedError
-from .follow import Observer, check_unlocked, follow, local_author, submit
+from .follow import Observer, await_network, check_unlocked, follow, local_author, submit
 from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
 from .render import backup, files
 from .spec.deployment import Build, Deployment
@@ -38,7 +38,6 @@ class Options:
     :ivar wait: whether to return only when the release's monitoring is over
     :ivar pull: missing, always or never for all services; "" for what each says
     :ivar allow_downtime: whether it succeeds although a replica that was waiting for its machine still does
-    :ivar firewall: whether the user expects the cluster's firewall on the machines
     :ivar probe_image: an image with ``nc`` that machines have
     :ivar builder: None if builds are switched off
     :ivar check: returns more errors of a plan
@@ -49,7 +48,6 @@ class Options:
     wait: bool = True
     pull: str = ""
     allow_downtime: bool = False
-    firewall: bool = False
     probe_image: str = "flotilla/busybox:1"
     author: str = ""
     commit: str = ""
@@ -105,6 +103,8 @@ class _Run:
         holder = self._state.application.lock_holder
         if holder and (holder.state != DEPLOYING or self._options.dry_run):
             check_unlocked(self._state.application)
+        if errors := network.missing_network(self._state):
+            raise RefusedError(errors)
         self._build()
         deployment, plan = self._plan(self._resolve_images())
         if holder:
@@ -249,9 +249,7 @@ class _Run:
             reports = self._cluster.ask(request)
             deployment, warnings = self._application.deployment(state, described, reports)
             plan = plan_release(deployment, replace(known, reports=reports), options.policy)
-            errors, open_services = preflight.firewall(deployment, reports, options.firewall)
-            errors += preflight.errors(deployment, plan.release, state, reports)
-            warnings += open_services
+            errors = preflight.errors(deployment, plan.release, state, reports)
         if errors := [*plan.errors, *options.check(plan), *errors]:
             raise RefusedError(errors)
         silent = [
@@ -263,7 +261,7 @@ class _Run:
 
     def _changed_files(self) -> tuple[list[files.ClusterFile], list[files.ClusterFile]]:
         """Return the files that the cluster lacks, and apart from them the certificates that replace others."""
-        served = {files.certificate_name(self._name, host) for host in https_hosts(self._state.own_units)}
+        served = {files.certificate_name(self._name, host) for host in https_hosts(self._state)}
         changed = [file for file in self._files if self._stored_files[file.name].changed]
         return [file for file in changed if file.name not in served], [file for file in changed if file.name in served]
 
@@ -272,10 +270,11 @@ class _Run:
     def _join(self, holder: ReleaseStatus, plan: ReleasePlan) -> Outcome:
         """Follow the release in progress if it is this very one, as after Ctrl-C; any other refuses this one."""
         theirs, ours = (
-            {(one.name, one.state, one.content) for one in release.units if one.content}
+            {(one.name, one.state, one.content) for one in release.units if one.name not in removed}
             for release in (self._state.release, plan.release)
+            for removed in [release.removed_units]
         )
-        if theirs != ours:
+        if theirs != ours or self._state.release.network != plan.release.network:
             check_unlocked(self._state.application)
         plan = replace(plan, changes=holder.changes)
         self._observer.planned(plan)
@@ -334,6 +333,8 @@ class _Run:
             self._observer.note(f"Restarting {unit}, as an environment file has changed")
             self._cluster.restart(unit, machine, plan.release.timeout + 60)
             self._other_changes.append(f"{unit} is restarted for its environment file")
+        if self._outdated:
+            await_network(self._cluster, self._name)
 
     def _require_machines(self, plan: ReleasePlan, has_released: bool) -> None:
         """Raise CtlError if units that were waiting for a machine still are. All others have the new version."""

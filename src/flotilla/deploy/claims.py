@@ -21,7 +21,8 @@ from ..common.unit.claim import Claim, collision
 #: The option of the section that says that it has claims.
 MARK = ("Claims", "1")
 # often mounted without ":ro", and nobody's data
-_SHARED_PATHS = frozenset({"/etc/localtime", "/etc/timezone", "/run/docker.sock", "/var/run/docker.sock"})
+_SOCKETS = frozenset({"/run/docker.sock", "/var/run/docker.sock", "/run/podman/podman.sock"})
+_SHARED_PATHS = _SOCKETS | {"/etc/localtime", "/etc/timezone"}
 _ALL_ADDRESSES = ("", "*", "0.0.0.0", "::")
 _PUBLISH = re.compile(
     r"(?:\[?(?P<address>[^\]]*?)\]?:)?(?P<first>[0-9]+)(?:-(?P<last>[0-9]+))?:[0-9]+(?P<range>-[0-9]+)?(?:/(?P<protocol>\w+))?"
@@ -58,10 +59,9 @@ class Claims:
     :ivar read_volumes: those that it only reads
     :ivar volumes_from: containers to whose volumes it writes
     :ivar host_network: whether it may listen at any port of its machine
-    :ivar announces: the names under which proxies find it
-    :ivar backends: of a proxy, the service behind each port that has only one
-    :ivar https_hosts: of a proxy, the host names that it serves with a certificate
-    :ivar address_block: of the proxy for names, the first three numbers of its application's addresses
+    :ivar announces: of a sidekick of version 2, the names under which proxies find its replica
+    :ivar backends: of a proxy of version 2, the service behind each port that has only one
+    :ivar https_hosts: of a proxy of version 2, the host names that it serves with a certificate
     """
 
     container: str = ""
@@ -74,7 +74,6 @@ class Claims:
     announces: tuple[str, ...] = ()
     backends: Mapping[int, str] = dataclasses.field(default_factory=dict)
     https_hosts: tuple[str, ...] = ()
-    address_block: str = ""
 
     @property
     def has_data(self) -> bool:
@@ -141,6 +140,21 @@ def _mounted(option: str, value: str) -> tuple[str, bool]:
     return fields.get("source", fields.get("src", "")), read_only
 
 
+def network_mode(arguments: Iterable[str], is_guest: bool) -> str:
+    """Return "bridge" for a container with an address of its own, "host" in its machine's network, else "none".
+
+    :param is_guest: whether it is in the network of another container
+    """
+    networks = [value for name, value in docker_options(arguments) if name == "--network"]
+    return "host" if "host" in networks and not is_guest else "none" if networks or is_guest else "bridge"
+
+
+def reads_socket(volumes: Iterable[str], arguments: Iterable[str]) -> bool:
+    """Whether a container with these volumes and options of ``docker run`` has the engine's socket."""
+    mounts = [*(("--volume", volume) for volume in volumes), *docker_options(arguments)]
+    return any(_mounted(name, value)[0] in _SOCKETS for name, value in mounts if name in ("--volume", "--mount"))
+
+
 def _published(value: str) -> Iterator[Claim]:
     match = _PUBLISH.fullmatch(value)
     # of a range for one container port, the engine takes any that is free
@@ -171,7 +185,7 @@ def of_template(lines: Iterable[str]) -> tuple[Claim, ...]:
     return tuple(dict.fromkeys(host_port(match[1], int(match[2])) for match in matches if match))
 
 
-_TEXTS = {"Container": "container", "Image": "image", "AddressBlock": "address_block"}
+_TEXTS = {"Container": "container", "Image": "image"}
 _LISTS = {
     "Volume": "volumes",
     "ReadVolume": "read_volumes",

@@ -10,19 +10,17 @@ import getpass
 import os
 import socket
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, UnreachableError
-from ..common.machine_requests import MachineRequest, Route
-from ..common.releases import DEPLOYED, MONITORING, ROLLED_BACK, Application, ClusterState, ReleaseStatus, Submission
+from ..common.machine_requests import MachineReport
+from ..common.network import ApplicationNetwork
+from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
 from .errors import RefusedError, ReleaseFailedError
 from .plan import ReleasePlan
-from .render import proxy
 from .render.files import ClusterFile
-from .spec.deployment import Deployment
-from .stored import claims_of
 
 #: Seconds for which the cluster may be unreachable while a release is followed, as when a leader has died.
 PATIENCE = 60.0
@@ -110,45 +108,41 @@ def until_ended(
 
 
 def follow(cluster: Cluster, history: Application, number: int, observer: Observer, wait: bool) -> ReleaseStatus | None:
-    """Follow a release as :func:`until_ended` does, and then until the proxies serve what runs.
+    """Follow a release as :func:`until_ended` does, and then until all machines lead to what runs.
 
-    Raises ReleaseFailedError if it has failed, and CtlError if the proxies do not.
+    Raises ReleaseFailedError if it has failed, and CtlError if a machine does not.
     """
     status = until_ended(cluster, history, number, observer, wait)
-    changed = [change.service for change in status.changes] if status else []
     if status and status.has_failed:
         # at worst the cluster keeps a notice about what the user is told now
         with contextlib.suppress(CtlError):
             cluster.acknowledge(history.name, number)
         # the release's failure is what the user has to be told
         with contextlib.suppress(CtlError):
-            await_proxies(cluster, history.name, changed if status.state == ROLLED_BACK else ())
+            await_network(cluster, history.name)
         raise ReleaseFailedError(history.name, status)
-    await_proxies(cluster, history.name, changed)
+    if status:
+        await_network(cluster, history.name)
     return status
 
 
-def _routes(state: ClusterState, services: Collection[str]) -> list[Route]:
-    """Return the routes from the application's proxies to its running replicas that have one of these at an end."""
-    deployment = Deployment.from_json(state.release.description)
-    running = (unit for unit in state.own_units if unit.state == "launched" and not unit.unplaced)
-    owners = {title: unit.service for unit in running for title in claims_of(unit.content).announces}
-    return [
-        route
-        for one in (deployment.proxies if deployment else ())
-        for route in proxy.routes(one)
-        if route.service in owners and (one.name in services or owners[route.service] in services)
-    ]
+def network_errors(application: str, network: ApplicationNetwork, reports: Sequence[MachineReport]) -> Iterator[str]:
+    """Yield why machines do not lead to an application's replicas. One that does not answer is no fault of it."""
+    services = {service.name for service in network.services}
+    hosting = {
+        one.machine for one in reports if any(endpoint.service in services for endpoint in one.network.endpoints)
+    }
+    for report in reports:
+        own = report.network
+        if network.routes or report.machine in hosting:
+            links = (link.problem for link in own.links if not link.mtu and link.machine in hosting)
+            yield from (
+                f"{report.name} {text}" for text in (*own.errors, *own.route_errors.get(application, ()), *links)
+            )
 
 
-def await_proxies(cluster: Cluster, application: str, services: Collection[str], unit: str = "") -> None:
-    """Return when the proxies send requests to the replicas of services that have just come up. Raises CtlError.
-
-    :param services: names of services, and of proxies for all that is behind them
-    :param unit: a replica of the one service that has to be among them
-    """
-    routes = tuple(replace(one, unit=unit) for one in _routes(cluster.state(application), services)) if services else ()
-    reports = cluster.ask(MachineRequest(routes=routes)) if routes else []
-    # a machine that does not answer is no fault of the application
-    if errors := [f"{report.name} {error}" for report in reports for error in report.errors]:
+def await_network(cluster: Cluster, application: str) -> None:
+    """Return when the names and routes of all machines lead to the replicas that are up now. Raises CtlError."""
+    state, reports = cluster.network(application)
+    if errors := list(network_errors(application, state.own_network, reports)):
         raise CtlError(f"The replicas are up, but {'; '.join(errors[:3])}")

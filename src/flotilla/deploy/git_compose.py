@@ -42,7 +42,6 @@ class _Variables:
     service_builds: bool = key("", default=True)
     service_pull: str = key("", default="", choices=("", "missing", "always", "never"))
     service_allow_downtime: bool = key("", default=True)
-    firewall_enabled: bool = key("", default=False)
 
 
 class _Journal(Observer):
@@ -82,7 +81,6 @@ def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Pa
         Policy(given.service_timeout, given.service_monitor, given.service_rollback, given.service_new_volumes),
         pull=given.service_pull,
         allow_downtime=given.service_allow_downtime,
-        firewall=given.firewall_enabled,
         builder=(lambda build, _machine: run_build(build)) if given.service_builds else None,
         author=f"git job on {socket.gethostname()}",
         commit=commit,

@@ -13,8 +13,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from ..common.machine_requests import Image, MachineReport
+from ..common.network import allowed_values
 from ..common.releases import ClusterMachine, ImagePin
-from .ports import metadata_of
 from .spec.deployment import Deployment
 from .spec.service import Service
 
@@ -107,7 +107,7 @@ def puller(service: Service, machines: Iterable[ClusterMachine], reports: Iterab
     limits = service.constraints
 
     def rank(machine: ClusterMachine) -> tuple[bool, bool]:
-        fits = all(machine.metadata.get(key) in values for key, values in metadata_of(limits.metadata).items())
+        fits = all(machine.metadata.get(key) in values for key, values in allowed_values(limits.metadata).items())
         return not (fits and machine.id.startswith(limits.machine_id)), machine.draining
 
     return next((one.id for one in sorted(machines, key=rank) if one.id in answering), "")

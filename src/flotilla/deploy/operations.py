@@ -13,7 +13,7 @@ from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
 from .apply import Options, Outcome
 from .errors import RefusedError, ReleaseFailedError
-from .follow import Observer, await_proxies, check_unlocked, follow, local_author, submit, until_ended
+from .follow import Observer, await_network, check_unlocked, follow, local_author, submit, until_ended
 from .plan import ReleasePlan, plan_removal, plan_rollback, plan_scale
 from .spec.deployment import Deployment
 from .stored import all_claims
@@ -48,7 +48,7 @@ def scale(
 ) -> Outcome:
     """Make a release with other numbers of replicas, by the names of services. Raises CtlError."""
     deployment = described(state)
-    errors = [f"{name} is a proxy, which runs once on each machine" for name in counts if not deployment.service(name)]
+    errors = [f"{name} is a proxy, which has no replicas" for name in counts if not deployment.service(name)]
     errors += [
         f"{count} replicas are too many: give 0 to {MOST_REPLICAS}"
         for count in counts.values()
@@ -118,7 +118,7 @@ def roll_back(
             raise RefusedError([f"release {holder.number} has come up meanwhile: run this again to roll it back"])
         if status and status.state != ROLLED_BACK:
             raise ReleaseFailedError(state.application.name, status)
-        await_proxies(cluster, state.application.name, [change.service for change in holder.changes])
+        await_network(cluster, state.application.name)
         return Outcome(state, ReleasePlan(), status)
     check_unlocked(state.application)
     target = _target(state, number)

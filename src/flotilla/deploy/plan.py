@@ -13,13 +13,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from ..common.machine_requests import MachineReport
+from ..common.network import MOVE_OVER, ApplicationNetwork, Route
 from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
-from ..common.unit.file import runs_once
-from . import ordering, ports, volumes
-from .render import files, names, proxy, replica, units
+from ..common.unit.file import runs_once, serialize
+from ..common.unit.option import UnitOption
+from . import network, ordering, ports, volumes
+from .render import files, proxy, replica, units
 from .spec.deployment import Deployment
 from .spec.service import Service
-from .stored import all_claims, claims_of, command_of, options_of, placement_of
+from .stored import claims_of, command_of, does_the_same, has_joined, options_of, placement_of
 
 # Fields of a service whose change is told by another word, or not at all.
 _SHOWN_AS = {
@@ -27,7 +29,7 @@ _SHOWN_AS = {
     "environment_files": "environment",
     "backup_file": "backup",
     "is_global": "global",
-    "hosts": "uses",
+    "affinity": "",
     "placed_files": "files",
     "namespace_owner": "namespaces",
     "joined_by": "namespaces",
@@ -95,15 +97,26 @@ def _restored(unit: StoredUnit | ReleaseUnit) -> ReleaseUnit:
     return replace(restored, state="loaded") if _is_migration(restored) else restored
 
 
+def _parts(own: ApplicationNetwork) -> dict[str, object]:
+    """Map the name of each service and proxy to what the network has of it."""
+    routes: dict[str, list[Route]] = {}
+    for route in own.routes:
+        routes.setdefault(route.proxy, []).append(route)
+    return {**{service.name: service for service in own.services}, **routes}
+
+
 def _changes(release: Release, state: ClusterState) -> tuple[Change, ...]:
     """Return what a release does to each service, with the keys that change where both descriptions are known."""
     stored = {unit.name: unit for unit in state.own_units}
-    before, after = (
-        {unit.service for unit in some if unit.state != "absent"} for some in (stored.values(), release.units)
-    )
+    had, has = _parts(release.undo_network), _parts(release.network)
+    going = release.removed_units
+    before = {*had, *(unit.service for unit in stored.values())}
+    after = {*has, *(unit.service for unit in release.units if unit.name not in going)}
+    changed = [unit.service for unit in release.units if differs(unit, stored.get(unit.name))]
+    changed += [name for name in (*has, *had) if had.get(name) != has.get(name)]
     old, new = Deployment.from_json(state.release.description), Deployment.from_json(release.description)
     changes = []
-    for name in dict.fromkeys(unit.service for unit in release.units if differs(unit, stored.get(unit.name))):
+    for name in dict.fromkeys(changed):
         action = CREATE if name not in before else UPDATE if name in after else REMOVE
         pair = (old.service(name), new.service(name)) if old and new else (None, None)
         changes.append(Change(name, action, _changed_keys(*pair)))
@@ -126,6 +139,13 @@ def _foreign(wanted: Iterable[ReleaseUnit], state: ClusterState) -> list[str]:
     ]
 
 
+def _softly_stopped(unit: ReleaseUnit) -> list[ReleaseUnit]:
+    """Return a proxy of version 2 with a stop that finishes its requests; nothing for any other unit."""
+    options, stop = options_of(unit.content), UnitOption("Service", *proxy.SOFT_STOP)
+    is_proxy = any(option.section == proxy.TEMPLATE_SECTION for option in options)
+    return [replace(unit, content=serialize([*options, stop]))] if is_proxy and stop not in options else []
+
+
 def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePlan:
     """Plan the way from the stored units of an application to those of ``base``, and back.
 
@@ -143,9 +163,17 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         if one.state == "launched" and claims_of(one.content).container and not _is_migration(one)
     ]
     running = {name: unit for name, unit in stored.items() if unit.state == "launched"}
+    ordered = ordering.in_order(base.units, gone, {name: unit.content for name, unit in stored.items()})
+    # The machines' proxy takes over from these while they run, and they go last.
+    end = max((number for number, unit in enumerate(ordered, 1) if unit.state != "absent"), default=0)
+    last = {unit.name for unit in ordered[end:]} if base.network.services or base.network.routes else set()
+    softened = [one for unit in gone if unit.name in last for one in _softly_stopped(unit)]
+    had = state.own_network
     release = replace(
         base,
-        units=ordering.in_order(base.units, gone, {name: unit.content for name, unit in stored.items()}),
+        units=(*ordered[:end], *softened, *ordered[end:]),
+        undo_network=had,
+        undoes_network=rollback and had != base.network,
         undo=ordering.in_order(back, new, {name: unit.content for name, unit in wanted.items()}) if rollback else (),
         replaced=tuple(
             one.name
@@ -162,26 +190,20 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
 
 
 def _with_image(service: Service, known: Known, application: str) -> Service:
-    """Return the service with its pinned image, or as adopted if that would be its only change."""
+    """Return the service with its pinned image. A migration that version 2 has run as it is now is adopted."""
     pin = known.pins.get(service.image) or ImagePin(service.image)
+    pinned = replace(service, pinned_image="" if "@" in service.image else pin.pinned)
+    before = volumes.stored_content(service, {unit.name: unit.content for unit in known.state.own_units})
+    if not (service.once and before) or has_joined(before):
+        return pinned
     previous = next((one for one in known.state.release.images if one.reference == service.image), None)
     has_moved = pin.pinned != previous.pinned if previous else bool(pin.stale)
-    before = volumes.stored_content(service, {unit.name: unit.content for unit in known.state.own_units})
-    adopted = replace(service, adopted=True)
-    # with a health check and a built image, a new service has the same command line as an adopted one
-    described = Deployment.from_json(known.state.release.description)
-    was_adopted = described is None or getattr(described.service(service.name), "adopted", False)
-    if (
-        before
-        and was_adopted
-        and not has_moved
-        and command_of(before) == command_of(replica.render(adopted, application))
-    ):
-        return adopted
-    return replace(service, pinned_image="" if "@" in service.image else pin.pinned)
+    # until version 2.1, units had the image's name
+    forms = [pinned] if has_moved else [pinned, service]
+    return replace(pinned, adopted=any(does_the_same(before, replica.render(one, application)) for one in forms))
 
 
-def _keep_finished(
+def keep_finished(
     wanted: Iterable[ReleaseUnit], deployment: Deployment, state: ClusterState
 ) -> tuple[ReleaseUnit, ...]:
     """Leave the unit of an adopted migration as it is stored: with any other text it would run again."""
@@ -190,15 +212,11 @@ def _keep_finished(
     return tuple(replace(unit, content=stored.get(unit.name, unit.content)) for unit in wanted)
 
 
-def _address_block(state: ClusterState) -> str:
-    own = [held.address_block for held in all_claims(state.own_units) if held.address_block]
-    taken = {held.address_block for held in all_claims(state.other_units)}
-    return own[0] if own else names.free_block(state.application.name, taken)
-
-
-def https_hosts(stored: Iterable[StoredUnit | ReleaseUnit]) -> set[str]:
-    """Return the host names that these units serve with a certificate."""
-    return {host for unit in stored for host in claims_of(unit.content).https_hosts}
+def https_hosts(state: ClusterState) -> set[str]:
+    """Return the host names that the application serves with a certificate now."""
+    routes = state.own_network.routes
+    of_units = (host for unit in state.own_units for host in claims_of(unit.content).https_hosts)
+    return {*of_units, *(route.host for route in routes if route.tls and route.host)}
 
 
 def _with_certificates(release: Release, deployment: Deployment, state: ClusterState) -> Release:
@@ -206,9 +224,9 @@ def _with_certificates(release: Release, deployment: Deployment, state: ClusterS
 
     What an authority has issued for a new host is kept for the next try, as it issues few.
     """
+    wanted = {route.host for route in release.network.routes if route.tls and route.host}
     before, after = (
-        {files.certificate_name(deployment.name, host) for host in https_hosts(some)}
-        for some in (state.own_units, release.units)
+        {files.certificate_name(deployment.name, host) for host in some} for some in (https_hosts(state), wanted)
     )
     has_template = any(one.template for one in deployment.proxies)  # which may serve any host
     return replace(
@@ -220,13 +238,16 @@ def _with_certificates(release: Release, deployment: Deployment, state: ClusterS
 
 def plan_release(deployment: Deployment, known: Known, policy: Policy) -> ReleasePlan:
     """Plan the release of a deployment that :func:`.validation.validate` has accepted."""
-    state, name, block = known.state, deployment.name, _address_block(known.state)
-    services, errors = volumes.pin_to_data(deployment.services, state, known.reports, policy.new_volumes)
-    resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), block, known.versions)
+    state, name = known.state, deployment.name
+    services, errors = volumes.pin_to_data(
+        network.with_affinities(deployment, state), state, known.reports, policy.new_volumes
+    )
+    resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), known.versions)
     resolved = replace(resolved, services=[_with_image(service, known, name) for service in resolved.services])
     machine = next((one.address for one in state.machines if one.address and not one.draining), "")
     base = Release(
-        units=_keep_finished(units.units_of(resolved, block), resolved, state),
+        units=keep_finished(units.units_of(resolved), resolved, state),
+        network=network.network_of(resolved, state),
         description=resolved.to_json(),
         images=tuple(known.pins[image] for image in sorted({one.image for one in services}.intersection(known.pins))),
         files=tuple(known.versions.get(file.name, file.name) for file in files.files_of(deployment)),
@@ -249,13 +270,13 @@ def plan_release(deployment: Deployment, known: Known, policy: Policy) -> Releas
     monitor = max(
         (policy.monitor if one.monitor is None else one.monitor for one in services if one.name in changed), default=0
     )
-    announced = [*state.announced, *(title for held in all_claims(state.other_units) for title in held.announces)]
-    own = {title for held in all_claims(state.own_units) for title in held.announces}
-    unresolved, warnings = names.unresolved_backends(services, deployment.proxies, set(announced) - own)
+    unresolved, warnings = network.unresolved_backends(deployment, state)
+    unreachable, unknown = network.unreachable_uses(deployment, state)
+    warnings += [*unknown, *network.out_of_sight(resolved, state)]
     return replace(
         plan,
         release=_with_certificates(replace(plan.release, monitor=monitor), deployment, state),
-        errors=(*plan.errors, *errors, *unresolved, *ports.clashes_with_others(deployment, state)),
+        errors=(*plan.errors, *errors, *unresolved, *unreachable, *ports.clashes_with_others(deployment, state)),
         warnings=(*volumes.unprotected(services, {unit.name: unit.content for unit in state.own_units}), *warnings),
     )
 
@@ -279,11 +300,13 @@ def plan_removal(state: ClusterState, policy: Policy) -> ReleasePlan:
 def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
     """Plan the return to an earlier release: to its units as they were, with their digests and files."""
     stored = {unit.name: unit for unit in state.own_units}
+    going = target.removed_units
     wanted = [
         replace(_restored(unit), after=unit.after) if differs(unit, stored.get(unit.name)) else unit
         for unit in target.units
-        if unit.state != "absent"
+        if unit.name not in going
     ]
+    target = replace(target, network=network.numbered(target.network, state))
     plan = plan_units(
         replace(target, units=tuple(wanted), monitor=target.monitor or state.release.monitor), state, True
     )
@@ -292,10 +315,16 @@ def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
     return replace(plan, errors=(*plan.errors, *clashes))
 
 
+def is_in_network(state: ClusterState) -> bool:
+    """Whether an application's units are those of version 3."""
+    return state.application.name in state.networks
+
+
 def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: ClusterState) -> ReleasePlan:
     """Plan other numbers of replicas for services of the current release, whose description is ``deployment``."""
     scaled = [replace(one, replicas=counts[one.name]) for one in deployment.services if one.name in counts]
-    errors = [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
+    errors = [] if is_in_network(state) else [f"{deployment.name} is not in the cluster's network yet: {MOVE_OVER}"]
+    errors += [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
     errors += [
         f"service {one.name} writes to {', '.join(held.volumes)}, which replicas on one machine would share and those"
         " on others would not: set its replicas in its description, if that is meant"

@@ -12,6 +12,7 @@ import typing as t
 from collections.abc import Iterable, Sequence
 
 from ..common.machine_requests import Listener, MachineReport
+from ..common.network import Route, allowed_values
 from ..common.releases import ClusterState, StoredUnit
 from ..common.unit.claim import Claim, collision
 from .claims import host_port
@@ -27,6 +28,7 @@ class PortUser(t.NamedTuple):
 
     :ivar who: how messages call it
     :ivar everywhere: whether it runs on all machines that fit
+    :ivar route: if it is one of the machines' shared proxy, which may share its port with others
     """
 
     who: str
@@ -34,6 +36,13 @@ class PortUser(t.NamedTuple):
     metadata: dict[str, set[str]]
     machine_id: str = ""
     everywhere: bool = True
+    route: Route | None = None
+
+    def conflict(self, other: PortUser) -> str:
+        """Return what both want and only one can have on a machine, or ""."""
+        if self.route and other.route:
+            return self.route.conflict(other.route)
+        return f"port {port.first}" if (port := collision(self.ports, other.ports)) else ""
 
     def may_meet(self, other: PortUser) -> bool:
         """Whether both may be on one machine, which has one value for each key of metadata."""
@@ -43,31 +52,27 @@ class PortUser(t.NamedTuple):
         )
 
 
-def metadata_of(texts: Iterable[str]) -> dict[str, set[str]]:
-    """Map each key of ``KEY=VALUE`` constraints to its allowed values."""
-    values: dict[str, set[str]] = {}
-    for text in texts:
-        key, _equals, value = text.partition("=")
-        values.setdefault(key, set()).add(value)
-    return values
-
-
 def _of_service(service: Service) -> PortUser:
     ports = tuple(
         host_port(address.strip("[]"), int(port), 0, kind) for address, port, kind in sorted(service.host_ports)
     )
     limits = service.constraints
     return PortUser(
-        f"service {service.name}", ports, metadata_of(limits.metadata), limits.machine_id, service.is_global
+        f"service {service.name}", ports, allowed_values(limits.metadata), limits.machine_id, service.is_global
     )
 
 
-def _of_proxy(proxy: Proxy) -> PortUser:
-    return PortUser(f"proxy {proxy.name}", proxies.claims_of(proxy).ports, metadata_of(proxy.metadata))
+def _of_route(route: Route, who: str) -> PortUser:
+    return PortUser(who, (host_port(route.address, route.port),), allowed_values(route.metadata), route=route)
+
+
+def _of_proxy(proxy: Proxy) -> list[PortUser]:
+    own = PortUser(f"proxy {proxy.name}", proxies.claims_of(proxy).ports, allowed_values(proxy.metadata))
+    return [own, *(_of_route(route, own.who) for route in proxies.routes(proxy, ()))]
 
 
 def _of_deployment(deployment: Deployment) -> list[PortUser]:
-    return [*map(_of_service, deployment.services), *map(_of_proxy, deployment.proxies)]
+    return [*map(_of_service, deployment.services), *(user for one in deployment.proxies for user in _of_proxy(one))]
 
 
 def _other_proxies(state: ClusterState) -> list[StoredUnit]:
@@ -75,14 +80,20 @@ def _other_proxies(state: ClusterState) -> list[StoredUnit]:
 
 
 def _clashes(pairs: Iterable[tuple[PortUser, PortUser]]) -> list[str]:
-    return [
-        f"port {port.first} of the machines is wanted by {one.who} and by {other.who}, which may have to share a"
-        " machine: give one of them another port, or machines of its own (metadata)"
-        for one, other in pairs
-        if (one.everywhere or other.everywhere or (one.machine_id and other.machine_id))
-        and (port := collision(one.ports, other.ports))
-        and one.may_meet(other)
-    ]
+    errors = []
+    for one, other in pairs:
+        is_stuck = one.everywhere or other.everywhere or (one.machine_id and other.machine_id)
+        if is_stuck and (wanted := one.conflict(other)) and one.may_meet(other):
+            hint = "give one of them another port, or machines of its own (metadata)"
+            hint = f"give each a host name in listen, or {hint}" if one.route and other.route else hint
+            errors.append(
+                f"{wanted} of the machines is wanted by {one.who} and by {other.who}, which may have to share a"
+                " machine:"
+                f" {hint}"
+                if wanted.startswith("port")
+                else f"{wanted} is wanted by {one.who} and by {other.who}: remove it from one of them"
+            )
+    return list(dict.fromkeys(errors))
 
 
 def clashes_within(deployment: Deployment) -> list[str]:
@@ -91,7 +102,7 @@ def clashes_within(deployment: Deployment) -> list[str]:
 
 
 def clashes_with_others(deployment: Deployment, state: ClusterState) -> list[str]:
-    """Return errors for ports that proxies of other applications have.
+    """Return errors for ports and host names that proxies of other applications have.
 
     Nothing else would show it: two HAProxy take one port without an error, and each connection gets to either.
     """
@@ -102,6 +113,11 @@ def clashes_with_others(deployment: Deployment, state: ClusterState) -> list[str
             {key: set(values) for key, values in placement_of(unit.name, unit.content).metadata},
         )
         for unit in _other_proxies(state)
+    ]
+    others += [
+        _of_route(route, f"{route.proxy} of the deployment {application}")
+        for application, network in state.other_networks.items()
+        for route in network.routes
     ]
     return _clashes(itertools.product(_of_deployment(deployment), others))
 
@@ -115,13 +131,18 @@ def published_by_others(state: ClusterState) -> dict[int, str]:
             backend = held.backends.get(port.first)
             who = f"service {re.sub(r'[.][0-9]+$', '', backend)}" if backend else unit.name
             owners[port.first] = f"on all machines by {who} of the deployment {unit.application}"
+    for application, network in state.other_networks.items():
+        for route in network.routes:
+            who = f"service {route.service}" if route.service else route.proxy
+            owners[route.port] = f"on all machines by {who} of the deployment {application}"
     return owners
 
 
 def foreign_listeners(state: ClusterState, reports: Iterable[MachineReport]) -> dict[int, dict[str, Listener]]:
     """Map each TCP port that something else than the application listens at to those listeners, by host name."""
     own = all_claims(state.own_units)
-    ports = tuple(port for held in own for port in held.ports)
+    routes = state.own_network.routes
+    ports = (*(port for held in own for port in held.ports), *(host_port(one.address, one.port) for one in routes))
     # a container in the network of its machine looks like any program there
     in_host_network = any(held.host_network for held in own)
     listeners: dict[int, dict[str, Listener]] = {}
@@ -146,7 +167,7 @@ def in_use(deployment: Deployment, state: ClusterState, reports: Sequence[Machin
     listeners, of_proxies = foreign_listeners(state, reports), published_by_others(state)
     avoiding = {f"service {one.name}" for one in deployment.services if one.constraints.conflicts}
     hosts = {*(report.name for report in reports), *state.missing}
-    return [
+    errors = [
         f"{user.who} needs port {port.first}, which is taken {holder(listeners[port.first])}: free it, use another"
         " port, or keep it off that machine (metadata)"
         for user in _of_deployment(deployment)
@@ -154,6 +175,7 @@ def in_use(deployment: Deployment, state: ClusterState, reports: Sequence[Machin
         if port.kind == "tcp" and not port.value and port.first in listeners and port.first not in of_proxies
         if not (user.metadata or user.machine_id or user.who in avoiding) or hosts <= listeners[port.first].keys()
     ]
+    return list(dict.fromkeys(errors))
 
 
 def keep_apart(services: Sequence[Service]) -> list[Service]:

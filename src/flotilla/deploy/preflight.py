@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ..common.machine_requests import MachineReport, MachineRequest
+from ..common.network import BRIDGE, RESOLVER_PORT
 from ..common.releases import ClusterState, Release
-from ..common.reserved_ports import NAMES_PORT
 from ..common.unit.name import expand
 from . import ports
 from .plan import https_hosts
@@ -20,7 +20,7 @@ from .stored import claims_of
 
 def _new_sites(deployment: Deployment, state: ClusterState) -> list[str]:
     """Return the host names that are to get a certificate from an authority for the first time."""
-    return sorted({host for one in deployment.proxies for host in proxy.obtained(one)} - https_hosts(state.own_units))
+    return sorted({host for one in deployment.proxies for host in proxy.obtained(one)} - https_hosts(state))
 
 
 def request_for(
@@ -28,7 +28,7 @@ def request_for(
 ) -> MachineRequest | None:
     """Return what to ask machines before this release; None if it claims nothing that the application has not.
 
-    :param probe_image: an image with ``nc`` that machines have, to test that containers reach their machine
+    :param probe_image: an image with ``nc`` that machines have, to test that containers reach the resolver
     """
     stored = {unit.name: claims_of(unit.content) for unit in state.own_units}
     wanted = {unit.name: claims_of(unit.content) for unit in release.units if unit.state != "absent"}
@@ -39,20 +39,17 @@ def request_for(
         or {*held.read_volumes} - {*stored[name].read_volumes}
         for name, held in wanted.items()
     )
-    if not sites and not any(grown):
+    new_ports = {route.port for route in release.network.routes} - {route.port for route in release.undo_network.routes}
+    if not (sites or new_ports or any(grown)):
         return None
-    first_names = any(held.address_block for held in wanted.values()) > any(
-        held.address_block for held in stored.values()
-    )
-    return MachineRequest(resources=True, hosts=tuple(sites), probe_image=probe_image if first_names else "")
+    return MachineRequest(resources=True, hosts=tuple(sites), probe_image="" if stored else probe_image)
 
 
 def _packages(deployment: Deployment) -> set[str]:
     """Return the Debian packages whose programs the deployment's units run."""
     packages = {"restic"} if any(service.backup for service in deployment.services) else set()
     packages |= {"haproxy"} if deployment.proxies else set()
-    packages |= {"lego"} if any(map(proxy.obtained, deployment.proxies)) else set()
-    return packages | ({"haproxy", "iproute2", "nftables"} if any(one.uses for one in deployment.services) else set())
+    return packages | ({"lego"} if any(map(proxy.obtained, deployment.proxies)) else set())
 
 
 def _needed_alone(release: Release, state: ClusterState) -> set[str]:
@@ -77,8 +74,9 @@ def _of_machine(report: MachineReport, packages: set[str], needed: set[str]) -> 
             )
     if report.blocks_containers:
         yield (
-            f"a firewall on {report.name} drops traffic from containers to their host, which they need to reach other"
-            f" services by name: allow traffic to 198.18.0.0/15, TCP port {NAMES_PORT}"
+            f"a firewall on {report.name} drops traffic from containers to their host, which they need for names:"
+            " allow UDP"
+            f" and TCP from {BRIDGE} to port {RESOLVER_PORT}, and forwarding from and to that bridge"
         )
 
 
@@ -97,24 +95,3 @@ def errors(
             if answers and all(site in report.unknown_hosts for report in answers)
         ),
     ]
-
-
-def firewall(deployment: Deployment, reports: Sequence[MachineReport], expected: bool) -> tuple[list[str], list[str]]:
-    """Return errors and warnings about services that are not published, and that no firewall would protect.
-
-    :param expected: whether the user's inventory has the firewall switched on, so that its absence is a mistake
-    """
-    names = ", ".join(deployment.private)
-    down = [one.name for one in reports if one.firewall == "inactive" or (expected and one.firewall == "absent")]
-    if names and down:
-        return [
-            f"{names} would be open to the network, as flotilla-firewall.service does not run on {', '.join(down)}:"
-            " run site.yml first, with firewall_enabled: false if the machines' network is closed"
-        ], []
-    if names and any(report.firewall == "absent" for report in reports):
-        return [], [
-            f"{names} can be reached by anyone who reaches the machines, also without ports or with ports at 127.0.0.1:"
-            " docker publishes each at a port of its choice, for the other machines. Unless their network is closed,"
-            " remove firewall_enabled from the inventory and run site.yml"
-        ]
-    return [], []

@@ -41,6 +41,25 @@ def claims_of(content: str) -> Claims:
     return claims.from_options(own) if claims.MARK in own or not own else _claims_before_2_1(content)
 
 
+def has_joined(content: str) -> bool:
+    """Whether a unit's container is in the cluster's network. Those that version 2 has stored are not."""
+    return any(" --join=" in line for line in command_of(content))
+
+
+def does_the_same(content: str, other: str) -> bool:
+    """Whether two units run the same container, apart from what the network has changed about all of them."""
+    of_network = ("--join=", "--add-host=", "--label=", "--publish=", "--dns=", "--pull=")
+
+    def words(text: str) -> list[str]:
+        return [
+            word
+            for word in " ".join(command_of(text)).split()
+            if word != "\\" and not word.lstrip('"').startswith(of_network)
+        ]
+
+    return words(content) == words(other)
+
+
 def all_claims(units: Iterable[StoredUnit]) -> list[Claims]:
     """Return the claims of units, those of a template and its replicas once."""
     return [claims_of(content) for content in dict.fromkeys(unit.content for unit in units)]
@@ -64,8 +83,8 @@ def _claims_before_2_1(content: str) -> Claims:
 
 def _proxy_before_2_1(lines: Sequence[str]) -> Claims:
     text = "\n".join(lines)
-    if block := re.search(r"^bind (198\.1[89]\.[0-9]+)\.1:", text, re.MULTILINE):
-        return Claims(address_block=block[1])
+    if re.search(r"^bind 198\.1[89]\.", text, re.MULTILINE):  # the proxy for names
+        return Claims()
     secure = "\n".join(frontend for frontend in text.split("\nfrontend ") if " ssl crt " in frontend)
     backends = re.findall(r"^default_backend (\S+)-([0-9]+)$", text, re.MULTILINE)
     return Claims(

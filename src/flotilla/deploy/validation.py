@@ -11,13 +11,14 @@ import re
 import typing as t
 from collections import Counter
 
+from ..common.network import RESOLVER_PORT
 from ..common.releases import APPLICATION_NAME
 from ..common.reserved_ports import NAMES_PORT, REPLICA_PORTS
+from . import network
 from . import ports as _ports
 from .render import backup as _backup
 from .render import command_line as _command_line
 from .render import files as _files
-from .render import names as _names
 from .render import proxy as _proxy
 from .render import units as _units
 from .render.replica import run_arguments
@@ -259,7 +260,12 @@ def validate(deployment: Deployment, now: float) -> list[str]:
         errors += _name_errors("proxy", proxy.name)
         own = _proxy.errors_of(proxy, now) + _metadata_errors("metadata", proxy.metadata)
         errors += [f"proxy {proxy.name}: {error}" for error in own]
-    errors += _names.errors(services) + namespaces.errors(services) + _order.errors(services)
+    errors += network.errors(services) + namespaces.errors(services) + _order.errors(services)
+    proxy_names = [proxy.name for proxy in proxies]
+    errors += [
+        f'proxy "{name}" has the name of a service or of another proxy: give it another one'
+        for name in sorted({name for name in proxy_names if name in names or proxy_names.count(name) > 1})
+    ]
     return errors or [
         *_clashes(deployment),
         *_file_clashes(services, group),
@@ -279,9 +285,10 @@ def _reserved_ports(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -
         if protocol == "tcp"
     ]
     return [
-        f"{who}: port {port} is reserved for the cluster ({NAMES_PORT}, and {first} to {last}): publish another one"
+        f"{who}: port {port} is reserved for the cluster ({RESOLVER_PORT}, {NAMES_PORT}, and {first} to {last}):"
+        " publish another one"
         for who, port in published
-        if port == NAMES_PORT or first <= port <= last
+        if port in (RESOLVER_PORT, NAMES_PORT) or first <= port <= last
     ]
 
 
@@ -300,12 +307,12 @@ def _file_clashes(services: t.Sequence[Service], group: str) -> list[str]:
 
 
 def _clashes(deployment: Deployment) -> list[str]:
-    """Units that two descriptions want, such as the sidekick of one service and a service of that very name.
+    """Units that two descriptions want, such as the backup of one service and a service of that very name.
 
     And containers: that of a service without replicas may be called like a replica of another one.
     """
     services = deployment.services
-    names = Counter(unit.name for unit in _units.units_of(deployment, _names.free_block(deployment.name, ())))
+    names = Counter(unit.name for unit in _units.units_of(deployment))
     errors = [
         f"unit {name} is wanted by two descriptions: give one of them another name"
         for name in sorted(name for name, count in names.items() if count > 1)

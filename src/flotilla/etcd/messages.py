@@ -136,7 +136,12 @@ def if_mod(key: str, revision: int) -> Json:
 
 def if_unchanged_since(prefix: str, revision: int) -> Json:
     """No key below the prefix was written after this revision."""
-    return {**key_range(prefix, prefix_end(prefix)), "target": "MOD", "result": "LESS", "modRevision": str(revision + 1)}
+    return {
+        **key_range(prefix, prefix_end(prefix)),
+        "target": "MOD",
+        "result": "LESS",
+        "modRevision": str(revision + 1),
+    }
 
 
 def if_create(key: str, revision: int) -> Json:

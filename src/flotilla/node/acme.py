@@ -17,6 +17,7 @@ import secrets
 import shutil
 import socket
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Iterator, Mapping
@@ -25,7 +26,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from ..client.errors import CtlError, UsageError
-from ..client.session import Session, out, tell
+from ..client.session import Session, tell
 from ..client.wire import Connection, WireError
 from ..common.certificate import read_certificate
 from ..common.limits import Certificate
@@ -229,7 +230,7 @@ def acme(session: Session, arguments: list[str]) -> int:
                 due[host] = time.time() + LOOK
                 tell(f"{certificate.problem} (trying again in an hour)")
         rest = min(max(min(due.values()) - time.time(), 0), LOOK)
-        if session.options.on("once"):
-            out(f"{rest:.1f}")
-            return 0
+        if session.options.on("idle-in-shell"):
+            sys.stdout.flush()
+            os.execv("/bin/sh", ["sh", "-c", f'sleep {rest:.1f}; exec "$@"', "sh", *sys.argv])
         time.sleep(rest)

@@ -66,12 +66,9 @@ def _inspect(ids: Sequence[str]) -> list[dict[str, Any]]:
 
 def _with_resources(report: MachineReport) -> MachineReport:
     containers = _inspect(output("docker", "ps", "--all", "--quiet").split())
-    unit = output("systemctl", "show", "--property=LoadState,ActiveState", "flotilla-firewall.service").split()
-    firewall = "active" if "ActiveState=active" in unit else "absent" if "LoadState=not-found" in unit else "inactive"
     return replace(
         report,
         missing_programs=tuple(package for package, program in PROGRAMS.items() if not shutil.which(program)),
-        firewall=firewall,
         volumes=tuple(sorted(output("docker", "volume", "ls", "--quiet").split())),
         listeners=_listeners(containers),
         containers=tuple(_foreign(containers)),

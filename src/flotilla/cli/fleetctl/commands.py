@@ -111,7 +111,7 @@ COMMANDS = {
             Flag("email", "", "contact address for the CA"),
             Flag("directory", "", "URL of the ACME directory (default: Let's Encrypt)"),
             Flag("authority", "", "CA certificate of the ACME server (default: the system's)", completes="file"),
-            Flag("once", False, "do what is due, and print the seconds until the next run"),
+            Flag("idle-in-shell", False, "until the next renewal be a shell, which needs next to no memory"),
         ),
         example="fleetctl acme --email=ops@shop.example front-acme /run/fleet/files/shop-tls shop.example",
         for_units=True,

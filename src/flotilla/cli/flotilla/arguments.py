@@ -158,6 +158,14 @@ def parser() -> Parser:
     _add_format(verb("ps", "show", "list the replicas, with their machines and states", "ps web", services=True))
     _add_format(verb("ls", "show", "list the applications of the cluster", "ls"))
     _add_format(verb("history", "show", "list the application's last ten releases", "-p shop history"))
+    network = verb(
+        "network", "network", "show the links between machines, or why a name does not answer", "network web db"
+    )
+    network.add_argument("client", nargs="?", metavar="SERVICE", help="list the names that this service resolves")
+    network.add_argument(
+        "name", nargs="?", metavar="NAME", help="only this one; the exit status tells whether it answers"
+    )
+    _add_format(network)
     logs = verb("logs", "replicas", "print what services have written, in order of time", "logs -f --tail=20 web", True)
     logs.add_argument("-f", "--follow", action="store_true", help="go on printing what is added")
     logs.add_argument("-n", "--tail", default="100", metavar="N", help="lines of each replica, or all (100)")

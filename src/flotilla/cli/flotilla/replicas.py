@@ -21,7 +21,7 @@ from ...common.unit.file import runs_once
 from ...common.unit.name import expand, instance_of, is_template, template_of
 from ...common.unit.progress import Goal
 from ...deploy import operations
-from ...deploy.follow import await_proxies
+from ...deploy.follow import await_network
 from ...deploy.render.replica import PROGRAM, one_off_arguments
 from ...deploy.spec import order
 from ...deploy.spec.deployment import Deployment
@@ -117,17 +117,17 @@ def _long_running(context: Context, services: Collection[str], state: str) -> li
 
 
 def _quietly(work: Callable[[], int]) -> int:
-    """Call code of fleetctl without its line for each unit and sidekick; its errors go to standard error."""
+    """Call code of fleetctl without its line for each unit; its errors go to standard error."""
     with contextlib.redirect_stdout(io.StringIO()):
         return work()
 
 
 def _start(context: Context, units: Sequence[StoredUnit]) -> int:
-    """Launch units, and return 0 once they are up and the proxies send requests to them."""
+    """Launch units, and return 0 once they are up and all machines lead to them."""
     goals = [_launch(context, unit.name) for unit in units]
     if status := _quietly(lambda: change.finish(context.session, goals, "start")):
         return status
-    await_proxies(context.cluster, context.name, {unit.service for unit in units})
+    await_network(context.cluster, context.name)
     return 0
 
 
@@ -150,9 +150,7 @@ def restart_command(context: Context) -> int:
         if status := _quietly(partial(restart.restart, context.session, [unit.name])):
             return status
         # before the next replica stops
-        await_proxies(
-            context.cluster, context.name, [unit.service], unit.name if unit in _replicas(context, []) else ""
-        )
+        await_network(context.cluster, context.name)
     guests = [unit for unit in running if unit not in own]
     _tell(context, stopped, "is started")
     return _start(context, guests) if guests else 0

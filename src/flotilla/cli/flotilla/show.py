@@ -52,7 +52,7 @@ def ps_command(context: Context) -> int:
         }
         for unit in state.own_units
         if unit.service in services and not is_template(unit.name)
-        # proxies and sidekicks are of interest only when something is wrong with them
+        # timers, backups and proxies are of interest only when something is wrong with them
         if (held := claims_of(unit.content)).container or not unit.up
         for replica in sorted(unit.replicas, key=lambda one: state.machine_name(one.machine)) or [Replica("")]
     ]

@@ -63,7 +63,7 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     ]
     # without a value, docker takes the variable out of the image's environment
     arguments += [f"--env={key}" for key, value in (service.get("environment") or {}).items() if value is None]
-    texts = {
+    texts: Description = {
         "command": command,
         "environment": environment,
         "volumes": mounts.volumes,
@@ -73,10 +73,15 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     # one that is not required may be left out with its profile
     waits_for = [other for other in service.get("depends_on") or {} if other in project.model["services"]]
     waits_for += [link.partition(":")[0] for link in service.get("links") or []]
+    # tools that read the engine's socket, such as traefik, go by these
+    labels = {"project": project.model["name"], "service": name, "oneoff": "False"}
+    labels["container-number"] = "1" if once or mode.startswith("global") or service.get(jobs.SCHEDULE) else "%i"
+    texts = _literal(texts)
+    texts["arguments"] += [f"--label=com.docker.compose.{key}={value}" for key, value in labels.items()]
     return {
         "name": project.named(name),
         "image": service.get("image"),
-        **_literal(texts),
+        **texts,
         "secret_environment": secret,
         "files": mounts.files,
         "ports": ports,

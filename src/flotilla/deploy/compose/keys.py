@@ -41,11 +41,12 @@ KEYS: dict[str, Key] = {
     "include": _RESOLVED,
     "jobs.*": Key("a service with `schedule`. Runs that are missed are skipped, and none begins beside another one"),
     "models.*": _refused("run the model as a service"),
-    "networks.*": Key("services of one network reach one another by name. No network is made"),
-    "networks.*.external": Key(
-        "no effect, with a warning: name services of other deployments below `x-flotilla`, in `uses`"
-    ),
-    "networks.*.internal": Key("no effect, with a warning: containers reach other networks"),
+    "networks.*": Key("its services reach one another by name, at any port and from any machine; others do not"),
+    "networks.*.driver": Key("no effect. `macvlan` and `ipvlan` are refused"),
+    "networks.*.enable_ipv6": Key("no effect, with a warning: containers have IPv4 only"),
+    "networks.*.external": Key("connects the applications that name it. It need not be created"),
+    "networks.*.internal": Key("a service that is in no other network reaches nothing outside, and publishes no port"),
+    "networks.*.ipam": Key("no effect, with a warning: containers have addresses of the cluster"),
     "volumes.*": Key("a volume of the machine that runs the service, with the name that docker compose gives to it"),
     "volumes.*.driver": Key("driver of the volume, which has to be on the machines"),
     "volumes.*.driver_opts": Key(
@@ -143,16 +144,18 @@ KEYS: dict[str, Key] = {
     "services.*.develop": Key("no effect"),
     "services.*.device_cgroup_rules": _option("--device-cgroup-rule"),
     "services.*.devices": _option("--device"),
-    "services.*.dns": _option("--dns"),
+    "services.*.dns": _option("--dns", "the servers that are asked for all names but those of services"),
     "services.*.dns_opt": _option("--dns-option"),
     "services.*.dns_search": _option("--dns-search"),
     "services.*.domainname": _option("--domainname"),
     "services.*.entrypoint": Key("`docker run --entrypoint`; the same warning as for `command`"),
     "services.*.env_file": _RESOLVED,
     "services.*.environment": Key("`secret_environment`; what has several lines is `environment`"),
-    "services.*.expose": Key("`announce`, where another service or a proxy needs it. Not for UDP, with a warning"),
+    "services.*.expose": Key("tells a proxy the port. Other services reach all ports without it"),
     "services.*.extends": _RESOLVED,
-    "services.*.external_links": _refused("list the other deployment's service in `uses` under `x-flotilla`"),
+    "services.*.external_links": _refused(
+        "share an external network, or list the service in `uses` under `x-flotilla`"
+    ),
     "services.*.extra_hosts": _option("--add-host"),
     "services.*.gpus": _option("--gpus"),
     "services.*.group_add": _option("--group-add"),
@@ -180,10 +183,10 @@ KEYS: dict[str, Key] = {
         "--network",
         "`host`, `none`, and `service:NAME` (`namespaces`). With `host`, `ports` have no effect, with a warning",
     ),
-    "services.*.networks": Key("`uses`: services of the same network that this one names, or depends on"),
+    "services.*.networks": Key("`networks`"),
     "services.*.networks.*.aliases": Key("further names for other services"),
-    "services.*.networks.*.driver_opts": _refused("remove it, since no network is created"),
-    "services.*.networks.*.interface_name": _refused("remove it, since no network is created"),
+    "services.*.networks.*.driver_opts": _refused("remove it, since all networks share one bridge"),
+    "services.*.networks.*.interface_name": _refused("remove it, since all networks share one bridge"),
     "services.*.networks.*.ipv4_address": _refused("remove it, and use the service's name in place of the address"),
     "services.*.networks.*.ipv6_address": _refused("remove it, and use the service's name in place of the address"),
     "services.*.networks.*.link_local_ips": _refused("remove it, and use the service's name in place of the address"),
@@ -205,7 +208,8 @@ KEYS: dict[str, Key] = {
     "services.*.pull_refresh_after": Key("no effect"),
     "services.*.read_only": _option("--read-only"),
     "services.*.restart": Key(
-        "`restart`. Without it, what has a port or a health check runs `always`, and all else until it ends with 0."
+        "`restart`. Without it, what has `ports`, `expose` or a health check runs `always`, and all else until"
+        " it ends with 0."
         " The number of `on-failure:3` has no effect, with a warning: systemd never gives up"
     ),
     "services.*.runtime": _option("--runtime"),

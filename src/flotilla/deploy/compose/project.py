@@ -17,7 +17,6 @@ from .. import ports
 from ..plan import settled_services
 from ..spec import proxy as proxy_spec
 from ..spec.proxy import Proxy
-from ..spec.service import Service
 from ..stored import all_claims
 from . import program, services
 from .install import ComposeError
@@ -27,7 +26,6 @@ from .source import Source
 _UNSET = re.compile(r'The "(\w+)" variable is not set')
 # what everybody has left from older days
 _OBSOLETE = "`version` is obsolete"
-_LOOPBACK = re.compile(r"127\.|::1$")
 
 
 @dataclass(frozen=True)
@@ -62,6 +60,7 @@ class ComposeProject:
         """
         listeners = ports.foreign_listeners(state, reports or ())
         is_complete = reports and not state.missing and not any(report.unreachable for report in reports)
+        others = [service for network in state.other_networks.values() for service in network.services]
         known = services.Known(
             images=images,
             settled=settled_services(state),
@@ -71,26 +70,13 @@ class ComposeProject:
             served={entry.service for proxy in other_proxies for entry in proxy.listen},
             mounted={name for held in all_claims(state.own_units) for name in (*held.volumes, *held.read_volumes)},
             volumes={name for report in reports or () for name in report.volumes} if is_complete else None,
+            networks={
+                name: service.socket_unit
+                for service in sorted(others, key=lambda one: one.socket_unit)
+                for name in service.networks
+            },
         )
         return services.read(self.project, self.source, known)
-
-    def private(self, described: Iterable[Service]) -> list[str]:
-        """Return the services that the files do not publish, but that get a port for other machines."""
-        public = {
-            self.project.named(name): {
-                entry.get("target")
-                for entry in service.get("ports") or ()
-                if not _LOOPBACK.match(entry.get("host_ip", ""))
-            }
-            for name, service in self.project.model["services"].items()
-        }
-        return [
-            one.name
-            for one in described
-            if {*one.announce}
-            - {int(port["container"]) for port in one.published if port["host"]}
-            - public.get(one.name, set())
-        ]
 
 
 def _text_of(path: str) -> str:

@@ -2,21 +2,91 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Ports that services publish on all machines, where a proxy listens for them. Pure."""
+"""Ports and host names that services publish on all machines, where the proxy listens for them. Pure."""
 
 from __future__ import annotations
 
+import dataclasses
 import re
 import typing as t
 
-from ..render import names as _names
+from ...common.network import title
 from .container import Description, outline
-from .report import Report
+from .report import Project, Report
 
 _SPAN = re.compile(r"--publish=(?:.*:)?([0-9]+)-([0-9]+):[0-9]+")
 
 
-def listen(
+#: Keys of x-flotilla that are those of ``service_proxies``.
+_OF_PROXY = ("listen", "acme", "trusted_proxies")
+
+
+@dataclasses.dataclass(frozen=True)
+class Sites:
+    """What x-flotilla says of a service's proxy.
+
+    :ivar entries: of ``listen``, without ``service``, and with the container's port in ``target``
+    :ivar settings: the proxy's other keys
+    """
+
+    entries: list[t.Any]
+    settings: Description
+
+    def targets(self, path: str, ports: t.Sequence[int], report: Report) -> set[int]:
+        """Return the ports that the entries lead to. One without ``target`` gets the service's only port."""
+        for entry in list(self.entries):
+            only = ports[0] if len(ports) == 1 else ""
+            target = str(entry.get("target", only)) if isinstance(entry, dict) else ""
+            if target.isdecimal() and 0 < int(target) < 65536:
+                entry["target"] = int(target)
+            else:
+                has = f"it has the ports {', '.join(map(str, ports))}" if ports else "no port of it is known"
+                hint = "give each entry the container's port, as in {host: shop.example, target: 8080}"
+                report.refuse(f"{path}.listen", f"an entry has no valid target, and {has}: {hint}")
+                self.entries.remove(entry)
+        return {entry["target"] for entry in self.entries}
+
+
+def take_sites(ours: Description) -> Sites | None:
+    """Remove the keys for a proxy from what x-flotilla says of a service, and return them."""
+    settings = {key: ours.pop(key) for key in _OF_PROXY if key in ours}
+    listen = settings.pop("listen", None) or []
+    entries = [
+        dict(one) if isinstance(one, dict) else one for one in (listen if isinstance(listen, list) else [listen])
+    ]
+    return Sites(entries, settings) if entries else None
+
+
+def proxies(
+    project: Project,
+    drafts: t.Mapping[str, Description],
+    sites: t.Mapping[str, Sites | None],
+    ours: t.Collection[int],
+    others: t.Mapping[int, str],
+    report: Report,
+) -> list[Description]:
+    """Return the entries of ``service_proxies``: one for the ports of all services, and one for each one's sites.
+
+    :param ours: ports at which other proxies of the deployment listen in place of the first one
+    :param others: ports that somebody else has, with where and who that is
+    """
+    found, taken = [], set(ours)
+    for name, own in sites.items():
+        if own:
+            draft = drafts[name]
+            listen = [
+                {**entry, "service": title(draft["name"], draft["announce"], target)}
+                for entry in own.entries
+                for target in [entry.pop("target")]
+            ]
+            found.append({"name": project.named(f"{name}-sites"), "listen": listen, **own.settings})
+            ports = (str(entry.get("port") or (443 if entry.get("tls") else 80)) for entry in listen)
+            taken |= {int(port) for port in ports if port.isdecimal()} | {80 for entry in listen if entry.get("tls")}
+    listen = _listen(drafts, taken, others, report)
+    return [{"name": project.named("ports"), "listen": listen}, *found] if listen else found
+
+
+def _listen(
     drafts: t.Mapping[str, Description], ours: t.Collection[int], others: t.Mapping[int, str], report: Report
 ) -> list[Description]:
     """Return the entries of ``listen`` for the proxy that publishes the services' ports on each machine.
@@ -28,14 +98,12 @@ def listen(
     entries, owners = [], dict(others)
     for name, draft in drafts.items():
         everywhere = draft.pop("everywhere")
-        announced = sorted({*(draft.get("announce") or []), *(entry["target"] for entry in everywhere)})
-        draft["announce"] = announced
         own = [entry for entry in everywhere if entry["port"] not in ours]
         _refuse(name, {entry["port"] for entry in own}, owners, report)
         owners = {**dict.fromkeys((entry["port"] for entry in own), f"on all machines by service {name}"), **owners}
         for entry in own:
-            title = _names.title(draft["name"], announced, entry.pop("target"))
-            entries.append({"service": title, "mode": "tcp", **entry})
+            announced = title(draft["name"], draft["announce"], entry.pop("target"))
+            entries.append({"service": announced, "mode": "tcp", **entry})
     for name, draft in drafts.items():
         of_its_machine = {int(port) for _ip, port, protocol in outline(draft).host_ports if protocol == "tcp"}
         _refuse(name, of_its_machine, owners, report)

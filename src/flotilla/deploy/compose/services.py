@@ -7,14 +7,14 @@
 from __future__ import annotations
 
 import dataclasses
-import itertools
 import re
 import typing as t
 
 from ...common.machine_requests import Image
+from ..claims import reads_socket
 from ..spec import order as _service_order
 from ..spec.deployment import Build
-from . import builds, container, jobs, keys, mounts, names, published, secret_arguments
+from . import builds, container, jobs, keys, mounts, networks, published, secret_arguments
 from .container import Description
 from .report import Model, Project, Report
 from .source import Source
@@ -23,6 +23,8 @@ from .source import Source
 OURS = "x-flotilla"
 # its keys for numbers, which are texts when they come from variables
 _NUMBERS = ("replicas", "parallel", "start_timeout", "stop_timeout", "monitor")
+#: A port or a span of them, and its protocol.
+_PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(\w+))?")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -36,6 +38,7 @@ class Known:
     :ivar served: names of the services for which other proxies of the deployment listen
     :ivar mounted: names of volumes that units have already
     :ivar volumes: those that machines have; None unless all of them have said so
+    :ivar networks: those of other applications, each with a unit in it that reads the engine's socket, or ""
     """
 
     images: t.Mapping[str, Image] = dataclasses.field(default_factory=dict)
@@ -45,6 +48,7 @@ class Known:
     served: t.Collection[str] = ()
     mounted: t.Collection[str] = ()
     volumes: t.Collection[str] | None = None
+    networks: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -70,6 +74,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     project = dataclasses.replace(project, model=jobs.with_services(project.model, report))
     services = project.model["services"]
     _judge(project, report)
+    networks.judge(project, known.networks, report)
     awaited = {
         other
         for service in services.values()
@@ -88,11 +93,12 @@ def read(project: Project, source: Source, known: Known) -> Imported:
             known_as = build.name if services[name].get("image") else build.name.rpartition(":")[2]
             drafts[name]["image"] = built.setdefault(known_as, build).name
     ours = _ours(project.model, report)
-    # who says what is announced has the last word
-    served = {name: _served(drafts[name], known.served) for name in services if "announce" not in ours.get(name, {})}
-    _connect(services, drafts, known.images, served, report)
-    listen = published.listen(drafts, known.taken, known.published, report)
-    _keep_together(drafts, {name: mount.data for name, mount in mounted.items()}, known.settled)
+    sites = {name: published.take_sites(more) for name, more in ours.items()}
+    for name, draft in drafts.items():
+        _connect(name, project, draft, known, ours.get(name, {}), sites.get(name), report)
+    _wait_for_guests(services, drafts)
+    proxies = published.proxies(project, drafts, sites, known.taken, known.published, report)
+    _keep_together(drafts, {name: mount.data for name, mount in mounted.items()}, known, report)
     for name, draft in drafts.items():
         secret_arguments.hide(name, draft, project, source)
         if draft["health"] or ({*draft["announce"]} <= {*draft["wait_for_ports"]} and not draft["namespaces"]):
@@ -111,7 +117,6 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         }
         for draft in drafts.values()
     ]
-    proxies = [{"name": project.named("ports"), "listen": listen}] if listen else []
     external = sorted(mounts.external(project.model, used).values())
     return Imported(described, proxies, list(built.values()), external, report.errors, report.warnings)
 
@@ -135,17 +140,12 @@ def _judge(project: Project, report: Report) -> None:
         elif keys.KEYS[place.key].refused:
             hint = keys.KEYS[place.key].text.replace("`", "")
             report.refuse(place.path, f"unsupported in a cluster: {hint}")
-        elif place.key == "networks.*.internal" and place.value:
-            report.warn(place.path, "ignored, so its services can reach other networks: isolate them with a firewall")
-        elif place.key == "networks.*.external" and place.value:
-            hint = f"list the ones a service needs in uses under {OURS}"
-            report.warn(place.path, f"other deployments' containers on this network cannot be reached by name: {hint}")
     for name, service in model["services"].items():
         for key, sentence in report.source.changes(name, service, project.filled):
             report.warn(f"services.{name}.{key}", sentence)
         ports = [("ports", port["published"]) for port in service.get("ports") or [] if port.get("published")]
         for key, text in [*ports, *(("expose", text) for text in service.get("expose") or [])]:
-            if not names.PORTS.fullmatch(str(text)):
+            if not _PORTS.fullmatch(str(text)):
                 report.refuse(f"services.{name}.{key}", f'"{text}" is not a port: use a number or a range like 80-82')
 
 
@@ -157,12 +157,12 @@ def _refuse_missing(external: t.Mapping[str, str], known: Known, report: Report)
             report.refuse(f"volumes.{key}.external", f"no machine has the volume {volume}: {hint}")
 
 
-def _served(draft: Model, titles: t.Iterable[str]) -> set[int]:
-    """Ports at which proxies ask for a service, 0 for its first one."""
-    matches = [re.fullmatch(rf"{re.escape(draft['name'])}(?:\.([0-9]+))?", title) for title in titles]
-    ports = {int(match[1] or 0) for match in matches if match}
-    # the first one that it publishes stays the first one
-    return ports - {0} if draft["everywhere"] or not ports else ports | {0}
+def _own_ports(service: Model, image: Image) -> list[int]:
+    """Return the TCP ports that a file says a service has, or else those that its image does."""
+    published_ports = [f"{port['target']}/{port.get('protocol') or 'tcp'}" for port in service.get("ports") or ()]
+    texts = [*published_ports, *map(str, service.get("expose") or ())] or image.ports
+    matches = [match for text in texts if (match := _PORTS.fullmatch(text)) and match[3] in (None, "tcp")]
+    return sorted({port for one in matches for port in range(int(one[1]), int(one[2] or one[1]) + 1)})
 
 
 def _network_owner(name: str, services: Model) -> str:
@@ -173,58 +173,46 @@ def _network_owner(name: str, services: Model) -> str:
 
 
 def _connect(
-    services: Model, drafts: Model, images: t.Mapping[str, Image], served: t.Mapping[str, set[int]], report: Report
+    name: str,
+    project: Project,
+    draft: Description,
+    known: Known,
+    ours: Model,
+    sites: published.Sites | None,
+    report: Report,
 ) -> None:
-    """Fill in ``uses``, ``announce`` and ``restart`` of the drafts: who reaches whom, and at which ports.
+    """Fill in a draft's networks, the ports at which proxies reach it, and ``restart``."""
+    service, image = project.model["services"][name], known.images.get(draft["image"]) or Image("")
+    draft.update(networks.describe(name, project))
+    if draft.get("internal") and service.get("ports"):
+        sentence = "not published, as with docker compose: all its networks are internal, so add one that is not"
+        report.warn(f"services.{name}.ports", sentence)
+        draft["arguments"] = [word for word in draft["arguments"] if not word.startswith("--publish=")]
+        draft["ports"], draft["everywhere"] = [], []
+    matches = [re.fullmatch(rf"{re.escape(draft['name'])}(?:\.([0-9]+))?", title) for title in known.served]
+    # who says what is announced has the last word
+    asked = {int(match[1] or 0) for match in matches if match and "announce" not in ours}
+    targets, ports = {entry["target"] for entry in draft["everywhere"]}, _own_ports(service, image)
+    if 0 in asked and not targets and len(ports) > 1:
+        sentence = f"a proxy reaches {draft['name']} at {ports[0]}, the first of its ports {', '.join(map(str, ports))}"
+        report.warn(f"services.{name}.expose", f"{sentence}: write {draft['name']}.PORT in listen to choose another")
+    # with a port in each title, that of the first one would have none
+    targets |= {*ports} if asked and not (targets and asked == {0}) else set()
+    targets |= sites.targets(f"{OURS}.{name}", ports, report) if sites else set()
+    draft["announce"] = sorted(targets | asked - {0})
+    if not container.outline(draft).ends:
+        _tell_lost_data(name, service, image.volumes, report)
+    answers = service.get("ports") or service.get("expose") or draft["health"] or draft["announce"]
+    draft["restart"] = draft["restart"] or ("no" if draft["once"] else "always" if answers else "on-failure")
 
-    :param served: ports of services at which proxies ask
-    """
-    asked: dict[str, set[int]] = {}
-    used: dict[str, list[names.Use]] = {}
-    for name in services:
-        files = [entry["content"] for entry in drafts[name]["files"]]
-        # a container in another one's network has that one's names and /etc/hosts
-        owner = _network_owner(name, services)
-        seen = {**services, owner: names.told_to(services[owner], services[name])}
-        drafts[owner]["arguments"] += [
-            word for word in names.of_itself(owner, seen, files) if word not in drafts[owner]["arguments"]
-        ]
-        uses = names.uses(owner, seen, files)
-        used.setdefault(name, [])
-        used.setdefault(owner, []).extend(use for use in uses if not container.outline(drafts[use.service]).ends)
-    running = {name: service for name, service in services.items() if not container.outline(drafts[name]).ends}
-    names.add_unnamed(running, {name: draft["image"] for name, draft in drafts.items()}, used)
-    for use in itertools.chain.from_iterable(used.values()):
-        asked.setdefault(use.service, set()).add(use.port)
-    for name, numbers in asked.items():
-        for key, port in names.over_udp(services[name], numbers):
-            hint = "publish it in ports, and give its clients the machine's address"
-            report.warn(f"services.{name}.{key}", f"{name}:{port} is UDP, which cannot be reached by name: {hint}")
+
+def _wait_for_guests(services: Model, drafts: Model) -> None:
+    """A service's ports may be those of containers in its network, which start after it. Of several, any may listen."""
+    running = [name for name in services if not container.outline(drafts[name]).ends]
     for name in running:
-        ports = {*asked.get(name, ()), *served.get(name, ())}
-        if name in asked and 0 not in asked[name] and not services[name].get("expose"):
-            ports.discard(0)  # its port stands beside its name, which counts more than those of the image
-        image = images.get(drafts[name]["image"]) or Image("")
-        guests = [other for other in running if other != name and _network_owner(other, services) == name]
-        exposed = [port for one in (name, *guests) for port in (images.get(drafts[one]["image"]) or image).ports]
-        announced = drafts[name]["announce"] = sorted(names.ports(services[name], ports, exposed))
-        if guests:
-            # its ports may be theirs, and they start after it; of several, any may be the one that listens
-            listened = drafts[name]["wait_for_ports"]
-            drafts[name]["wait_for_ports"] = []
+        if guests := [other for other in running if other != name and _network_owner(other, services) == name]:
+            listened, drafts[name]["wait_for_ports"] = drafts[name]["wait_for_ports"], []
             drafts[guests[0]]["wait_for_ports"] = listened if len(guests) == 1 else []
-        if served.get(name) == {0} and len(announced) > 1:
-            own, listed = drafts[name]["name"], ", ".join(map(str, announced))
-            sentence = f"a proxy reaches {own} at {announced[0]}, the first of its ports {listed}"
-            report.warn(f"services.{name}.expose", f"{sentence}: write {own}.PORT in listen to choose another")
-        _tell_lost_data(name, services[name], image.volumes, report)
-    for name, draft in drafts.items():
-        # what has no port cannot be reached, as a worker that others only wait for
-        reached = {f"{use.name}={drafts[use.service]['name']}" for use in used[name] if drafts[use.service]["announce"]}
-        draft["uses"] = sorted(reached)
-        answers = services[name].get("ports") or draft["health"] or draft.get("announce")
-        runs_on = "always" if answers else "on-failure"
-        draft["restart"] = draft["restart"] or ("no" if draft["once"] else runs_on)
 
 
 def _tell_lost_data(name: str, service: Model, folders: t.Iterable[str], report: Report) -> None:
@@ -246,14 +234,8 @@ def _tell_split_data(name: str, draft: Model, data: t.Collection[str], report: R
         report.warn(f"services.{name}.volumes", f"{sentence}: run one replica, or use an nfs volume to share data")
 
 
-def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Collection[str]) -> None:
-    """Keep services where their data are, and those that share data or a namespace on one machine.
-
-    Of these one chooses the machine: the one that did so before, or that is started first.
-    """
-    outlines = [container.outline(draft) for draft in drafts.values()]
-    # a cycle is refused later
-    level_of = {} if _service_order.errors(outlines) else _service_order.levels(outlines)
+def _sharing_groups(drafts: Model, data: t.Mapping[str, set[str]]) -> list[set[str]]:
+    """Return the services that have data or share a namespace, in groups that share any of that."""
     groups: list[tuple[set[str], set[str]]] = []
     joins = [(draft["name"], owner) for draft in drafts.values() for owner in draft["namespaces"].values()]
     for name, own in data.items():
@@ -264,17 +246,42 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], settled: t.Col
             groups = [group for group in groups if group not in shared]
             members, all_volumes = (set().union(*parts) for parts in zip(({name}, volumes), *shared, strict=True))
             groups.append((members, all_volumes))
-    for members, _volumes in groups:
+    return [members for members, _volumes in groups]
 
-        def rank(name: str) -> tuple[bool, int, str]:
-            own = drafts[name]["name"]
-            return own not in settled, level_of.get(own, 0), name
 
-        first = min(members, key=rank)
+def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], known: Known, report: Report) -> None:
+    """Keep services where their data are, and those on one machine that share data, a namespace or the engine's socket.
+
+    Of these one chooses the machine: the one that did so before, or that is started first.
+    """
+    outlines = {name: container.outline(draft) for name, draft in drafts.items()}
+    # a cycle is refused later
+    level_of = {} if _service_order.errors([*outlines.values()]) else _service_order.levels([*outlines.values()])
+
+    def rank(name: str) -> tuple[bool, int, str]:
+        return outlines[name].name not in known.settled, level_of.get(outlines[name].name, 0), name
+
+    groups = [(min(members, key=rank), members) for members in _sharing_groups(drafts, data)]
+    movable = {name for name, one in outlines.items() if not one.is_global}
+    has_reader = any(reads_socket(drafts[name]["volumes"], drafts[name]["arguments"]) for name in movable)
+    joined = (network for draft in drafts.values() for network in draft.get("networks", ()))
+    foreign = next(filter(None, map(known.networks.get, joined)), "")
+    if has_reader or (foreign and movable):
+        # Who reads the socket sees one machine. But data that are somewhere already are never left behind for that.
+        placed = [group for group in groups if not rank(group[0])[0] and any(data[name] for name in group[1])]
+        members = movable.difference(*(others for _first, others in placed[1:]))
+        groups = [(placed[0][0] if placed else min(members, key=rank), members), *placed[1:]]
+        if foreign and not any(data[name] for name in members):
+            drafts[groups[0][0]]["constraints"]["machine_of"] = foreign
+    for first, members in groups:
         if any(data[name] for name in members):
             drafts[first]["constraints"]["sticky"] = True
         for name in members - {first}:
-            drafts[name]["constraints"]["machine_of"] = container.outline(drafts[first]).unit("1")
+            drafts[name]["constraints"]["machine_of"] = outlines[first].unit("1")
+    for name, draft in drafts.items():
+        if any(volume.startswith("/var/lib/docker/containers") for volume in draft["volumes"]):
+            hint = "read them by the engine's socket, or give services a logging.driver of json-file"
+            report.warn(f"services.{name}.volumes", f"containers write to the journal, and to no files there: {hint}")
 
 
 def _ours(model: Model, report: Report) -> Model:
@@ -286,7 +293,7 @@ def _ours(model: Model, report: Report) -> Model:
     invalid = [name for name, more in ours.items() if name not in model["services"] or not isinstance(more, dict)]
     for name in invalid:
         report.refuse(f"{OURS}.{name}", "must be the name of a service, with service_list keys under it")
-    return {name: more for name, more in ours.items() if name not in invalid}
+    return {name: dict(more) for name, more in ours.items() if name not in invalid}
 
 
 def _add_ours(ours: Model, drafts: Model) -> None:

@@ -2,10 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""From the description of a proxy to its two units: HAProxy, and what keeps its configuration in step.
+"""From the description of a proxy to routes of the machines' shared HAProxy, and to the units that it needs. Pure.
 
-Pure. The template of the configuration is in the proxy's own unit file, in a section that systemd passes over: so it
-reaches every machine that runs the proxy, shows in a diff, and a change of it is rolled like any other.
+A proxy with a template has two units: an HAProxy of its own, and what keeps its configuration in step. The template is
+in the first one's file, in a section that systemd passes over, so that a change of it is rolled out like any other.
 """
 
 from __future__ import annotations
@@ -13,14 +13,15 @@ from __future__ import annotations
 import ipaddress
 import re
 import typing as t
+from dataclasses import replace
 
-from ...common.machine_requests import Route
+from ...common.network import CERTIFICATES, Route, title
 from ...common.releases import certificates_group
-from ...common.unit.records import FILES
 from .. import claims
 from ..claims import Claims
 from ..spec import proxy as _https
 from ..spec.proxy import Listen, Proxy
+from ..spec.service import Service
 from .unit_file import FLEETCTL, NO_START_LIMIT, Sections
 
 TEMPLATE_SECTION = "X-Template"
@@ -28,23 +29,14 @@ UNITS = "/run/fleet/units"
 LINE_MAX = 2000
 # judges the file whose path comes behind it
 CHECK = "/usr/sbin/haproxy -q -c -f"
-CHALLENGES = "{ path_beg /.well-known/acme-challenge/ }"
-# what all browsers of the last years can; TLS 1.3 has no others
-TLS = "strict-sni alpn h2,http/1.1 ssl-min-ver TLSv1.2 ciphers ECDHE+AESGCM:ECDHE+CHACHA20"
-# Headers by which a proxy tells a service about the client, and which a client could forge. HAProxy has names in lower
-# case. CGI and WSGI take "_" for "-".
-FORWARDING_HEADERS = (
-    "'^(forwarded|(x[-_])?(original[-_])?forwarded[-_].*|x[-_]forwarded|x[-_]url[-_]scheme|front[-_]end[-_]https"
-    "|(x[-_])?((true|cluster)[-_])?client[-_]ip|(x[-_]real|cf[-_]connecting)[-_]ip)$'"
+#: Lets HAProxy finish the requests that it has, for up to 15 s, before systemd ends it.
+SOFT_STOP = (
+    "ExecStop",
+    # "-": lasting connections are closed
+    "-/usr/bin/timeout 15 /bin/sh -c 'kill -USR1 $$MAINPID; while kill -0 $$MAINPID 2>/dev/null; do sleep 0.1; done'",
 )
-_ADMIN_SOCKET = "admin.sock"
+
 _IN_BACKENDS = re.compile(r"[a-z0-9][a-z0-9_.-]{0,63}")
-
-
-def _title(who: str, address: str, port: int) -> str:
-    """What a frontend or backend is called."""
-    where = re.sub(r"[^A-Za-z0-9]", "-", address)
-    return f"{who}-{port}" + (f"-{where}" if where else "")
 
 
 def directory(name: str) -> str:
@@ -57,121 +49,29 @@ def acme_of(proxy: Proxy) -> str:
     return f"{proxy.name}-acme"
 
 
-def head(directory: str) -> list[str]:
-    """Return the first lines of each configuration of HAProxy.
-
-    A machine that has lost its power answers nothing, not even with a refusal: the times say how long that may hold up
-    a request before another replica gets it.
-    """
-    return [
-        "global",
-        "log stdout format raw local0 notice",
-        "user haproxy",
-        "group haproxy",
-        # a reload hands the listening sockets over
-        f"stats socket {directory}/{_ADMIN_SOCKET} mode 600 level admin expose-fd listeners",
-        "defaults",
-        "log global",
-        "timeout connect 250ms",
-        "timeout client 60s",
-        "timeout server 60s",
-        "timeout http-request 10s",
-        # what is no single request, such as a WebSocket, may rest for hours
-        "timeout tunnel 24h",
-        "option tcpka",
-        "retries 3",
-        "option redispatch 1",
-        "default-server check inter 500ms fastinter 250ms fall 2 rise 1 on-marked-down shutdown-sessions",
-    ]
-
-
 def _bind(address: str) -> str:
     return f"[{address}]" if ":" in address else address
 
 
-def _configuration(proxy: Proxy, group: str) -> list[str]:
-    lines = head(directory(proxy.name))
-    backends: dict[str, Listen] = {}
+def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
+    """Return the routes of a valid proxy; none for one with a template. ``services`` are those of its deployment."""
+    own = {title(one.name, one.announce, port): (one.name, port) for one in services for port in one.announce}
+    shared = Route(proxy.name, 0, metadata=tuple(proxy.metadata), trusted_proxies=tuple(proxy.trusted_proxies))
+    found = {}
     for (address, port), entries in _https.ports(proxy).items():
-        lines += _frontend(proxy, address, port, entries, group)
-        backends.update({_title(entry.service, address, port): entry for entry in entries})
-    for title, entry in backends.items():
-        lines += _backend(title, entry.service, entry.mode)
-    if _https.obtained(proxy):
-        lines += _backend(acme_of(proxy), acme_of(proxy), "http")
-    if any(line == "default_backend no-host" for line in lines):
-        answer = 'content-type text/plain string "no service has this host name"'
-        lines += ["backend no-host", "mode http", f"http-request return status 404 {answer}"]
-    return lines
-
-
-def routes(proxy: Proxy) -> list[Route]:
-    """Return the backends of a proxy that is described by ``listen``; none for one with a template."""
-    socket = f"{directory(proxy.name)}/{_ADMIN_SOCKET}"
-    titles = {_title(entry.service, entry.address, entry.port): entry.service for entry in proxy.listen}
-    return [Route(socket, title, service) for title, service in titles.items()]
-
-
-def _frontend(proxy: Proxy, address: str, port: int, entries: t.Sequence[Listen], group: str) -> t.Iterator[str]:
-    """One port, its hosts, and the service of all that name none of them."""
-    tls = f" ssl crt {FILES}/{certificates_group(group)}/ {TLS}" if any(entry.tls for entry in entries) else ""
-    yield f"frontend {_title('port', address, port)}"
-    mode = entries[0].mode if entries else "http"
-    yield f"mode {mode}"
-    yield f"bind {_bind(address)}:{port}{tls}"
-    if not address:
-        yield f"@ipv6 bind :::{port} v6only{tls}"
-    if mode == "http":
-        unless = f" unless {{ src {' '.join(proxy.trusted_proxies)} }}" if proxy.trusted_proxies else ""
-        yield f"http-request del-header {FORWARDING_HEADERS} -m reg{unless}"
-    if tls:
-        yield "http-request set-header X-Forwarded-Proto https"
-    if port == _https.HTTP:
-        yield from _plain_http(proxy, address, {entry.host for entry in entries})
-    others = "no-host"
-    for entry in entries:
-        title = _title(entry.service, address, port)
-        if entry.host:
-            yield f"use_backend {title} if {_asks_for(entry)}"
-        else:
-            others = title
-    yield f"default_backend {others}"
-
-
-def _asks_for(entry: Listen) -> str:
-    return f"{{ req.hdr(host),host_only -i {entry.host} }}"
-
-
-def _plain_http(proxy: Proxy, address: str, kept: t.Collection[str]) -> t.Iterator[str]:
-    """Who asks for a host that has HTTPS is sent there, but for the authority, and hosts that are served here, too."""
-    for entry in proxy.listen:
-        host, port = entry.host, entry.port
-        if entry.tls and host not in kept and address == entry.address:
-            place = host if port == _https.HTTPS else f"{host}:{port}"
-            yield f"http-request redirect prefix https://{place} code 308 if {_asks_for(entry)} !{CHALLENGES}"
-    if _https.obtained(proxy):
-        yield f"use_backend {acme_of(proxy)} if {CHALLENGES}"
-
-
-def _backend(title: str, service: str, mode: str) -> t.Iterator[str]:
-    yield from (f"backend {title}", f"mode {mode}", "balance roundrobin")
-    if mode == "http":
-        yield "option forwardfor"
-        # What may have been done once already is not sent again, nor what the program has failed at, or still works on.
-        yield "http-request disable-l7-retry unless { method GET HEAD OPTIONS }"
-        yield "retry-on conn-failure empty-response junk-response 502 503"
-        yield (
-            f"@none {service} http-request return status 503 content-type text/plain"
-            f' string "no copy of {service} is up"'
-        )
-    yield f"@each {service} server $name $endpoint"
-
-
-def template(proxy: Proxy, group: str) -> list[str]:
-    """Return the lines of a proxy's configuration, as a template for ``fleetctl follow``."""
-    if proxy.template:
-        return [line.rstrip() for line in proxy.template.splitlines()]
-    return _configuration(proxy, group)
+        for entry in entries:
+            service, target = own.get(entry.service, ("", 0))
+            route = replace(shared, address=address, port=port, host=entry.host, mode=entry.mode)
+            found[route.key] = replace(
+                route, announced=entry.service, service=service, target=target, tls=any(one.tls for one in entries)
+            )
+    # Who asks for a host that has HTTPS is sent there, but for the authority, and unless it is served at port 80, too.
+    for entry in (entry for entry in proxy.listen if entry.tls):
+        url = f"https://{entry.host}" + ("" if entry.port == _https.HTTPS else f":{entry.port}")
+        plain = replace(shared, address=entry.address, port=_https.HTTP, host=entry.host, redirect=url)
+        challenges = acme_of(proxy) if entry.host in _https.obtained(proxy) else ""
+        found[plain.key] = replace(found.get(plain.key, plain), challenges=challenges)
+    return list(found.values())
 
 
 def errors_of(proxy: Proxy, now: float) -> list[str]:
@@ -254,14 +154,8 @@ def _place(entry: Listen, machine: str) -> str:
 
 
 def claims_of(proxy: Proxy) -> Claims:
-    """Return the ports that a proxy takes on each of its machines, and what it serves there."""
-    if proxy.template:
-        return Claims(ports=claims.of_template(proxy.template.splitlines()))
-    return Claims(
-        ports=tuple(claims.host_port(address, port) for address, port in _https.ports(proxy)),
-        backends={entry.port: entry.service for entry in proxy.listen if not entry.host},
-        https_hosts=tuple(sorted({entry.host for entry in proxy.listen if entry.tls})),
-    )
+    """Return the ports that the HAProxy of a proxy with a template takes on each of its machines."""
+    return Claims(ports=claims.of_template(proxy.template.splitlines()))
 
 
 def _placement(proxy: Proxy) -> list[tuple[str, str]]:
@@ -270,6 +164,8 @@ def _placement(proxy: Proxy) -> list[tuple[str, str]]:
 
 def sections(proxy: Proxy, group: str) -> dict[str, Sections]:
     """Return the sections of a proxy's units, by unit name."""
+    if not proxy.template:
+        return {f"{acme_of(proxy)}.service": _acme(proxy, group)} if _https.obtained(proxy) else {}
     name = proxy.name
     unit, follower = f"{name}.service", f"{name}-follow.service"
     file = f"{directory(name)}/haproxy.cfg"
@@ -296,13 +192,14 @@ def sections(proxy: Proxy, group: str) -> dict[str, Sections]:
             ("ExecReload", f"/bin/sh -c '[ {file} -nt {UNITS}/{unit} ] || {{ {renew}; }}'"),
             ("ExecReload", f"{CHECK} {file}"),
             ("ExecReload", "/bin/kill -USR2 $MAINPID"),
+            SOFT_STOP,
             ("KillMode", "mixed"),
             ("SuccessExitStatus", "143"),
             ("Restart", "always"),
             ("RestartSec", "1"),
         ],
         "X-Fleet": [*_placement(proxy), ("RollingUpdate", "1"), ("UpdateBy", "reload")],
-        TEMPLATE_SECTION: [("Line", line) for line in template(proxy, group) if line.strip()],
+        TEMPLATE_SECTION: [("Line", line.rstrip()) for line in proxy.template.splitlines() if line.strip()],
     }
     side: Sections = {
         "Unit": [
@@ -322,8 +219,7 @@ def sections(proxy: Proxy, group: str) -> dict[str, Sections]:
         ],
         "X-Fleet": _placement(proxy),
     }
-    acme = {f"{acme_of(proxy)}.service": _acme(proxy, group)} if _https.obtained(proxy) else {}
-    return {unit: main, follower: side, **acme}
+    return {unit: main, follower: side}
 
 
 def _acme(proxy: Proxy, group: str) -> Sections:
@@ -331,20 +227,19 @@ def _acme(proxy: Proxy, group: str) -> Sections:
     unit = acme_of(proxy)
     flags = {"email": proxy.acme.email, "directory": proxy.acme.directory_url, "authority": proxy.acme.ca_file}
     words = [f"--{flag}={value}" for flag, value in flags.items() if value]
-    # With a slash behind it the unit would name these files, and be reloaded whenever it has stored one.
-    folder = f"{FILES}/{certificates_group(group)}"
+    folder = f"{CERTIFICATES}/{certificates_group(group)}"
     return {
         "Unit": [
             ("Description", f"Certificates of proxy {proxy.name}"),
             ("Wants", "network-online.target"),
-            ("After", f"network-online.target fleet.service {proxy.name}.service"),
+            ("After", "network-online.target fleet.service flotilla-network.service"),
             NO_START_LIMIT,
         ],
         "Service": [
             ("Type", "notify"),
             (
                 "ExecStart",
-                " \\\n".join([f"{FLEETCTL} acme", *words, f"{unit} {folder}", *_https.obtained(proxy)]),
+                " \\\n".join([f"{FLEETCTL} acme --idle-in-shell", *words, f"{unit} {folder}", *_https.obtained(proxy)]),
             ),
             # the account at the authority
             ("RuntimeDirectory", f"flotilla-{unit}"),

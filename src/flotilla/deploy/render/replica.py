@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import json
 
+from ...common.unit.records import UNLIMITED_LINES
 from .. import claims
 from ..claims import Claims
 from ..spec.service import Health, PlacedFile, Service
@@ -25,21 +26,10 @@ def volumes_command(action: str, service: Service) -> str:
     return _command_line.command(words)
 
 
-def _unpublished(service: Service) -> list[int]:
-    """Ports that are announced and not published yet: docker chooses one of the machine for each."""
-    if any(text.startswith(("--network=host", "--net=host")) for text in service.arguments):
-        return []
-    published = {int(match["container"]) for match in service.published if match["protocol"] in (None, "tcp")}
-    return [port for port in service.announce if port not in published]
-
-
 def _publish(service: Service) -> list[str]:
-    """The values of ``--publish``. A bare number is for the cluster alone: "container" gives it a port that is closed.
-
-    So a number in ``ports`` that is not announced, and can be meant only for others, gets its protocol.
-    """
-    own = [f"{port}/tcp" if port.isdigit() and int(port) not in service.announce else port for port in service.ports]
-    return [*own, *map(str, _unpublished(service))]
+    """The values of ``--publish``. A bare number that is announced is for the cluster alone, which needs none."""
+    ports = (port for port in service.ports if not (port.isdigit() and int(port) in service.announce))
+    return [f"{port}/tcp" if port.isdigit() else port for port in ports]
 
 
 def _health(health: Health | None) -> list[str]:
@@ -56,9 +46,9 @@ def _health(health: Health | None) -> list[str]:
     ]
 
 
-def _file_option(file: PlacedFile, adopted: bool) -> str:
+def _file_option(file: PlacedFile) -> str:
     """A mount, or an option of the program "container" for what one mount cannot give."""
-    if file.writable and not adopted:
+    if file.writable:
         return f"--writable-file={':'.join([file.path, *file.parts])}"
     if len(file.parts) > 1:
         return f"--joined-file={':'.join([file.path, *file.parts])}"
@@ -68,12 +58,14 @@ def _file_option(file: PlacedFile, adopted: bool) -> str:
 def run_arguments(service: Service) -> list[str]:
     """Return the arguments of ``docker run``: options, image, command."""
     resources = service.resources
-    arguments = [f"--publish={port}" for port in _publish(service)]
-    arguments += [f"--add-host={host}" for host in service.hosts]
+    mode = claims.network_mode(service.arguments, "network" in service.namespaces)
+    # an option of the program "container", which has to be the first
+    arguments = [f"--join={service.name}" + ("" if mode == "bridge" else f":{mode}")]
+    arguments += [f"--publish={port}" for port in _publish(service)]
     arguments += [f"--env={key}={value}" for key, value in sorted(service.environment.items())]
     arguments += [f"--env-file={path}" for path in service.environment_files]
     arguments += [f"--volume={volume}" for volume in service.volumes]
-    arguments += [_file_option(file, service.adopted) for file in service.placed_files]
+    arguments += [_file_option(file) for file in service.placed_files]
     if service.namespace_owner:
         arguments += [f"--{kind}=container:{service.namespace_owner[1]}" for kind in sorted(service.namespaces)]
     arguments += [f"--memory={resources.memory}"] if resources.memory else []
@@ -85,18 +77,23 @@ def run_arguments(service: Service) -> list[str]:
     arguments += [*_health(service.health), f"--label=flotilla.service={service.name}", "--label=flotilla.unit=%n"]
     # "docker ps" shows a pinned image by its digest alone
     arguments += [f"--label=flotilla.image={service.image}"] if service.pinned_image else []
-    return [*arguments, *service.arguments, service.pinned_image or service.image, *service.command]
+    # an update waits for these as for published ones
+    arguments += [f"--label=flotilla.announce={','.join(map(str, service.announce))}"] if service.announce else []
+    # the cluster's resolver asks these servers
+    own = [word for word in service.arguments if mode != "bridge" or not word.startswith("--dns=")]
+    return [*arguments, *own, service.pinned_image or service.image, *service.command]
 
 
 def one_off_arguments(service: Service) -> list[str]:
     """Return the arguments of ``docker run`` for a container beside a replica: no ports, and no label of its unit."""
     bare = dataclasses.replace(service, ports=(), announce=(), health=None)
-    own = ("--publish=", "--label=flotilla.")
+    own = ("--publish=", "--label=flotilla.", "--label=com.docker.compose.")
     arguments = run_arguments(bare)
     options = arguments[: len(arguments) - len(bare.command) - 1]
     return [
+        options[0],
         "--no-healthcheck",
-        *(word for word in options if not word.startswith((*own, "--health-"))),
+        *(word for word in options[1:] if not word.startswith((*own, "--health-"))),
         *arguments[len(options) :],
     ]
 
@@ -117,7 +114,7 @@ def _readiness(service: Service) -> str:
     """Return the word that tells the program ``container`` when a replica is up."""
     if service.health:
         return "image-healthy" if service.health.from_image else "healthy"
-    if service.adopted or service.ends:
+    if service.ends:
         return "started"
     ports = service.wait_for_ports
     # its ports may be those of a container that joins its network, and that starts only once this one is up
@@ -157,6 +154,7 @@ def _fleet(service: Service) -> list[tuple[str, str]]:
     options += [("Conflicts", pattern) for pattern in dict.fromkeys(conflicts)]
     if not service.is_global:
         options += [("SpreadBy", constraints.spread_by)] if constraints.spread_by else []
+        options += [("Affinity", service.affinity)] if service.affinity and (service.replicas or 1) == 1 else []
         options += [("MaxPerMachine", str(constraints.max_per_machine))] if constraints.max_per_machine else []
         if service.sticks:
             options.append(("Sticky", "anew" if service.begins_anew else "true"))
@@ -199,10 +197,6 @@ def render(service: Service, application: str) -> str:
     name, container, grace = service.name, service.container, service.stop_timeout
     copy = "" if service.alone else ", copy %i"
     command = _command_line.command([PROGRAM, container, _readiness(service), *run_arguments(service)])
-    sidekicks = [("Wants", sidekick_of(service, port)) for port in service.announce]
-    # the names of other services lead there, from before the container starts until it has stopped
-    proxy = f"{application}-names.service"
-    names = [("Wants", proxy), ("After", proxy)] if service.hosts else []
     owner = [(name, unit) for unit in service.namespace_owner[:1] for name in ("PartOf", "After")]
     # two containers cannot have one port of the machine, and must not write to one volume
     held = claims_of(service)
@@ -223,10 +217,9 @@ def render(service: Service, application: str) -> str:
                 ("Description", f"Service {name}{copy}"),
                 # who saves its data when it stops needs fleetd for that, also when the machine is switched off
                 ("After", "docker.service fleet.service" if leaves else "docker.service"),
+                ("After", "flotilla-network.service"),
                 ("Wants", "docker.service"),
                 NO_START_LIMIT,
-                *sidekicks,
-                *names,
                 *owner,
                 *(("Wants", unit) for unit in service.joined_by),
             ],
@@ -236,13 +229,13 @@ def render(service: Service, application: str) -> str:
                 ("ExecStart", command),
                 *([] if service.ends or service.joined_by else [update]),
                 # "-": the container may have ended by itself
-                ("ExecStop", f"-/usr/bin/docker stop --time={grace} {container}"),
+                ("ExecStop", f"-{PROGRAM} --stop {container} {grace}"),
                 # "-": the next start removes what is left, and the final backup refuses a container that still runs
                 ("ExecStopPost", f"-{PROGRAM} --remove {container}"),
                 *leaves,
                 *_life(service),
                 # journald would drop what comes after a burst, which is where the reason for a crash stands
-                *([] if service.adopted else [("LogRateLimitIntervalSec", "0")]),
+                ("LogRateLimitBurst", str(UNLIMITED_LINES)),
                 ("TimeoutStopSec", str(grace + (FINAL_BACKUP_SECONDS if leaves else 20))),
             ],
             "X-Fleet": _fleet(service),
@@ -256,9 +249,3 @@ def beside(service: Service) -> Sections:
     if not service.is_global:
         return {"X-Fleet": [("MachineOf", service.unit("%i")), *_moves(service)]}
     return {"X-Fleet": [("Global", "true"), *_metadata(service)]}
-
-
-def sidekick_of(service: Service, port: int) -> str:
-    """Return the name of the unit that announces a port of a replica, with ``%i`` for its number."""
-    name = f"{service.name}-announce" + ("" if port == service.announce[0] else f"-{port}")
-    return f"{name}.service" if service.is_global else f"{name}@%i.service"

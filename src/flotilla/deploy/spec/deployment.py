@@ -43,7 +43,6 @@ class Deployment:
     """The services and proxies of an application.
 
     :ivar external_volumes: names of volumes that somebody else has made, and that are never removed
-    :ivar private: services that are not published, and rely on the machines' firewall for that
     """
 
     name: str
@@ -51,7 +50,6 @@ class Deployment:
     proxies: Sequence[Proxy] = ()
     builds: Sequence[Build] = ()
     external_volumes: Sequence[str] = ()
-    private: Sequence[str] = ()
 
     def service(self, name: str) -> Service | None:
         return next((service for service in self.services if service.name == name), None)

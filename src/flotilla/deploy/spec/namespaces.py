@@ -22,8 +22,8 @@ def _errors(service: Service, owner: Service | None) -> Iterator[str]:
         yield f'it shares a namespace with "{service.joins}": name a service of this deployment that runs all the time'
     elif service.is_global and not owner.is_global:
         yield f"it runs on each machine, and {owner.name}, whose namespace it shares, does not: make both global"
-    if "network" in service.namespaces and (service.ports or service.announce or service.uses):
-        yield f"it shares the network of {service.joins}: give ports, announce and uses to that service"
+    if "network" in service.namespaces and (service.ports or service.announce or service.uses or service.networks):
+        yield f"it shares the network of {service.joins}: give ports, announce, networks and uses to that service"
 
 
 def errors(services: Sequence[Service]) -> list[str]:

@@ -67,7 +67,10 @@ class Acme:
 class Proxy:
     """An entry of ``service_proxies``."""
 
-    name: str = key("Name of the proxy. Its units are called C(NAME.service) and C(NAME-follow.service).")
+    name: str = key(
+        "Name of these routes in plans. With C(template) its units are called C(NAME.service) and"
+        " C(NAME-follow.service)."
+    )
     program: str = key("V(haproxy), which is the only program that is supported.", default="", shown_default="haproxy")
     listen: Sequence[Listen] = key("Where it listens, and for which service.", default=())
     acme: Acme = key(
@@ -76,7 +79,8 @@ class Proxy:
         default=Acme(),
     )
     template: str = key(
-        "HAProxy configuration that replaces the one generated from C(listen). In it a line C(@each SERVICE TEXT)"
+        "Configuration of an HAProxy of its own, in place of C(listen) and the machines' shared one. In it a"
+        " line C(@each SERVICE TEXT)"
         " becomes C(TEXT) for each replica, with its C($name) and C($endpoint), and C(@none SERVICE TEXT) when there"
         " is none. C(@ipv6 TEXT) is for machines with IPv6.",
         default="",

@@ -159,19 +159,25 @@ class Service:
     ports: Sequence[str] = key(
         "Ports to publish, as V(CONTAINER), V(HOST:CONTAINER) or V(ADDRESS:HOST:CONTAINER), optionally followed by"
         " V(/udp). Containers that use the same host port never share a machine. A bare number that is also in"
-        " C(announce) is open only to the cluster; V(80/tcp) is open to everybody, at a port that the engine"
+        " C(announce) is not published; V(80/tcp) is open to everybody, at a port that the engine"
         " chooses.",
         default=(),
     )
     announce: Sequence[int] = key(
-        "Container ports to register for service discovery while a replica is up, for other services (C(uses)) and"
-        " proxies (C(service_proxies)). A single port can be a plain number.",
+        "Container ports to register for proxies (C(service_proxies)) and for C(fleetctl follow) while a replica is up."
+        " Other services need none. A single port can be a plain number.",
         default=(),
     )
+    networks: Mapping[str, object] = key(
+        "Maps each network that it is in to a list of its further names there. Services of one network reach one"
+        " another by name, at any port and from any machine, also those of other deployments. The default is"
+        " C(DEPLOYMENT_default).",
+        default_factory=dict,
+    )
+    internal: bool = key("Whether its containers reach nothing but other services.", default=False)
     uses: Sequence[str] = key(
-        "Services that the containers of this one reach by name from any machine, each as V(SERVICE), such as V(db)"
-        " for C(db:5432), which has C(announce). V(database=db) gives it another name, and V(db:5432) is for one of"
-        " another deployment.",
+        "Services beyond its networks that its containers reach by name, of any deployment, such as V(shop-db)."
+        " V(database=shop-db) gives one another name.",
         default=(),
     )
     files: Sequence[File] = key(
@@ -264,7 +270,8 @@ class Service:
     namespaces: Mapping[str, object] = key(
         "Maps V(network), V(pid) or V(ipc) to another service of the deployment, the same for all three, whose first"
         " replica shares that namespace with this service's containers. They run on its machine, and restart with it."
-        " It is updated by a restart. With V(network), C(ports), C(announce) and C(uses) belong to that service.",
+        " It is updated by a restart. With V(network), C(ports), C(announce), C(networks) and C(uses) belong to"
+        " that service.",
         default_factory=dict,
     )
 
@@ -275,8 +282,8 @@ class Service:
     """The unit and the container of the replica whose namespaces it joins; empty without ``namespaces``."""
     joined_by: Sequence[str] = ()
     """The units that run all the time in the namespaces of its first replica."""
-    hosts: Sequence[str] = ()
-    """``NAME:ADDRESS`` of the services that it uses."""
+    affinity: str = ""
+    """Units with the same word prefer one machine."""
     backup_file: str = ""
     """The path at which machines have the settings of its backup."""
     data_on: str = ""
@@ -286,7 +293,7 @@ class Service:
     pinned_image: str = ""
     """The digest or id that its containers run; "" if they run ``image`` by its name."""
     adopted: bool = False
-    """Whether it has not changed since before release 2.1. It keeps its command line, so that nothing restarts."""
+    """Whether it has run once under version 2 and not changed since. Its unit stays, so that it does not run again."""
 
     @property
     def joins(self) -> str:

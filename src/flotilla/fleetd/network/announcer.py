@@ -18,9 +18,7 @@ RETRY = 0.2  # seconds between two attempts to reach fleetd, which may be restar
 def queries(view: View) -> set[str]:
     """Return the query of ``POST /announcements`` for each port that is to be announced."""
     return {
-        urlencode(
-            {"service": title(one.service, ports, port), "unit": one.unit, "address": one.address, "port": port}
-        )
+        urlencode({"service": title(one.service, ports, port), "unit": one.unit, "address": one.address, "port": port})
         for one in view.endpoints.get(view.machine, ())
         if one.state == READY and one.unit and one.service in view.services
         for ports in [view.services[one.service].announce]

@@ -49,7 +49,9 @@ def wake(unit: str) -> None:
 def resolv_conf(resolver: str, service: NetworkService) -> str:
     """Return a container's /etc/resolv.conf. Of lines with one keyword, the last one counts."""
     search = [f"search {' '.join(domains)}"] if (domains := machine_settings("search")) else []
-    return "".join(f"{line}\n" for line in (f"nameserver {resolver}", *search, "options ndots:0", *service.resolver_lines))
+    return "".join(
+        f"{line}\n" for line in (f"nameserver {resolver}", *search, "options ndots:0", *service.resolver_lines)
+    )
 
 
 class Containers:
@@ -155,7 +157,9 @@ class Containers:
                         await self.look(container)
                         continue
                     self._on_engine()
-                    for one in {*await self._engine.containers(), *(one.container for one in self.leases.values())} - {""}:
+                    for one in {*await self._engine.containers(), *(one.container for one in self.leases.values())} - {
+                        ""
+                    }:
                         await self.look(one)
                     for path in Path(WAITING).parent.glob(f"{Path(WAITING).name}*"):
                         if not any(WAITING + one.unit == str(path) and one.pid for one in self.leases.values()):
@@ -180,7 +184,9 @@ class Containers:
             elif lease.pending:
                 self._set(replace(lease, pending=False))
         now = time.monotonic()
-        key = leases.free_address(self.leases, subnet, unit, now) if mode == "bridge" else f"{mode}/{os.urandom(6).hex()}"
+        key = (
+            leases.free_address(self.leases, subnet, unit, now) if mode == "bridge" else f"{mode}/{os.urandom(6).hex()}"
+        )
         self._set(Lease(key, service.name, unit, now, pending=True))
         self.save()
         options = [f"--label={LEASE_LABEL}={key}", f"--label={SERVICE_LABEL}={service.name}"]

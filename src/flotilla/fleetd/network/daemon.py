@@ -27,7 +27,16 @@ from urllib.parse import urlsplit
 from ... import etcd as e
 from ...common import codec
 from ...common.config import Config, ConfigError, load
-from ...common.network import READY, SETTINGS_FILE, Endpoints, Link, NetworkReport, NetworkService, NetworkSettings, Peer
+from ...common.network import (
+    READY,
+    SETTINGS_FILE,
+    Endpoints,
+    Link,
+    NetworkReport,
+    NetworkService,
+    NetworkSettings,
+    Peer,
+)
 from ...common.sd_notify import notify
 from ..files import Cipher, FileStore
 from . import announcer, haproxy, kernel, leases, mesh, probe, proxy
@@ -106,7 +115,14 @@ class NetworkDaemon:
         self._certificates = Job("fetch certificates", self._do_certificates)
         self._routes = Job("run its proxy", self._do_routes)
         self._local_jobs = (self._prepare, self._rules, self._cleanup, self._routes)
-        self._jobs: tuple[Job, ...] = (self._register, self._publish, self._tunnel, self._bridge, self._probe, self._certificates)
+        self._jobs: tuple[Job, ...] = (
+            self._register,
+            self._publish,
+            self._tunnel,
+            self._bridge,
+            self._probe,
+            self._certificates,
+        )
         self._jobs += self._local_jobs
 
     def view(self) -> View:
@@ -137,7 +153,15 @@ class NetworkDaemon:
 
     def _on_change(self) -> None:
         self._is_stale = True
-        for job in (self._register, self._publish, self._tunnel, self._bridge, self._rules, self._cleanup, self._routes):
+        for job in (
+            self._register,
+            self._publish,
+            self._tunnel,
+            self._bridge,
+            self._rules,
+            self._cleanup,
+            self._routes,
+        ):
             job.kick()
 
     def _on_file(self, name: str) -> None:
@@ -259,7 +283,9 @@ class NetworkDaemon:
         if not self._own.subnet or self._engine_subnet != self._own.subnet:
             return f"this machine {self._register.error or self._bridge.error or 'has not joined the network yet'}"
         # a container of no service, as that of the preflight, reaches the resolver alone
-        return "" if service in ("", *self.view().services) else f"the network has no service {service}: deploy it again"
+        return (
+            "" if service in ("", *self.view().services) else f"the network has no service {service}: deploy it again"
+        )
 
     async def _tell_others(self) -> None:
         await _within(ETCD_SECONDS, self._rules.done(), self._publish.done())

@@ -46,7 +46,7 @@ class Engine:
             ):
                 text = await response.text()
         except (aiohttp.ClientError, TimeoutError) as error:
-            raise OSError(f"the container engine does not answer: {error or 'timed out'}") from None
+            raise OSError(f"the container engine does not answer: {str(error) or 'timed out'}") from None
         if response.status >= 400 and response.status != 404:
             raise OSError(f"the container engine refuses {method} {path}: {text.strip()[:300]}")
         return json.loads(text) if text and response.status != 404 else None

@@ -115,7 +115,8 @@ def _servers(view: View, route: Route) -> frozenset[str]:
     units = {one.unit for one in view.ready(route.service)}
     announced = (one for one in view.announced if one.service == route.announced and one.unit not in units)
     return frozenset(
-        own | {_place(one.address, one.port) for one in announced if not (route.service and view.is_container(one.address))}
+        own
+        | {_place(one.address, one.port) for one in announced if not (route.service and view.is_container(one.address))}
     )
 
 

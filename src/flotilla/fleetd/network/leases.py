@@ -100,7 +100,9 @@ def observed(lease: Lease, known: Mapping[str, Any]) -> Lease:
 def endpoints(leases: Iterable[Lease], machine_address: str) -> tuple[Endpoint, ...]:
     """Return the endpoints of the containers that can have connections."""
     return tuple(
-        Endpoint(lease.key if lease.has_address else machine_address, lease.service, lease.unit, lease.names, lease.state)
+        Endpoint(
+            lease.key if lease.has_address else machine_address, lease.service, lease.unit, lease.names, lease.state
+        )
         for lease in sorted(leases, key=lambda one: one.key)
         if lease.state and not lease.key.startswith("none/")
     )

@@ -38,7 +38,9 @@ def _endpoint(peer: Peer) -> str:
 
 async def uplink_mtu() -> int:
     """Return the smallest MTU of the interfaces that have a default route, and at most 1500."""
-    routes = [route for family in ("-4", "-6") for route in json.loads(await run("ip", family, "-json", "route") or "[]")]
+    routes = [
+        route for family in ("-4", "-6") for route in json.loads(await run("ip", family, "-json", "route") or "[]")
+    ]
     names = {route["dev"] for route in routes if route.get("dst") == "default" and "dev" in route}
     return min([1500, *(int(Path(f"/sys/class/net/{name}/mtu").read_text("ascii")) for name in names)])
 

@@ -120,7 +120,9 @@ class Proxy:
                 # by the digest in a comment a new certificate changes the list
                 digest = hashlib.sha256(path.read_bytes()).hexdigest()
                 if error := _certificate_error(path, digest):
-                    self.errors.setdefault(application, []).append(f"cannot use the certificate of {route.host}: {error}")
+                    self.errors.setdefault(application, []).append(
+                        f"cannot use the certificate of {route.host}: {error}"
+                    )
                 else:
                     lists[haproxy.certificate_list(route.address, route.port)] += f"# {digest}\n{path} {route.host}\n"
         return lists
@@ -149,7 +151,7 @@ class Proxy:
         version = hashlib.sha256(repr((wanted.lines, wanted.backends, lists)).encode()).hexdigest()[:16]
         running = frozenset(one.address for _name, route in served for one in view.containers(route.service))
         if (version, wanted, running) == self._applied:
-            return
+            return None
         self._applied = None
         if not served:
             if FILE.exists():

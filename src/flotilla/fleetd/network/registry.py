@@ -67,7 +67,10 @@ class Registry:
         """Set while the copy follows etcd."""
         self.watches_files = asyncio.Event()
         """To be set once files matter; every large file of the cluster then passes through here."""
-        self._prefixes = [*map(keys.all, ("peer", "endpoints", "network", "presence", "announce")), keys.metadata(machine)]
+        self._prefixes = [
+            *map(keys.all, ("peer", "endpoints", "network", "presence", "announce")),
+            keys.metadata(machine),
+        ]
         self._kvs: dict[str, e.KV] = {}
         self._revisions: dict[str, int] = {}
         """For each prefix, the revision of etcd up to which all changes are in the copy."""
@@ -80,7 +83,9 @@ class Registry:
 
     def save(self, path: Path, prefix: str = "") -> None:
         """Write the records below a prefix to a file, unless it has them. Raises OSError."""
-        own = {key: kv.value.decode(errors="replace") for key, kv in sorted(self._kvs.items()) if key.startswith(prefix)}
+        own = {
+            key: kv.value.decode(errors="replace") for key, kv in sorted(self._kvs.items()) if key.startswith(prefix)
+        }
         if not path.exists() or path.read_text("utf-8", "replace") != json.dumps(own):
             write_atomic(path, json.dumps(own), 0o600)
 
@@ -170,7 +175,11 @@ class Registry:
         self._published = None
         revision = await self.read()
         self.is_current.set()
-        works = [*(self._watch(prefix, revision) for prefix in self._prefixes), self._watch_files(), self._failed.wait()]
+        works = [
+            *(self._watch(prefix, revision) for prefix in self._prefixes),
+            self._watch_files(),
+            self._failed.wait(),
+        ]
         tasks = [asyncio.ensure_future(work) for work in works]
         try:
             done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -33,7 +33,7 @@ _HOOKS = {
 class BridgePort(NamedTuple):
     """The machine's end of a container's link, by the index of its interface, with the container's addresses."""
 
-    index: int
+    interface: int
     mac: str
     address: str
 
@@ -150,9 +150,9 @@ def _ports(ports: Sequence[BridgePort]) -> Iterator[str]:
     """Containers of all applications share the bridge, so none may send with another one's addresses."""
     if not ports:
         return
-    own = _set(f"{port.index} . {port.mac} . {port.address}" for port in ports)
+    own = _set(f"{port.interface} . {port.mac} . {port.address}" for port in ports)
     yield from (f"iif . ether saddr . {field} {own} accept" for field in ("ip saddr", "arp saddr ip"))
-    yield f"iif {_set(port.index for port in ports)} drop"
+    yield f"iif {_set(port.interface for port in ports)} drop"
     # from a container that has just started, and is not among the ports yet
     yield f"ether saddr {_set(port.mac for port in ports)} drop"
     yield from (f"{field} {_set(port.address for port in ports)} drop" for field in ("ip saddr", "arp saddr ip"))
@@ -174,7 +174,7 @@ def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
         "postrouting": [
             # keeps the address, and with that the engine's masquerade away
             f"ip saddr {containers} ip daddr {containers} snat ip to ip saddr",
-            f"ip saddr {containers} oifname != {_OURS} oif != \"lo\" masquerade",
+            f'ip saddr {containers} oifname != {_OURS} oif != "lo" masquerade',
         ],
         "input": _input(view),
         "forward": _forward(view),

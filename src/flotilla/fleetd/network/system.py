@@ -94,7 +94,7 @@ class Job:
             await self._work()
             self.error = ""
         except Exception as error:  # whatever it is, the other parts have to go on, and this one is tried again
-            self.error = f"cannot {self._what}: {error or type(error).__name__}"
+            self.error = f"cannot {self._what}: {str(error) or type(error).__name__}"
             if self.error != before:
                 log.warning("%s", self.error, exc_info=isinstance(error, (LookupError, TypeError, AttributeError)))
         if before and not self.error:

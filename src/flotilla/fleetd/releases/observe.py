@@ -94,6 +94,9 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
     for name, unit in sorted(image.units.items()):
         content = _text_of(unit.options) if owners[name] else ""
         stored = StoredUnit(name, unit.desired, content, owners[name], _mark(unit.options, "Service"))
+        if name not in seen.units:  # whose plan may have to be beside it
+            target = image.targets.get(name, Target()).machine
+            stored = replace(stored, replicas=(Replica(target),) if target else ())
         if record := seen.units.get(name):
             own = states.get(name, [])
             step = judge(Action(name, "none", unit.desired, unit.options, record), replace(seen, states=own))

@@ -296,7 +296,7 @@ class Phase:
         return None
 
     async def _ask(self, machines: Iterable[str], request: MachineRequest) -> dict[str, MachineReport]:
-        """Return the reports by machine. That of one which does not answer is empty, and says nothing of the release."""
+        """Return the reports by machine. That of one which does not answer is empty, and fails no release."""
         ids, run_there = sorted(machines), partial(execute, self._store.etcd, self._store.keys)
         return dict(zip(ids, await asyncio.gather(*(ask_machine(run_there, one, request) for one in ids)), strict=True))
 

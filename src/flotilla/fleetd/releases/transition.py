@@ -22,7 +22,9 @@ def while_coming(before: ApplicationNetwork, after: ApplicationNetwork) -> Appli
     old = {route.key: route for route in before.routes}
     kept = (old.get(route.key, route) for route in after.routes)
     pairs = zip(kept, after.routes, strict=True)
-    routes = (one if (one.mode, one.tls, one.challenges) == (new.mode, new.tls, new.challenges) else new for one, new in pairs)
+    routes = (
+        one if (one.mode, one.tls, one.challenges) == (new.mode, new.tls, new.challenges) else new for one, new in pairs
+    )
     return ApplicationNetwork(_services(before, after), tuple(routes))
 
 

@@ -18,7 +18,8 @@ SECRETS = "--secret-arguments"
 # Options of this program for large files and for writable ones; see files.py.
 JOINED, WRITABLE = "--joined-file=", "--writable-file="
 JOINED_FILES = f"{STATE}/joined"
-# Host ports at which other machines send images, and reach replicas of version 2. Role firewall closes them to everybody else.
+# Host ports at which other machines send images, and reach replicas of version 2. Role firewall closes them to
+# everybody else.
 REPLICA_PORTS = range(62100, 63000)
 
 

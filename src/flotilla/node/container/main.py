@@ -11,9 +11,9 @@ image's own check and fails without one; or "up[:PORT,...]", which is healthy if
 of these ports, or without any still running after a second.
 
 ARGUMENT... is what "docker run" takes from its options to the image and its command, after --join (see network.py). The
-container belongs to dockerd, not to this process: it lives on while dockerd restarts (live-restore), and the unit's main
-process waits for it. The unit's ExecStop stops it and its ExecStopPost removes it, so that it is gone even when that
-process was killed.
+container belongs to dockerd, not to this process: it lives on while dockerd restarts (live-restore), and the unit's
+main process waits for it. The unit's ExecStop stops it and its ExecStopPost removes it, so that it is gone even when
+that process was killed.
 
 The second form is for the unit's ExecReload: it puts a container with the unit's new command in place of the one that
 runs. The new one is up before the old one stops (beside), or where they cannot run side by side its image is there by
@@ -35,15 +35,19 @@ from .arguments import JOINED_FILES, with_secrets
 from .engines import Podman
 from .system import write
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import NoReturn
 
-def once(arguments: list[str]) -> int:
-    """Become "docker run --rm"; returns 125, as that does, if it cannot."""
+
+def once(arguments: list[str]) -> NoReturn:
+    """Become "docker run --rm"; exits with 125, as that does, if the container cannot be made."""
     try:
         is_podman = isinstance(run.Container("").engine, Podman)
         arguments = network.with_network(with_secrets(run.with_files(arguments)), "", is_podman)
     except OSError as error:
         write(2, f"Error: {error}\n".encode())
-        return 125
+        raise SystemExit(125) from None
     os.execvp("docker", ["docker", "run", "--rm", "--label=flotilla", *arguments])
 
 
@@ -59,7 +63,7 @@ def main(words: list[str]) -> int:
         network.tell_leaving(words[1])
         os.execvp("docker", ["docker", "stop", f"--time={words[2]}", words[1]])
     if words[0] == "--once":
-        return once(words[1:])
+        once(words[1:])
     if words[0] == "--remove":
         # systemd kills an update that takes too long: its container would have the volumes beside the next one
         run.Container(f"{words[1]}.new").remove()

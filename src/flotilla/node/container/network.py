@@ -32,29 +32,34 @@ DAEMON_SETTINGS = "/etc/docker/daemon.json"
 UNLIMITED = "/run/systemd/units/log-rate-limit-burst:docker.service"
 
 
+def _exchange(request: dict[str, str], seconds: float) -> dict[str, Any]:
+    connection, text = socket(AF_UNIX, SOCK_STREAM), b""
+    try:
+        connection.settimeout(seconds)
+        connection.connect(SOCKET)
+        connection.sendall(json.dumps(request).encode() + b"\n")
+        while part := connection.recv(65536):
+            text += part
+    finally:
+        connection.close()
+    return dict(json.loads(text))
+
+
 def ask(request: dict[str, str], patience: float = PATIENCE) -> dict[str, Any]:
     """Return the service's answer. Raises OSError if it has none within so many seconds, or refuses."""
     end = time.monotonic() + patience
     while True:
-        connection, text = socket(AF_UNIX, SOCK_STREAM), b""
         try:
-            connection.settimeout(1.5 * patience)
-            connection.connect(SOCKET)
-            connection.sendall(json.dumps(request).encode() + b"\n")
-            while part := connection.recv(65536):
-                text += part
-            answer: dict[str, Any] = json.loads(text)
-            break
+            answer = _exchange(request, 1.5 * patience)
         except (OSError, ValueError) as error:
             if time.monotonic() > end:
                 hint = "see 'journalctl -u flotilla-network', or run site.yml"
                 raise OSError(f"the machine's network service does not answer ({error}): {hint}") from None
-        finally:
-            connection.close()
-        time.sleep(0.2)
-    if "error" in answer:
-        raise OSError(answer["error"])
-    return answer
+            time.sleep(0.2)
+            continue
+        if "error" in answer:
+            raise OSError(answer["error"])
+        return answer
 
 
 def joins(arguments: list[str]) -> bool:
@@ -106,7 +111,7 @@ def has_joined(known: bytes) -> bool:
 
 
 def tell_up(known: bytes) -> None:
-    """Have connections go to the container of this inspection, and no new ones to others of its unit. Raises OSError."""
+    """Have new connections go to the container of this inspection, in place of its unit's others. Raises OSError."""
     if has_joined(known):
         ask({"action": "up", "container": json.loads(known)["Id"]})
 

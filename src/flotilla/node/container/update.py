@@ -110,6 +110,22 @@ def _replace_main_process(name: str) -> None:
         os.kill(int(os.environ["MAINPID"]), signal.SIGTERM)
 
 
+def _take_back(new: Container, name: str, volumes: list[Volume], way: str) -> None:
+    """Remove a new version that has not come up, and have the container with this name run as before."""
+    if not network.needs_no_process(new.look()):  # else the journal has them
+        docker("logs", "--tail=20", new.name, to=2)
+    docker("rm", "--force", "--volumes", new.name)
+    for volume in volumes:
+        volume.undo()
+    old_one = "the old one still runs"
+    again = "did not start again" if docker("start", name) else "was started again"
+    _gets_connections(Container(name))
+    if way == "instead":
+        old_one = f"the old one was stopped for it, and {again}"
+        notify(f"STATUS={new.status[:300] or 'docker did not start the new version'}; {old_one}")
+    new.say(f"this version did not come up, and {old_one}")
+
+
 def update(way: str, grace: str) -> int:
     """Replace the running container by one with the unit's new command; returns 0 if that has come up."""
     signal.signal(signal.SIGTERM, lambda *_args: sys.exit(1))
@@ -143,18 +159,7 @@ def update(way: str, grace: str) -> int:
             docker("rename", new.name, name)
     finally:
         if not replaced:
-            if not network.needs_no_process(new.look()):  # else the journal has them
-                docker("logs", "--tail=20", new.name, to=2)
-            docker("rm", "--force", "--volumes", new.name)
-            for volume in volumes:
-                volume.undo()
-            old_one = "the old one still runs"
-            again = "did not start again" if docker("start", name) else "was started again"
-            _gets_connections(Container(name))
-            if way == "instead":
-                old_one = f"the old one was stopped for it, and {again}"
-                notify(f"STATUS={new.status[:300] or 'docker did not start the new version'}; {old_one}")
-            new.say(f"this version did not come up, and {old_one}")
+            _take_back(new, name, volumes, way)
         os.close(lock)
     if not replaced:
         return os.EX_UNAVAILABLE if way == "instead" else 1  # fleet does not stop it for another try
