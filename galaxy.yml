@@ -1,7 +1,7 @@
 ---
 namespace: flotilla
 name: cluster
-version: 2.1.0
+version: 3.0.0
 readme: README.md
 authors:
   - flotilla.cluster contributors

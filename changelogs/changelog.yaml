@@ -526,3 +526,55 @@ releases:
         name: fleet_request
         namespace: ''
     release_date: '2026-12-27'
+  3.0.0:
+    changes:
+      breaking_changes:
+        - Deployments need the network. After ``site.yml``, which restarts no container,
+          move a running cluster over with the playbook ``flotilla.cluster.network``.
+          Machines must reach one another at UDP port 51871. A playbook of your own
+          needs role ``network`` after role ``fleet``. Machines with rootless docker
+          cannot join, and so run no applications.
+        - service - applications no longer reach one another unless they share a network
+          or say ``uses``, and ``uses`` no longer reaches what a unit of your own
+          announces.
+        - service - containers write to the journal through the engine, and no longer
+          to ``json-file`` logs, unless the service or ``daemon.json`` names a log
+          driver.
+        - service - services with one replica now prefer one machine, and all services
+          of an application run on the machine of one that mounts docker's socket.
+      bugfixes:
+        - service - a network that was gone for a second no longer closes connections
+          through a proxy.
+        - service - journald dropped the output of a container after a burst, as ``LogRateLimitIntervalSec=0``
+          has no effect in a unit.
+      major_changes:
+        - network - the new role joins the machines by WireGuard. It is part of ``site.yml``,
+          and on by default for new clusters.
+        - service - names, networks and isolation are those of docker compose. Nothing
+          is guessed from a compose file any more, and no proxy, sidekick or supervisor
+          runs for an application or a container.
+      minor_changes:
+        - A machine behind 1:1 NAT can be given by its outer address.
+        - fleet - units with the same ``Affinity=`` prefer one machine.
+        - flotilla - ``flotilla network`` shows each pair of machines, and why a name
+          does not answer. ``status.yml`` shows the pairs too.
+        - service - several applications can serve host names at ports 80 and 443,
+          also by ``listen`` under ``x-flotilla``.
+      release_summary: One private network. Services reach one another by name at
+        any port, applications are kept apart, traffic between machines is encrypted,
+        and one proxy on each machine serves all applications.
+    fragments:
+      - network.yml
+    modules:
+      - description: Move the applications of version 2 into the cluster's network.
+        name: network_move
+        namespace: ''
+      - description: Test that machines reach one another at a UDP port.
+        name: network_probe
+        namespace: ''
+    objects:
+      role:
+        - description: Join the machines in one private network for containers.
+          name: network
+          namespace: null
+    release_date: '2026-12-27'

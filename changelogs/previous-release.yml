@@ -1,4 +1,4 @@
 ---
 # The release from which "make test-upgrade" upgrades. "make release VERSION=..." writes this file.
-version: 2.0.0
-commit: "4ae4a619f214659ef112e6f1fd28a27c9ad45192"
+version: 2.1.0
+commit: "4b19019d8faf8eff39a7c0ece50e72a14d33ecf4"
