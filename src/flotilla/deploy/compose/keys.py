@@ -32,6 +32,10 @@ def _refused(hint: str) -> Key:
 _RESOLVED = Key("docker compose resolves it")
 _WINDOWS = _refused("remove it (Windows only)")
 _HOOK = _refused("move the command to the image's entrypoint, or to a separate service that others depend on")
+_ADDRESS = Key(
+    "no effect, with a warning: the service's name leads to a fixed address. Refused if a service's settings or files"
+    " hold the address, or the network has no `ipam`"
+)
 _BUILDKIT = _refused("build the image yourself and set only `image`")
 
 #: "*" stands for a name. A key that is not listed goes with the one above it.
@@ -164,7 +168,7 @@ KEYS: dict[str, Key] = {
     "services.*.healthcheck.start_interval": Key("no effect: until a check has passed, it runs every five seconds"),
     "services.*.healthcheck.start_period": Key("part of `health`; `start_timeout` grows with it"),
     "services.*.hostname": _option("--hostname", "and a further name for other services"),
-    "services.*.image": Key("`image`"),
+    "services.*.image": Key("`image`; that of another service with `build` is the one that is built"),
     "services.*.init": _option("--init"),
     "services.*.ipc": _option("--ipc", "`docker run --ipc`; `service:NAME` is `namespaces`"),
     "services.*.isolation": _WINDOWS,
@@ -187,8 +191,8 @@ KEYS: dict[str, Key] = {
     "services.*.networks.*.aliases": Key("further names for other services"),
     "services.*.networks.*.driver_opts": _refused("remove it, since all networks share one bridge"),
     "services.*.networks.*.interface_name": _refused("remove it, since all networks share one bridge"),
-    "services.*.networks.*.ipv4_address": _refused("remove it, and use the service's name in place of the address"),
-    "services.*.networks.*.ipv6_address": _refused("remove it, and use the service's name in place of the address"),
+    "services.*.networks.*.ipv4_address": _ADDRESS,
+    "services.*.networks.*.ipv6_address": _ADDRESS,
     "services.*.networks.*.link_local_ips": _refused("remove it, and use the service's name in place of the address"),
     "services.*.networks.*.mac_address": _refused("set `mac_address` on the service itself"),
     "services.*.oom_kill_disable": _option("--oom-kill-disable"),
@@ -196,7 +200,9 @@ KEYS: dict[str, Key] = {
     "services.*.pid": _option("--pid", "`docker run --pid`; `service:NAME` is `namespaces`"),
     "services.*.pids_limit": _option("--pids-limit"),
     "services.*.platform": _option("--platform"),
-    "services.*.ports": Key("`service_proxies`: they answer on all machines"),
+    "services.*.ports": Key(
+        "`service_proxies`: they answer on all machines. A start does not wait for them if all are at `127.0.0.1`"
+    ),
     "services.*.ports.mode": Key("`host`, like UDP and port ranges: `ports` of the machine that runs the service"),
     "services.*.post_start": _HOOK,
     "services.*.pre_start": _HOOK,
@@ -208,8 +214,8 @@ KEYS: dict[str, Key] = {
     "services.*.pull_refresh_after": Key("no effect"),
     "services.*.read_only": _option("--read-only"),
     "services.*.restart": Key(
-        "`restart`. Without it, what has `ports`, `expose` or a health check runs `always`, and all else until"
-        " it ends with 0."
+        "`restart`. Without it, what has `ports`, `expose`, or a health check and no `command`, runs `always`,"
+        " and all else until it ends with 0."
         " The number of `on-failure:3` has no effect, with a warning: systemd never gives up"
     ),
     "services.*.runtime": _option("--runtime"),

@@ -142,6 +142,17 @@ def _absolute(mount: Model, place: str, project: Project, mounts: Mounts, report
         mounts.data.add(source)
 
 
+def _tell_not_copied(source: str, path: str, names: list[str], place: str, project: Project, report: Report) -> None:
+    """Warn of what a writable folder has beside the files with these names, and its volume will not."""
+    if link := next((name for name in names if os.path.islink(os.path.join(path, name))), ""):
+        hint = "if a program needs the link, as certbot does, have it make its files in the container"
+        report.warn(place, f"links in {source}, such as {link}, become copies: {hint}")
+    owner = os.stat(path).st_uid if os.path.isdir(path) and not names else 0
+    if owner not in (0, os.stat(project.folder).st_uid):
+        sentence = f"{source} belongs to user {owner}, but its volume to the owner of the image's folder, or else root"
+        report.warn(place, f"{sentence}: if the service cannot write there, change the volume's owner on its machine")
+
+
 def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
     """A path beside the compose file, which is on the controller."""
     source, target, read_only = str(mount["source"]), str(mount["target"]), bool(mount.get("read_only"))
@@ -168,6 +179,7 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
     mounts.keep(volume, target, path)
     files = [file for file in files if os.path.relpath(file["path"], target) not in _PLACEHOLDERS]
     mounts.files += [{**file, "writable": True} for file in files]
+    _tell_not_copied(source, path, [os.path.relpath(file["path"], target) for file in files], place, project, report)
     if unfit:
         report.warn(place, f"{source} is not copied, so the service starts with an empty volume {volume}: {unfit}")
     elif files:

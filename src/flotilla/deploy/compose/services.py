@@ -14,7 +14,7 @@ from ...common.machine_requests import Image
 from ..claims import reads_socket
 from ..spec import order as _service_order
 from ..spec.deployment import Build
-from . import builds, container, jobs, keys, mounts, networks, published, secret_arguments
+from . import builds, container, differences, jobs, keys, mounts, networks, published, secret_arguments
 from .container import Description
 from .report import Model, Project, Report
 from .source import Source
@@ -83,6 +83,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     }
     mounted = {name: mounts.read(name, project, report) for name in services}
     mounts.refuse_clashes(mounted, report)
+    differences.judge(project, mounted, report)
     used = {volume for mount in mounted.values() for volume, _origin in mount.origins}
     _refuse_missing(mounts.external(project.model, used.difference(known.mounted)), known, report)
     drafts = {name: container.describe(name, project, mounted[name], name in awaited, report) for name in services}
@@ -92,6 +93,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
             # what is made of the same, and has no name of its own, is one image
             known_as = build.name if services[name].get("image") else build.name.rpartition(":")[2]
             drafts[name]["image"] = built.setdefault(known_as, build).name
+    _share_built(services, drafts)
     ours = _ours(project.model, report)
     sites = {name: published.take_sites(more) for name, more in ours.items()}
     for name, draft in drafts.items():
@@ -119,6 +121,18 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     ]
     external = sorted(mounts.external(project.model, used).values())
     return Imported(described, proxies, list(built.values()), external, report.errors, report.warnings)
+
+
+def _share_built(services: Model, drafts: Model) -> None:
+    """A service that only names the image which another one builds gets that one, and none from a registry."""
+
+    def tag(name: str) -> str:
+        return str(services[name].get("image") or "").removesuffix(":latest")
+
+    built = {tag(name): drafts[name]["image"] for name in services if services[name].get("build") and tag(name)}
+    for name in services:
+        if not services[name].get("build") and tag(name) in built:
+            drafts[name]["image"] = built[tag(name)]
 
 
 def unknown_keys(source: Source, said: str) -> list[str]:
@@ -202,7 +216,12 @@ def _connect(
     draft["announce"] = sorted(targets | asked - {0})
     if not container.outline(draft).ends:
         _tell_lost_data(name, service, image.volumes, report)
-    answers = service.get("ports") or service.get("expose") or draft["health"] or draft["announce"]
+    # A port at 127.0.0.1 is often for an interface that is off by default. An update waits if the old version listens.
+    if not asked and not sites and all(entry.get("address") for entry in draft["everywhere"]) and not draft["ports"]:
+        draft["wait_for_ports"] = [port for port in draft["wait_for_ports"] if port not in targets]
+    # a command with a health check may be a script that prepares something for others, and then ends
+    serves = draft["health"] and not draft["command"]
+    answers = service.get("ports") or service.get("expose") or serves or draft["announce"]
     draft["restart"] = draft["restart"] or ("no" if draft["once"] else "always" if answers else "on-failure")
 
 
@@ -258,8 +277,10 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], known: Known, 
     # a cycle is refused later
     level_of = {} if _service_order.errors([*outlines.values()]) else _service_order.levels([*outlines.values()])
 
-    def rank(name: str) -> tuple[bool, int, str]:
-        return outlines[name].name not in known.settled, level_of.get(outlines[name].name, 0), name
+    def rank(name: str) -> tuple[bool, int, bool, str]:
+        # the other replicas of the one that chooses would be anywhere
+        one = outlines[name]
+        return one.name not in known.settled, level_of.get(one.name, 0), (drafts[name].get("replicas") or 1) > 1, name
 
     groups = [(min(members, key=rank), members) for members in _sharing_groups(drafts, data)]
     movable = {name for name, one in outlines.items() if not one.is_global}

@@ -1,0 +1,110 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a compose file relies on that is otherwise here, and whose failure no deployment would notice."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Mapping
+
+from ..claims import reads_socket
+from . import networks
+from .mounts import Mounts
+from .report import Model, Project, Report
+
+#: Keys of a service whose values its program, or a reader of the engine's socket, gets to see.
+_SETTINGS = ("command", "dns", "entrypoint", "environment", "extra_hosts", "healthcheck", "labels")
+_SMTP = 25
+
+
+def _texts(value: object) -> Iterator[str]:
+    if isinstance(value, (dict, list)):
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from _texts(inner)
+    elif value is not None:
+        yield str(value)
+
+
+def _settings(service: Model, mounts: Mounts) -> str:
+    """Return all that a service is told, in its keys and in its files."""
+    return "\n".join([*_texts([service.get(key) for key in _SETTINGS]), *(file["content"] for file in mounts.files)])
+
+
+def _holds(text: str, word: str) -> bool:
+    return word in text and bool(re.search(rf"(?<![\w.-]){re.escape(word)}(?![\w-]|\.\w)", text))
+
+
+def _fixed_addresses(name: str, project: Project, settings: Mapping[str, str], report: Report) -> None:
+    """Files give a container a fixed address so that its name keeps leading to it, which it does here anyway."""
+    for network, given in (project.model["services"][name].get("networks") or {}).items():
+        declared = (project.model.get("networks") or {}).get(network) or {}
+        for key in ("ipv4_address", "ipv6_address"):
+            if not (address := (given or {}).get(key)):
+                continue
+            path, hint = f"services.{name}.networks.{network}.{key}", "use the service's name in place of the address"
+            if users := [other for other, text in settings.items() if _holds(text, address)]:
+                report.refuse(path, f"unsupported in a cluster, and {', '.join(users)} would not reach it: {hint}")
+            elif not (declared.get("ipam") or {}).get("config"):  # the network is not this file's, so others know it
+                report.refuse(path, f"unsupported in a cluster: remove it, and {hint}")
+            else:
+                report.warn(path, f"ignored, so nothing answers at {address}: {hint}, which leads to a fixed one")
+
+
+def _container_names(name: str, project: Project, settings: str, report: Report) -> None:
+    """Of a service that reads the engine's socket, and may look for containers by their names there."""
+    given = {other: one.get("container_name") for other, one in project.model["services"].items() if other != name}
+    # one in a URL or before a port is a host name, which resolves
+    rest = re.sub(r"//[\w.-]+|[\w.-]+:[0-9]+", "", settings)
+    if found := {other: word for other, word in given.items() if word and _holds(rest, word)}:
+        pairs = ", ".join(f"{project.named(other)}-1 for {word}" for other, word in found.items())
+        sentence = "it reads the engine's socket, where no container has its container_name"
+        report.warn(f"services.{name}.volumes", f"{sentence}: if it looks for them there, write {pairs}")
+
+
+def _ports(name: str, service: Model, report: Report) -> None:
+    if service.get("network_mode") == "host" or (service.get("deploy") or {}).get("mode") == "global":
+        return
+    for port in service.get("ports") or ():
+        if (
+            port.get("mode") == "host"
+            or not port.get("published")
+            or port.get("host_ip") not in (None, "0.0.0.0", "::")
+        ):
+            continue
+        if port.get("protocol") == "udp":
+            hint = "give clients that machine's address, and write mode: host to confirm it"
+            report.warn(f"services.{name}.ports", f"UDP ports answer only on the machine that runs {name}: {hint}")
+        elif str(port["published"]) == str(_SMTP):
+            sentence = f"all clients of port {_SMTP} seem to come from a private address of the cluster"
+            hint = "a mail server may then relay for everybody, so write mode: host"
+            report.warn(f"services.{name}.ports", f"{sentence}: {hint}")
+
+
+def _folders(project: Project, report: Report) -> None:
+    """A folder beside the compose file is a volume for who writes to it, and a copy for who only reads."""
+    binds = [
+        (name, mount, project.path(mount["source"]))
+        for name, service in project.model["services"].items()
+        for mount in service.get("volumes") or ()
+        if mount["type"] == "bind" and not str(mount.get("source") or "/").startswith("/")
+    ]
+    writers = {path: name for name, mount, path in binds if not mount.get("read_only") and not os.path.isfile(path)}
+    for name, mount, path in binds:
+        if mount.get("read_only") and path in writers:
+            sentence = f"{mount['source']} is a copy, without what {writers[path]} writes to it"
+            report.warn(f"services.{name}.volumes", f"{sentence}: remove :ro, or give both a named volume")
+
+
+def judge(project: Project, mounted: Mapping[str, Mounts], report: Report) -> None:
+    """Refuse what cannot work, and tell what may not."""
+    services = project.model["services"]
+    settings = {name: _settings(service, mounted[name]) for name, service in services.items()}
+    for name, service in services.items():
+        _fixed_addresses(name, project, settings, report)
+        if not networks.describe(name, project).get("internal"):  # else it publishes none
+            _ports(name, service, report)
+        if reads_socket(mounted[name].volumes, mounted[name].arguments):
+            _container_names(name, project, settings[name], report)
+    _folders(project, report)

@@ -1,0 +1,101 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Kinds of needs that the files of well-known applications have: see docs/compose-applications.md."""
+
+from __future__ import annotations
+
+import json
+import os
+from typing import Any
+
+import pytest
+from support.compose_files import Files, Plan
+
+SOCKET = "/var/run/docker.sock:/var/run/docker.sock"
+SUBNET = {"default": {"ipam": {"config": [{"subnet": "192.0.2.0/24"}]}}}
+
+
+def text(networks: Any = None, **services: dict[str, Any]) -> str:
+    complete = {name: {"image": "x", **service} for name, service in services.items()}
+    return json.dumps({"services": complete, "networks": networks or {}})
+
+
+def warnings(plan: Plan) -> list[str]:
+    assert plan.errors == []
+    return [warning.partition(": ")[2] for warning in plan.warnings if ".ipam: " not in warning]
+
+
+def test_a_script_with_a_health_check_is_not_run_again_and_again(files: Files) -> None:
+    check = {"healthcheck": {"test": "test -e /ready"}}
+    described = files.described(text(setup={**check, "command": "prepare"}, db=check))
+    assert (described["setup"]["restart"], described["db"]["restart"]) == ("on-failure", "always")
+
+
+@pytest.mark.parametrize(
+    ("ports", "ready"),
+    [(["127.0.0.1:81:81"], "up"), (["127.0.0.1:81:81", "82:82"], "up:81,82"), (["81:81"], "up:81")],
+)
+def test_a_start_does_not_wait_for_ports_that_are_all_at_loopback(files: Files, ports: list[str], ready: str) -> None:
+    assert f"/container shop-a-%i {ready} " in files.read(text(a={"ports": ports})).planned.units[0]["content"]
+
+
+def test_a_service_gets_the_image_that_another_one_builds(files: Files) -> None:
+    (files.folder / "Dockerfile").write_text("FROM x\n")
+    described = files.described(text(a={"image": "own", "build": "."}, b={"image": "own:latest"}, c={"image": "own:1"}))
+    assert described["a"]["image"] == described["b"]["image"] != "own:latest"
+    assert described["a"]["constraints"]["metadata"] == described["b"]["constraints"]["metadata"]
+    assert described["c"]["image"] == "own:1"
+
+
+def test_a_fixed_address_that_nobody_is_told_is_ignored(files: Files) -> None:
+    fixed = {"networks": {"default": {"ipv4_address": "192.0.2.4"}}}
+    (warning,) = warnings(files.read(text(SUBNET, a=fixed, b={"environment": {"OTHER": "192.0.2.44"}})))
+    assert warning.startswith("services.a.networks.default.ipv4_address: ignored")
+
+
+@pytest.mark.parametrize(
+    "told", [{"dns": ["192.0.2.4"]}, {"environment": {"URL": "http://192.0.2.4:80"}}, {"volumes": ["./conf:/conf:ro"]}]
+)
+def test_a_fixed_address_that_a_service_is_told_is_refused(files: Files, told: dict[str, Any]) -> None:
+    (files.folder / "conf").write_text("server 192.0.2.4;")
+    (error,) = files.read(text(SUBNET, a={"networks": {"default": {"ipv4_address": "192.0.2.4"}}}, b=told)).errors
+    assert "b would not reach it" in error
+
+
+@pytest.mark.parametrize(("value", "count"), [("front", 1), ("http://front/", 0), ("front:80", 0), ("frontend", 0)])
+def test_a_reader_of_the_socket_is_told_what_containers_are_called(files: Files, value: str, count: int) -> None:
+    reader = {"volumes": [SOCKET], "environment": {"WATCH": value}}
+    said = warnings(files.read(text(logs=reader, web={"container_name": "front"})))
+    assert [warning.endswith("write shop-web-1 for front") for warning in said] == [True] * count
+
+
+@pytest.mark.parametrize(("port", "words"), [("53/udp", "only on the machine"), ("25/tcp", "may then relay")])
+def test_ports_that_are_not_as_on_one_host_are_told(files: Files, port: str, words: str) -> None:
+    number, _slash, protocol = port.partition("/")
+    entry = {"published": number, "target": int(number), "protocol": protocol}
+    (warning,) = warnings(files.read(text(a={"ports": [entry]})))
+    assert words in warning
+    assert warnings(files.read(text(a={"ports": [{**entry, "mode": "host"}]}))) == []
+
+
+def test_a_reader_of_a_folder_is_told_that_it_misses_what_another_service_writes(files: Files) -> None:
+    (warning,) = warnings(files.read(text(a={"volumes": ["./certs:/c"]}, b={"volumes": ["./certs/:/c:ro"]})))
+    assert warning.startswith("services.b.volumes: ")
+    assert "without what a writes" in warning
+
+
+def test_links_in_a_writable_folder_are_told(files: Files) -> None:
+    (files.folder / "certs").mkdir()
+    (files.folder / "certs/1.pem").write_text("one")
+    (files.folder / "certs/live.pem").symlink_to("1.pem")
+    assert "such as live.pem, become copies" in warnings(files.read(text(a={"volumes": ["./certs:/c"]})))[0]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root gives a folder away")
+def test_the_owner_of_an_empty_folder_is_told(files: Files) -> None:
+    (files.folder / "data").mkdir()
+    assert warnings(files.read(text(a={"volumes": ["./data:/data"]}))) == []
+    os.chown(files.folder / "data", 991, 991)
+    (warning,) = warnings(files.read(text(a={"volumes": ["./data:/data"]})))
+    assert "belongs to user 991" in warning
