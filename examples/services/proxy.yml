@@ -1,6 +1,6 @@
 ---
-# Three web servers, and on every machine a proxy that knows which of them are up: ask any machine on port 8088. Docker
-# chooses the ports of the machines, the replicas announce them.
+# Three web servers, and on every machine a proxy that knows which of them are up: ask any machine on port 8088. The
+# replicas publish no port: the proxy reaches them through the cluster's network.
 #   ansible-playbook -i INVENTORY examples/services/proxy.yml                  deploy them (-e gone=true: remove them)
 - name: Deploy web servers behind a proxy
   hosts: machines

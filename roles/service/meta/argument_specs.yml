@@ -119,20 +119,30 @@ argument_specs:
         description: >-
           Ports to publish, as V(CONTAINER), V(HOST:CONTAINER) or V(ADDRESS:HOST:CONTAINER), optionally followed by
           V(/udp). Containers that use the same host port never share a machine. A bare number that is also in
-          C(announce) is open only to the cluster; V(80/tcp) is open to everybody, at a port that the engine chooses.
+          C(announce) is not published; V(80/tcp) is open to everybody, at a port that the engine chooses.
         type: list
         elements: str
       announce:
         description: >-
-          Container ports to register for service discovery while a replica is up, for other services (C(uses)) and
-          proxies (C(service_proxies)). A single port can be a plain number.
+          Container ports to register for proxies (C(service_proxies)) and for C(fleetctl follow) while a replica is up.
+          Other services need none. A single port can be a plain number.
         type: list
         elements: int
+      networks:
+        description: >-
+          Maps each network that it is in to a list of its further names there. Services of one network reach one
+          another by name, at any port and from any machine, also those of other deployments. The default is
+          C(DEPLOYMENT_default).
+        type: dict
+      internal:
+        description: >-
+          Whether its containers reach nothing but other services.
+        type: bool
+        default: false
       uses:
         description: >-
-          Services that the containers of this one reach by name from any machine, each as V(SERVICE), such as V(db) for
-          C(db:5432), which has C(announce). V(database=db) gives it another name, and V(db:5432) is for one of another
-          deployment.
+          Services beyond its networks that its containers reach by name, of any deployment, such as V(shop-db).
+          V(database=shop-db) gives one another name.
         type: list
         elements: str
       files:
@@ -393,7 +403,8 @@ argument_specs:
         description: >-
           Maps V(network), V(pid) or V(ipc) to another service of the deployment, the same for all three, whose first
           replica shares that namespace with this service's containers. They run on its machine, and restart with it. It
-          is updated by a restart. With V(network), C(ports), C(announce) and C(uses) belong to that service.
+          is updated by a restart. With V(network), C(ports), C(announce), C(networks) and C(uses) belong to that
+          service.
         type: dict
   service_proxies:
     short_description: Keys of a proxy in service_proxies
@@ -402,7 +413,8 @@ argument_specs:
     options:
       name:
         description: >-
-          Name of the proxy. Its units are called C(NAME.service) and C(NAME-follow.service).
+          Name of these routes in plans. With C(template) its units are called C(NAME.service) and
+          C(NAME-follow.service).
         type: str
         required: true
       program:
@@ -466,9 +478,9 @@ argument_specs:
             type: str
       template:
         description: >-
-          HAProxy configuration that replaces the one generated from C(listen). In it a line C(@each SERVICE TEXT)
-          becomes C(TEXT) for each replica, with its C($name) and C($endpoint), and C(@none SERVICE TEXT) when there is
-          none. C(@ipv6 TEXT) is for machines with IPv6.
+          Configuration of an HAProxy of its own, in place of C(listen) and the machines' shared one. In it a line
+          C(@each SERVICE TEXT) becomes C(TEXT) for each replica, with its C($name) and C($endpoint), and C(@none
+          SERVICE TEXT) when there is none. C(@ipv6 TEXT) is for machines with IPv6.
         type: str
       metadata:
         description: >-
