@@ -29,7 +29,7 @@ class ActionModule(ActionBase):
         """Return what RETURN of the module describes."""
         result, variables = super().run(tmp, task_vars), task_vars or {}
         action: t.Any = self  # ansible-core's plugins have no annotations
-        _validation, asked = action.validate_argument_spec({name: {"type": "raw"} for name in CONNECTION})
+        _validation, asked = action.validate_argument_spec({name: {"type": "raw"} for name in (*CONNECTION, "timeout")})
         cluster = Cluster(
             ModuleTransport(action, {key: one for key, one in asked.items() if one is not None}, variables)
         )

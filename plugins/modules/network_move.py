@@ -16,7 +16,9 @@ description:
   - The playbook C(flotilla.cluster.network) does that after it has set up the network. Run this on one machine.
 extends_documentation_fragment:
   - flotilla.cluster._fleet
+  - flotilla.cluster._fleet.retry
   - flotilla.cluster._attributes
+  - flotilla.cluster._attributes.actiongroup_fleet
 attributes:
   check_mode:
     support: full
@@ -38,8 +40,9 @@ EXAMPLES = r"""
 
 RETURN = r"""
 applications:
-  description: For each application that was not in the network, the containers that restart and the connections that
-  close. returned: success
+  description:
+    For each application that was not in the network, the containers that restart and the connections that close.
+  returned: success
   type: dict
   sample: {shop: ["service shop-web restarts: the new container is up first"]}
 """

@@ -29,6 +29,15 @@ UNIT, SOCKET = "flotilla-network.service", "flotilla-network.socket"
 PROGRAM = "/usr/lib/flotilla/network"
 #: Units that the service starts when it needs them.
 HELPERS = ("flotilla-tunnel.service", "flotilla-proxy.service")
+#: What a machine has of it, for a reset when the variables allow no plan.
+INSTALLED = {
+    "name": UNIT,
+    "sockets": [SOCKET],
+    "files": [
+        {"path": path}
+        for path in (SETTINGS_FILE, PROGRAM, *(f"/etc/systemd/system/{name}" for name in (SOCKET, UNIT, *HELPERS)))
+    ],
+}
 #: Settings that addresses in use depend on.
 FIXED = ("container_range", "subnet_size", "service_range")
 

@@ -12,7 +12,7 @@ import typing as t
 from ...module_utils._common.config import ETCD_WAITS, normal_prefix
 from ...module_utils._host.before import replaced_path
 from .._variables import defaults
-from . import discovery, firewall, netboot
+from . import discovery, firewall, netboot, network
 from .hosts import Cluster, Controller, Host, Values
 from .removal import removed, stopped
 
@@ -87,6 +87,8 @@ def plan(host: Host, cluster: Cluster, controller: Controller, present: Values, 
     services = [*(service for service in present["services"] if service not in fleet), *map(_without_secrets, fleet)]
     # It goes last, when nothing is left behind its ports, and also if it is switched off by now.
     services = [service for service in services if service["name"] != firewall.UNIT]
+    if host.path("network_role")["kind"] != "absent" and all(one["name"] != network.UNIT for one in services):
+        services.insert(0, network.INSTALLED)
     paths = _paths(host.values, present)
     stays = {*cluster.group(host.values["etcd_group"])} - {*cluster.playing}
     return Plan(

@@ -9,6 +9,7 @@ import asyncio
 import json
 import logging
 import os
+import re
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -21,7 +22,7 @@ from ...common.network import ENGINE_NETWORK, UNHEALTHY, NetworkService, Network
 from ...common.unit import records
 from ..docker_api import is_podman
 from ..model import encode_record
-from . import leases, rules
+from . import checks, leases, rules
 from .engine import LEASE_LABEL, SERVICE_LABEL, Engine
 from .leases import Lease, Leases
 from .resolver import machine_settings
@@ -33,6 +34,22 @@ log = logging.getLogger(__name__)
 WAITING = "/run/flotilla/waiting-"
 RETRY = 0.5
 _IN_NAMESPACE = "echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet && exec nft --file -"
+_INDEX, _MAC = re.compile(r"[1-9][0-9]{0,8}"), re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
+
+
+def _attribute(path: Path, form: re.Pattern[str]) -> str:
+    """Read a file of a container's /sys. Raises OSError, ValueError.
+
+    After chroot the container may have anything there, such as a named pipe that nobody writes to.
+    """
+    file = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW)
+    try:
+        text = os.read(file, 32).decode("ascii").strip()
+    finally:
+        os.close(file)
+    if not form.fullmatch(text):
+        raise ValueError(f"{path} holds {text!r}")
+    return text
 
 
 def wake(unit: str) -> None:
@@ -110,9 +127,8 @@ class Containers:
         interface = Path(f"/proc/{lease.pid}/root/sys/class/net/eth0")
         # it has ended already, and its event follows
         with suppress(OSError, ValueError):
-            index, mac = (int((interface / "iflink").read_text("ascii")), (interface / "address").read_text("ascii"))
-            # the container may have put anything there
-            self.ports[lease.key] = rules.BridgePort(index, bytes.fromhex(mac.replace(":", ""))[:6].hex(":"), lease.key)
+            index, mac = _attribute(interface / "iflink", _INDEX), _attribute(interface / "address", _MAC)
+            self.ports[lease.key] = rules.BridgePort(int(index), mac, lease.key)
             self._started.put_nowait(lease.pid)
             self._changed()
 
@@ -140,6 +156,9 @@ class Containers:
             if (key := labels.get(LEASE_LABEL)) is None:
                 return None
             new = Lease(key, labels.get(SERVICE_LABEL, ""), labels.get("flotilla.unit", ""), time.monotonic())
+            is_address = checks.is_address(key) and checks.is_within(key, self._settings.container_range)
+            if "/" in new.unit or not (is_address or key.startswith(("host/", "none/"))):
+                return None  # an image can bring any labels
             held = self.leases.get(key, new)
             is_other = held.service != new.service or held.container not in ("", known["Id"])
             if is_other and (held.pid or held.pending) and not known["State"].get("Running"):

@@ -214,9 +214,12 @@ class NetworkDaemon:
         others = self._others()
         mtus = {machine: link.mtu for machine, link in self._links.items() if 0 < link.mtu < self._mesh.mtu}
         if (own, others, mtus) != self._tunnels:
-            self._tunnels = None
-            await self._mesh.apply(own, others, mtus)
-            self._tunnels = own, others, mtus
+            self._tunnels = own, others, mtus  # before the call, so that damage during it is not forgotten
+            try:
+                await self._mesh.apply(own, others, mtus)
+            except BaseException:
+                self._tunnels = None
+                raise
             if others.keys() != self._links.keys():
                 self._probe.kick()
             self._registry.save(LASTING / "peers.json", self._registry.keys.peer())
@@ -366,7 +369,7 @@ class NetworkDaemon:
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
         for path in (LASTING / "peers.json", RUNTIME / "records.json"):
             self._registry.restore(path)
-        had = self._registry.peers().get(self._machine, self._own).subnet
+        had = self._registry.peers(self._settings).get(self._machine, self._own).subnet
         self._own = Peer(self._own.name, had, self._own.address, self._own.port, await self._mesh.public_key())
         works = [job.run() for job in self._jobs if job not in self._local_jobs]
         works += [self._registry.run(), self._containers.follow(), self._containers.redirect_queries()]

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from ...common.network import Route, allowed_values
+from .checks import is_route
 from .view import View
 
 DIRECTORY = "/run/flotilla-network"
@@ -102,7 +103,10 @@ def select(view: View, refusal: Callable[[str, Route], str]) -> tuple[list[Serve
                 for owner, other in served
                 if (wanted := route.conflict(other))
             )
-            if error := next(taken, "") or refusal(application, route):
+            damaged = (
+                "" if is_route(route) else f"has a damaged route for port {route.port}: deploy {application} again"
+            )
+            if error := damaged or next(taken, "") or refusal(application, route):
                 errors.setdefault(application, []).append(error)
             else:
                 served.append((application, route))

@@ -47,6 +47,10 @@ def is_damage(data: bytes) -> bool:
     )  # fmt: skip
 
 
+async def _has_rules() -> bool:
+    return await succeeds("nft", "list", "chain", "inet", rules.TABLE, "refuse")
+
+
 async def watch(damaged: Callable[[], None]) -> None:
     """Call back whenever something may have been removed, as by "nft flush ruleset" when a firewall is reloaded."""
 
@@ -58,7 +62,9 @@ async def watch(damaged: Callable[[], None]) -> None:
                     if is_damage(await asyncio.get_running_loop().sock_recv(events, 2**18)):
                         damaged()
                 except OSError:  # the socket has overflowed, and events are lost
-                    damaged()
+                    # loading many rules does that too, and must not make them be loaded again
+                    if protocol != _NETLINK_NETFILTER or not await _has_rules():
+                        damaged()
 
     await asyncio.gather(listen(_NETLINK_NETFILTER, _NFTABLES_GROUP), listen(socket.NETLINK_ROUTE, _LINK_GROUP))
 

@@ -25,6 +25,7 @@ from ...common.network import ApplicationNetwork, Endpoints, NetworkSettings, Pe
 from .. import services
 from ..keys import Keys
 from ..model import RecordError, decode_all, decode_machine, encode_record
+from . import checks
 from .view import View
 
 log = logging.getLogger(__name__)
@@ -98,8 +99,9 @@ class Registry:
     def _below(self, prefix: str) -> list[e.KV]:
         return [kv for key, kv in self._kvs.items() if key.startswith(prefix)]
 
-    def peers(self) -> dict[str, Peer]:
-        return decode_all(Peer, self.keys.peer(), self._kvs.values())
+    def peers(self, settings: NetworkSettings) -> dict[str, Peer]:
+        found = decode_all(Peer, self.keys.peer(), self._kvs.values())
+        return {machine: peer for machine, peer in found.items() if checks.is_peer(peer, settings)}
 
     def _metadata(self) -> dict[str, str]:
         own, prefix, metadata = self._kvs.get(self.keys.presence(self._machine)), self.keys.metadata(self._machine), {}
@@ -116,17 +118,22 @@ class Registry:
         """
         keys, kvs = self.keys, self._kvs.values()
         present = frozenset(keys.split(kv.key)[1] for kv in self._below(keys.all("presence")))
-        applications = decode_all(ApplicationNetwork, keys.network(), kvs)
-        endpoints = {name: one.endpoints for name, one in decode_all(Endpoints, keys.endpoints(), kvs).items()}
+        peers = self.peers(view.settings)
+        applications = checks.applications(decode_all(ApplicationNetwork, keys.network(), kvs))
+        endpoints = {
+            machine: checks.endpoints(one.endpoints, peers[machine])
+            for machine, one in decode_all(Endpoints, keys.endpoints(), kvs).items()
+            if machine in peers
+        }
         announced = (services.decode(keys, kv) for kv in self._below(keys.all("announce")))
         is_present = self._machine in present
         return replace(
             view,
-            peers={**self.peers(), **view.peers},
+            peers={**peers, **view.peers},
             present=present,
             applications=applications if is_present else {**view.applications, **applications},
             endpoints={**endpoints, **view.endpoints},
-            announced=tuple(one for one in announced if one),
+            announced=tuple(one for one in announced if one and checks.is_address(one.address)),
             metadata=self._metadata() if is_present else view.metadata,
         )
 
@@ -236,8 +243,9 @@ class Registry:
         """
         prefix, key = self.keys.peer(), self.keys.peer(self._machine)
         while not self._holds(key, own):
-            revision, peers = await self.read(), self.peers()
-            had = peers.pop(self._machine, own).subnet
+            revision, peers = await self.read(), self.peers(settings)
+            stored = peers.pop(self._machine, own)
+            had = own.subnet or stored.subnet  # a restored etcd may have an older one than the containers
             own = replace(own, subnet=free_subnet(settings, (peer.subnet for peer in peers.values()), had))
             if self._holds(key, own) or await self._write(key, own, [e.if_unchanged_since(prefix, revision)]):
                 break

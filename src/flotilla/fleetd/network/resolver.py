@@ -27,7 +27,7 @@ from .view import View
 
 #: Seconds for which an answer may be kept. The address of a service lasts, that of a container does not.
 TTL = 5
-UPSTREAM_SECONDS = 2.0
+UPSTREAM_PORT, UPSTREAM_SECONDS = 53, 2.0
 IDLE_SECONDS = 10.0
 #: Queries and connections of one container at a time, so that it cannot use up this process's sockets.
 MOST_OPEN = 256
@@ -47,7 +47,10 @@ def _records(view: View, client: Endpoint, question: dns.rrset.RRset) -> list[st
         found = names.name_of(view, client, ".".join(reversed(name.split(".")[:-2])))
         return [f"{found}."] if found else None
     addresses = names.addresses(view, client, name)
-    return addresses if addresses is None or question.rdtype == dns.rdatatype.A else []
+    if addresses is None:
+        return None
+    # a replica in the network of its machine may have an IPv6 address
+    return [one for one in addresses if question.rdtype == dns.rdatatype.A and ":" not in one]
 
 
 def _is_private(view: View, question: dns.rrset.RRset) -> bool:
@@ -81,7 +84,7 @@ def answer(view: View, source: str, query: dns.message.Message) -> dns.message.M
 
 async def _ask(server: str, data: bytes, over_tcp: bool) -> bytes:
     if over_tcp:
-        reader, writer = await asyncio.open_connection(server, 53)
+        reader, writer = await asyncio.open_connection(server, UPSTREAM_PORT)
         try:
             writer.write(len(data).to_bytes(2, "big") + data)
             return await reader.readexactly(int.from_bytes(await reader.readexactly(2), "big"))
@@ -90,7 +93,7 @@ async def _ask(server: str, data: bytes, over_tcp: bool) -> bytes:
     loop = asyncio.get_running_loop()
     with socket.socket(socket.AF_INET6 if ":" in server else socket.AF_INET, socket.SOCK_DGRAM) as upstream:
         upstream.setblocking(False)
-        await loop.sock_connect(upstream, (server, 53))
+        await loop.sock_connect(upstream, (server, UPSTREAM_PORT))
         upstream.send(data)
         return await loop.sock_recv(upstream, 65535)
 

@@ -122,6 +122,7 @@ def _forward(view: View) -> Iterator[str]:
     yield f"iifname != {_OURS} oifname != {_OURS} accept"
     yield "ct state established,related accept"
     yield "ct state invalid drop"
+    yield "ct original ip daddr 127.0.0.0/8 drop"  # the engine translates it whoever has sent it
     yield f"iifname {_BRIDGE} goto from_container"
     yield f"iifname {_MESH} oifname {_BRIDGE} accept"
     yield f"oifname {_BRIDGE} ct status dnat ip saddr != {settings.container_range} accept"  # a published port

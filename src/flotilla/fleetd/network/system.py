@@ -75,15 +75,16 @@ class Job:
 
     async def run(self) -> None:
         """Serve for ever."""
-        delay = RETRY_FIRST
+        delay, retry = RETRY_FIRST, None
         while True:
             await self._wanted.wait()
             self._wanted.clear()
             ended, self._next_done, begun = self._next_done, asyncio.Event(), time.monotonic()
             await self._attempt()
             ended.set()
-            if self.error:
-                asyncio.get_running_loop().call_later(delay, self.kick)
+            if retry:  # else each request during a failure would add a series of attempts
+                retry.cancel()
+            retry = asyncio.get_running_loop().call_later(delay, self.kick) if self.error else None
             delay = min(2 * delay, RETRY_MOST) if self.error else RETRY_FIRST
             # on a busy machine more changes come together
             await asyncio.sleep(min(time.monotonic() - begun, 0.2))
