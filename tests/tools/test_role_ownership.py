@@ -23,6 +23,7 @@ from support.commands import ROOT
 
 ROLES = sorted(path.parent.name for path in ROOT.glob("roles/*/tasks"))
 UNITS = "/etc/systemd/system/"
+UDP_PORTS = {"network_port"}
 #: Variables that together switch on all optional files.
 VARIANTS: list[dict[str, Any]] = [
     {
@@ -62,6 +63,7 @@ def _services() -> Iterator[tuple[str, list[dict[str, Any]]]]:
         yield "etcd", [member.etcd.service]
         yield "firewall", [member.firewall.service]
         yield "docker", machine.docker.services
+        yield "network", machine.network.services
         of_member = [service for service in member.services if service["name"] == "flotilla-member.service"]
         yield "fleet", [machine.fleet.service, machine.fleet.coreos, *of_member]
     one = planned.host(1, beside="discovery")
@@ -123,9 +125,10 @@ def test_what_no_plan_shows_is_in_the_sources(entry: str) -> None:
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_tcp_ports_are_listed_with_their_defaults(role: str) -> None:
+def test_ports_are_listed_with_their_defaults(role: str) -> None:
     defaults = yaml.safe_load((ROOT / f"roles/{role}/defaults/main.yml").read_text())
-    ports = {value for name, value in defaults.items() if name.endswith("_port")}
+    ports = {value for name, value in defaults.items() if name.endswith("_port") and name not in UDP_PORTS}
+    assert all(f"UDP port {defaults[name]}" in first_column(role) for name in UDP_PORTS & defaults.keys())
     ports |= {_reserved_ports.NAMES_PORT, *_reserved_ports.REPLICA_PORTS} if role == "service" else set()
     listed = re.findall(r"TCP ports? (\d+)(?: to (\d+))?", first_column(role))
     assert {int(port) for span in listed for port in span if port} == ports

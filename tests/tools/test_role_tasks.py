@@ -124,7 +124,8 @@ esac
 @pytest.mark.parametrize(("unit", "left"), [("running", False), ("unloaded", False), ("stuck", True)])
 def test_a_reset_fails_only_on_units_that_go_on_running(tmp_path: Path, unit: str, left: bool) -> None:
     _check, reset = yaml.safe_load((ROOT / "playbooks/reset.yml").read_text())
-    (script,) = [task["ansible.builtin.shell"]["cmd"] for task in reset["tasks"] if "ansible.builtin.shell" in task]
+    name = "Stop the units that fleet has started"
+    (script,) = [task["ansible.builtin.shell"]["cmd"] for task in reset["tasks"] if task["name"] == name]
     (tmp_path / "run/fleet/units").mkdir(parents=True)
     (tmp_path / f"run/fleet/units/{unit}.service").touch()
     (tmp_path / "systemctl").write_text(SYSTEMCTL)

@@ -48,7 +48,7 @@ def test_certificates(certificate, words):
 
 
 def test_what_a_proxy_serves_is_renewed_by_no_play():
-    served = dataclasses.replace(ends(3), name="/run/fleet/files/shop-tls/shop.example.pem")
+    served = dataclasses.replace(ends(3), name="/run/flotilla-network/certificates/shop-tls/shop.example.pem")
     (sentence,) = limits.certificate_findings([served], LIMITS, NOW)
     assert "site.yml" not in sentence
     assert "see why with 'fleetctl journal'" in sentence

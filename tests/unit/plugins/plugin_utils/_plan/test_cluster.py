@@ -22,6 +22,7 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts impor
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, facts, host, three
 
 ROLES = _variables.ROLES
+NETWORK = "flotilla-network.service"
 ON_ALL_HOSTS = ["flotilla-certificates.timer", "flotilla-firewall.service"]
 
 
@@ -39,14 +40,14 @@ def test_a_new_cluster():
     hosts = decided(three())
     assert set(hosts) == {"core-01", "core-02", "core-03"}
     for name, plan in hosts.items():
-        assert names(plan) == ["etcd.service", "docker.service", "fleet.service", *ON_ALL_HOSTS]
+        assert names(plan) == [NETWORK, "etcd.service", "docker.service", "fleet.service", *ON_ALL_HOSTS]
         assert plan.prepare
         # certificates come with the services
         assert ("sign" in plan.due, "certificates" in plan.due) == (True, False)
         assert {"docker.io", "python3-aiohttp"} <= set(plan.packages)
         # its first member makes the users of fleet as soon as it answers
-        assert ("etcd_auth" in plan.services[0]) is (name == "core-01")
-        assert plan.services[2]["wait"]
+        assert ("etcd_auth" in plan.services[1]) is (name == "core-01")
+        assert plan.services[3]["wait"]
 
 
 def test_one_variable_says_where_certificates_are():
@@ -60,7 +61,7 @@ def test_where_members_take_turns_fleet_makes_its_users_afterwards():
     assert plans.plan(dataclasses.replace(three(), forks=2), Memory(), ROLES).users_later
     assert not plans.plan(dataclasses.replace(three(fleet_etcd_auth=False), forks=2), Memory(), ROLES).users_later
     hosts = decided(dataclasses.replace(three(), forks=2))
-    assert not any("etcd_auth" in plan.services[0] or plan.services[2]["wait"] for plan in hosts.values())
+    assert not any("etcd_auth" in plan.services[1] or plan.services[3]["wait"] for plan in hosts.values())
     # also in a run that changes nothing else, or a machine that left would keep its user
     outlines = plans.plan(dataclasses.replace(three(), forks=2), Memory(), ROLES).outlines
     assert [outline.finish for outline in outlines.values()] == [["users"], [], []]
@@ -71,14 +72,14 @@ def test_machines_may_take_turns_once_all_members_have_had_theirs(member, later)
     hosts = three()
     hosts = dataclasses.replace(hosts, groups={**hosts.groups, "etcd": [member]}, forks=1)
     assert plans.plan(hosts, Memory(), ROLES).users_later is later
-    assert decided(hosts)["core-03"].services[1]["wait"] is not later
+    assert decided(hosts)["core-03"].services[2]["wait"] is not later
 
 
 def test_each_host_gets_what_its_groups_say():
     hosts = dataclasses.replace(three(), groups={"etcd": ["core-01"], "machines": ["core-02", "core-03"]})
     found = decided(hosts)
     assert names(found["core-01"]) == ["etcd.service", "flotilla-member.service", *ON_ALL_HOSTS]
-    assert names(found["core-02"]) == ["docker.service", "fleet.service", *ON_ALL_HOSTS]
+    assert names(found["core-02"]) == [NETWORK, "docker.service", "fleet.service", *ON_ALL_HOSTS]
     # a machine that is no member reaches etcd as well
     assert found["core-02"].etcd_access.names == ["core-01"]
 
@@ -302,12 +303,13 @@ def test_only_what_is_due_is_done(seen, variables, due):
 def test_a_step_lists_the_hosts_that_need_it_and_the_packages_that_it_installs():
     lacking = host(2, {"apt_cache_age": 1})
     complete = host(1, {"packages": dict.fromkeys(decided(three())["core-01"].packages, "1")})
-    first = plans.plan(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:2]
+    first = plans.plan(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:3]
     assert [(step.name, step.hosts) for step in first] == [
+        ("network_probe", ["core-01", "core-02", "core-03"]),
         ("package_lists", ["core-03"]),
         ("apt", ["core-02", "core-03"]),
     ]
-    assert first[1].title.count("docker.io") == 1
+    assert first[2].title.count("docker.io") == 1
 
 
 def test_a_release_is_fetched_once_and_not_in_check_mode():
@@ -392,10 +394,10 @@ def test_where_plays_renew_no_host_signs_and_the_timer_goes():
 
 def test_no_member_waits_for_one_whose_turn_comes_after_its_own():
     hosts = decided(dataclasses.replace(three(), forks=2)).values()
-    waits = [{check["host"] for check in plan.services[0]["ready"] if check["type"] == "tcp"} for plan in hosts]
+    waits = [{check["host"] for check in plan.services[1]["ready"] if check["type"] == "tcp"} for plan in hosts]
     assert waits == [{"192.0.2.12"}, {"192.0.2.11"}, {"192.0.2.11", "192.0.2.12"}]
     shuffled = decided(dataclasses.replace(three(), forks=2, ordered=False)).values()
-    assert not any(check["type"] == "tcp" for plan in shuffled for check in plan.services[0]["ready"])
+    assert not any(check["type"] == "tcp" for plan in shuffled for check in plan.services[1]["ready"])
 
 
 def test_a_python_of_the_user_has_to_have_the_libraries_of_the_roles_that_run():

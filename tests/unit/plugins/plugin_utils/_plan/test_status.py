@@ -288,3 +288,31 @@ def test_a_reboot_that_did_not_end(seen, notes, told):
 def test_notes_of_reboots_that_cannot_be_read(seen):
     problems = cluster_status(**seen, reboots={"failed": True, "msg": "permission denied"}, now=NOW)["problems"]
     assert problems == ["etcd does not answer: permission denied"]
+
+
+def link(to, state="encrypted", mtu=1420):
+    return {"from": "core-01", "subnet": "10.68.0.0/24", "to": to, "state": state, "mtu": mtu, "milliseconds": 0.4}
+
+
+def test_each_machine_has_a_line_with_its_links(seen):
+    said = {"links": [link("core-02"), link("core-03", "down", 0)], "problems": ["core-01 does not reach core-03"]}
+    result = {"rc": 1, "stdout": json.dumps(said)}
+    status = cluster_status(**seen, now=NOW, network=result)
+    assert status["links"] == ["core-01          10.68.0.0/24 to core-02 (encrypted, 0.4 ms, MTU 1420), core-03 (down)"]
+    assert status["problems"] == said["problems"]
+    # it is asked through fleet, whose failure is told once
+    seen["machines"] = {"failed": True, "msg": "no answer"}
+    assert said["problems"][0] not in cluster_status(**seen, now=NOW, network=result)["problems"]
+
+
+@pytest.mark.parametrize(
+    ("result", "problems"),
+    [
+        (None, []),
+        ({"skipped": True}, []),
+        ({"stdout": "", "stderr": "timed out"}, ["the network does not answer: timed out"]),
+        ({"msg": "no such file"}, ["the network does not answer: no such file"]),
+    ],
+)
+def test_a_network_that_has_said_nothing(result, problems):
+    assert report.network_of(result) == ([], problems)

@@ -1,0 +1,88 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Which routes a machine's proxy serves, and with which servers."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from network_views import API, replica, view
+
+from flotilla.common.network import UNHEALTHY, ApplicationNetwork, Route
+from flotilla.fleetd.network import haproxy
+from flotilla.fleetd.services import Announcement
+
+SHOP = Route("front", 80, "api", "api", 8080, host="shop.example")
+BLOG = replace(SHOP, host="blog.example")
+
+
+def select(*of_shop: Route, refused: int = 0) -> tuple[list[Route], dict[str, list[str]]]:
+    applications = {"shop": ApplicationNetwork(routes=of_shop), "blog": ApplicationNetwork(routes=(BLOG,))}
+    seen = view(applications=applications, metadata={"edge": "yes"})
+    served, errors = haproxy.select(seen, lambda _application, route: "refused" if route.port == refused else "")
+    return [route for _application, route in served], errors
+
+
+def test_applications_share_a_port_by_host_names() -> None:
+    secure = replace(SHOP, port=443, tls=True, address="::1", trusted_proxies=("10.0.0.0/8", "2001:db8::1"))
+    routes = [
+        SHOP,
+        replace(SHOP, host=""),
+        secure,
+        Route("front", 81, host="a.example", redirect="https://a.example:8443"),
+    ]
+    assert select(*routes) == ([BLOG, *routes], {})
+
+
+@pytest.mark.parametrize(
+    ("changes", "words"),
+    [
+        ({"host": BLOG.host}, "the host name blog.example for shop, as blog has it"),
+        ({"host": "", "mode": "tcp"}, "port 80 for shop, as blog has it"),
+        ({"tls": True}, "port 80 for shop"),
+        ({"port": 81}, "refused"),
+        *(
+            (damage, "has a damaged route")
+            for damage in (
+                {"host": "a }\nprogram x"},
+                {"proxy": "a\nb"},
+                {"announced": 'a"'},
+                {"challenges": "a b"},
+                {"port": 65536},
+                {"target": 0},
+                {"address": "fe80::1%a\nb"},
+                {"mode": "http\nbind :22"},
+                {"redirect": "https://a if TRUE"},
+                {"trusted_proxies": ("} || {",)},
+            )
+        ),
+    ],
+    ids=str,
+)
+def test_a_bad_route_stops_no_other(changes: dict[str, Any], words: str) -> None:
+    good = replace(SHOP, port=8000)
+    served, errors = select(replace(SHOP, **changes), good, refused=81)
+    assert (served, list(errors)) == ([BLOG, good], ["shop"])
+    assert words in errors["shop"][0]
+
+
+def test_a_route_is_served_only_where_the_metadata_fit() -> None:
+    here, elsewhere = replace(SHOP, metadata=("edge=no", "edge=yes")), replace(BLOG, metadata=("edge=yes", "zone=a"))
+    assert select(here, elsewhere) == ([BLOG, here], {})
+
+
+def test_servers_are_healthy_replicas_and_units_from_before() -> None:
+    sick = replica("api", "10.68.2.2", UNHEALTHY, 2)
+    announced = (
+        Announcement("api", API.unit, "b", "192.0.2.2", 62100),  # has moved over
+        Announcement("api", sick.unit, "c", sick.address, 8080),
+        Announcement("api", "api@3.service", "c", "2001:db8::3", 62100),
+        Announcement("other", "other.service", "c", "192.0.2.3", 62101),
+    )
+    configuration = haproxy.configuration(view(API, sick, announced=announced), [("shop", SHOP)], has_ipv6=False)
+    assert configuration.servers == {"shop:front:api:http": {"10.68.1.2:8080", "[2001:db8::3]:62100"}}
+    # other servers need no reload
+    assert configuration.lines == haproxy.configuration(view(), [("shop", SHOP)], has_ipv6=False).lines

@@ -1,0 +1,98 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Which address a container gets, and what the engine's words make of its lease."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, cast
+
+import pytest
+from network_views import SETTINGS
+
+from flotilla.common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY
+from flotilla.fleetd.network import containers, leases
+from flotilla.fleetd.network.engine import LEASE_LABEL, Engine
+from flotilla.fleetd.network.leases import Lease
+
+
+def free(unit: str, *held: Lease, now: float = 10) -> str:
+    return leases.free_address({one.key: one for one in held}, "10.68.0.0/29", unit, now)
+
+
+def lease(number: int, unit: str = "", **more: Any) -> Lease:
+    return Lease(f"10.68.0.{number}", "web", unit, **more)
+
+
+def inspected(identity: str = "id", labels: dict[str, str] | None = None, **state: object) -> dict[str, Any]:
+    return {"Id": identity, "Name": "/web-1.new", "Config": {"Hostname": "Web", "Labels": labels}, "State": state}
+
+
+def test_a_replica_gets_its_address_again_unless_its_container_is_still_there() -> None:
+    assert free("a") == "10.68.0.2"
+    assert free("a", lease(2, "b"), lease(5, "a")) == "10.68.0.5"
+    assert free("a", lease(2, "a", container="old")) == "10.68.0.3"
+    assert free("", lease(2)) == "10.68.0.3"
+
+
+def test_the_address_that_was_handed_out_first_goes_to_another_replica_last_of_all() -> None:
+    used = [lease(number, container="id") for number in (2, 3, 4)]
+    assert free("a", *used, lease(5, "b", since=2), lease(6, "c", since=1)) == "10.68.0.6"
+    waiting = [*used, lease(5, container="id"), lease(6, "c", pending=True)]
+    with pytest.raises(OSError, match="all 5 addresses"):
+        free("a", *waiting)
+    assert free("a", *waiting, now=leases.PENDING_SECONDS + 1) == "10.68.0.6"
+
+
+@pytest.mark.parametrize(
+    ("had", "known", "state"),
+    [
+        ({"pending": True}, inspected(Status="created"), JOINING),
+        ({"pending": True}, inspected(Status="exited"), ""),
+        ({"pending": True}, inspected(Running=True, Pid=7), STARTING),
+        ({"up": True}, inspected(Running=True, Pid=7), READY),
+        ({"up": True}, inspected(Running=True, Pid=7, Health={"Status": "unhealthy"}), UNHEALTHY),
+        ({"up": True}, inspected(Paused=True, Pid=7), UNHEALTHY),
+        ({"up": True, "leaving": True}, inspected(Running=True, Pid=7), STOPPING),
+        ({"up": True, "leaving": True}, inspected("other", Running=True, Pid=7), STARTING),
+        ({"up": True, "pid": 7}, inspected(Pid=7, Status="exited"), ""),
+    ],
+)
+def test_states(had: dict[str, Any], known: dict[str, Any], state: str) -> None:
+    seen = leases.observed(lease(2, container="id", **had), known)
+    assert (seen.state, seen.names) == (state, ("web-1", "web"))
+
+
+def test_endpoints_are_those_that_can_have_connections() -> None:
+    running = lease(2, pid=7)
+    held = [running, lease(3), replace(running, key="host/1"), replace(running, key="none/1")]
+    assert [one.address for one in leases.endpoints(held, "192.0.2.1")] == ["10.68.0.2", "192.0.2.1"]
+
+
+@pytest.mark.parametrize(
+    ("key", "unit", "is_taken"),
+    [
+        ("10.68.0.2", "", True),
+        ("host/1", "", True),
+        ("10.68.0.2 } accept", "", False),
+        ("8.8.8.8", "", False),
+        ("10.68.0.2", "../etc", False),
+    ],
+)
+async def test_labels_that_an_image_has_brought(tmp_path: Path, key: str, unit: str, is_taken: bool) -> None:
+    class OneContainer:
+        async def inspect(self, _container: str) -> dict[str, Any]:
+            return inspected(labels={LEASE_LABEL: key, "flotilla.unit": unit})
+
+    known = containers.Containers(SETTINGS, cast("Engine", OneContainer()), tmp_path, lambda: None, lambda: None)
+    await known.look("id")
+    assert list(known.leases) == ([key] if is_taken else [])
+
+
+def test_a_container_cannot_hold_up_the_service_with_a_named_pipe(tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "address")
+    with pytest.raises(ValueError, match="holds ''"):
+        containers._attribute(tmp_path / "address", containers._MAC)

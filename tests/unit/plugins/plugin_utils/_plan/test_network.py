@@ -1,0 +1,216 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Which machines get the network, and what keeps them from it."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import typing as t
+from pathlib import Path
+
+import pytest
+import yaml
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.network import SETTINGS_FILE
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.reserved_ports import NETWORK_PROBE
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cloud_config, network, reset, tags
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cluster as plans
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.controller import FOLDER
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.etcd import Options
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._variables import ROLES
+from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host, three
+
+DISK = Memory()  # packs the programs once
+
+
+def planned(hosts: Cluster, name: str = "core-01", by_group: bool = True) -> network.Plan:
+    return network.plan(hosts.hosts[name], hosts, DISK, by_group)
+
+
+def written(plan: network.Plan) -> str:
+    """Return the text of the machine's settings."""
+    assert plan.problems == []
+    (text,) = (one["content"] for one in plan.services[0]["files"] if one["path"] == SETTINGS_FILE)
+    return str(text)
+
+
+def having(**texts: str) -> dict[str, t.Any]:
+    return {"paths": {name: {"kind": "file", "text": text, "target": ""} for name, text in texts.items()}}
+
+
+OLD = having(fleet_role="")
+JOINED = having(fleet_role="", network_role=written(planned(three())))
+
+
+def test_a_new_cluster_gets_it():
+    plan = planned(three(), "core-02")
+    assert json.loads(written(plan)) == {
+        "container_range": "10.68.0.0/14",
+        "service_range": "10.67.0.0/16",
+        "subnet_size": 24,
+        "address": "192.0.2.12",
+        "port": 51871,
+        "private_ports": [2379, 2380, 2382],
+    }
+    assert ("wireguard-tools" in plan.packages, plan.warnings) == (True, [])
+    assert "private_ports" not in written(planned(three(fleet_coreos_compat=True)))
+
+
+def test_an_older_cluster_is_told_the_step_and_gets_it_only_when_asked():
+    plan = planned(three(OLD))
+    assert (plan.problems, plan.services, plan.packages, plan.probes) == ([], [], [], False)
+    assert "flotilla.cluster.network" in plan.warnings[0]
+    assert planned(cluster(host(1), host(2, OLD))).services == []
+    assert planned(three(OLD, network_enabled=True)).services
+    assert planned(three(OLD), by_group=False).services
+
+
+@pytest.mark.parametrize("variables", [{"network_enabled": False}, {"docker_rootless_user": "core"}], ids=str)
+def test_a_cluster_can_go_without(variables):
+    assert planned(three(**variables)) == network.Plan([])
+
+
+def test_it_cannot_be_switched_off_again():
+    (problem,) = planned(three(JOINED, network_enabled=False)).problems
+    assert problem.startswith("network_enabled is false, but")
+
+
+def test_a_first_run_that_was_killed_goes_on():
+    first = plans.plan(three(), DISK, ROLES).hosts["core-01"].services[0]
+    assert first["files"][0]["path"] == SETTINGS_FILE  # before anything of fleet
+    killed = cluster(host(1, OLD), host(2, having(network_role="")))
+    assert all(written(planned(killed, name)) for name in killed.playing)
+
+
+def route(text: str, interface: str = "eth1") -> dict[str, t.Any]:
+    return {"networks": [{"network": text, "interface": interface}]}
+
+
+@pytest.mark.parametrize(
+    ("seen", "variables", "words"),
+    [
+        (route("10.70.0.0/24"), {}, "network_container_range 10.68.0.0/14 overlaps the route to 10.70.0.0/24 on eth1"),
+        (route("10.66.0.0/15"), {}, "network_service_range 10.67.0.0/16 overlaps the route"),
+        ({"interfaces": {"tun0": ["fe80::1", "10.67.3.1"]}}, {}, "overlaps the address 10.67.3.1 of tun0"),
+        ({}, {"docker_bridge_address": "10.69.0.1/24"}, "overlaps docker_bridge_address"),
+        ({}, {"docker_address_pools": [{"base": "10.71.0.0/16", "size": 24}]}, "overlaps docker_address_pools"),
+        ({}, {"network_container_range": "192.0.0.0/16"}, "overlaps the address of core-01"),
+        ({}, {"network_service_range": "10.68.0.0/16"}, "overlaps network_service_range"),
+        ({}, {"network_service_range": "10.67.0.0/17"}, "give an IPv4 network of /16"),
+        ({}, {"network_container_range": "fd00::/48"}, "give an IPv4 network such as"),
+        ({}, {"network_container_range": "10.68.0.0/23"}, "has room for 2 machines, not 3"),
+        ({}, {"network_subnet_size": 29}, "give 16 to 28"),
+        ({}, {"network_address": "core.example"}, "give the IP address"),
+        ({}, {"network_port": 0}, "give a UDP port"),
+        ({}, {"network_enabled": True, "docker_rootless_user": "core"}, "such containers cannot join"),
+        (JOINED, {"network_container_range": "10.72.0.0/14"}, "are made of 10.68.0.0/14: set it back"),
+        (JOINED, {"network_service_range": "10.66.0.0/16"}, "are made of 10.67.0.0/16: set it back"),
+        (JOINED, {"network_subnet_size": 25}, "are made of 24: set it back"),
+    ],
+)
+def test_what_is_refused(seen, variables, words):
+    (problem,) = planned(three(seen, **variables)).problems
+    assert words in problem
+
+
+def test_its_own_routes_and_addresses_are_no_overlap():
+    own = {**JOINED, **route("10.68.0.0/14", "flotilla-mesh"), "interfaces": {"flotilla0": ["10.68.0.1"]}}
+    assert planned(three(own)).problems == []
+
+
+def test_a_new_machine_has_to_take_the_ranges_of_the_cluster():
+    hosts = cluster(host(1, network_subnet_size=25), host(2, JOINED, network_subnet_size=25))
+    assert "are made of 24" in planned(hosts).problems[0]
+
+
+def test_machines_have_to_agree():
+    (problem,) = planned(cluster(host(1), host(2, network_encryption=False))).problems
+    assert problem.startswith("network_encryption differs from that of core-02")
+    # only WireGuard has a port for each machine
+    assert planned(cluster(host(1), host(2, network_port=5))).problems == []
+    plain = cluster(host(1, network_encryption=False), host(2, network_encryption=False, network_port=5))
+    assert planned(plain).problems[0].startswith("network_port differs")
+
+
+def test_only_one_machine_may_accept_no_connection():
+    closed = [host(number, network_incoming=False) for number in (1, 2)]
+    assert planned(cluster(closed[0], host(2), host(3))).problems == []
+    (problem,) = planned(cluster(*closed, host(3))).problems
+    assert problem.startswith("it cannot meet core-02,")
+    (problem,) = planned(cluster(host(network_incoming=False, network_encryption=False))).problems
+    assert "only WireGuard passes NAT" in problem
+
+
+@pytest.mark.parametrize(
+    ("had", "listener", "user"),
+    [
+        ({}, {}, "openvpn"),
+        (JOINED, {}, "openvpn"),
+        ({}, {"process": "", "pid": 0}, "the kernel"),
+        (JOINED, {"process": "", "pid": 0}, ""),
+        (JOINED, {"unit": "flotilla-tunnel.service"}, ""),
+        ({}, {"process": NETWORK_PROBE}, ""),
+        ({}, {"proto": "tcp"}, ""),
+    ],
+)
+def test_a_port_that_is_taken(had, listener, user):
+    entry = {"proto": "udp", "port": 51871, "address": "0.0.0.0", "process": "openvpn", "pid": 9, "unit": ""}
+    problems = planned(three({**had, "listening": [{**entry, **listener}]})).problems
+    assert problems == ([f"the UDP port 51871 is used by {user}: set another network_port"] if user else [])
+
+
+def test_new_machines_listen_and_all_others_send_to_them():
+    new = host(2, network_address="203.0.113.12", network_port=5)
+    hosts = cluster(host(1, JOINED), new, host(3, network_incoming=False))
+    sending = network.Probe(0, [{"name": "core-02", "address": "203.0.113.12", "port": 5}])
+    assert [planned(hosts, name).probe for name in hosts.playing] == [sending, network.Probe(5), sending]
+    assert all(planned(hosts, name).probes for name in hosts.playing)
+
+
+def test_nothing_is_probed_without_need():
+    alone = dataclasses.replace(three(), playing=["core-01"])
+    checking = dataclasses.replace(three(), check_mode=True)
+    assert not any(planned(hosts).probes for hosts in (three(JOINED), alone, checking))
+
+
+def test_the_documents_of_a_first_boot_have_it():
+    tasks = yaml.safe_load(Path(FOLDER, "cloud_config/tasks/decide.yml").read_text("utf-8"))
+    (asked,) = (one["flotilla.cluster.cluster_plan"] for one in tasks if "flotilla.cluster.cluster_plan" in one)
+    member = plans.plan(three(), DISK, asked["roles"], options=Options(first_boot=True)).hosts["core-01"]
+    document = cloud_config.of_services(member.services)
+    assert {SETTINGS_FILE, network.PROGRAM} <= {one["path"] for one in document["write_files"]}
+    started = [one["name"] for one in document["coreos"]["units"] if one.get("command") == "start"]
+    assert started[:2] == [network.SOCKET, network.UNIT]
+    assert "wireguard-tools" in member.packages
+
+
+@pytest.mark.parametrize(
+    "variables", [{}, {"network_enabled": False}, {"network_service_range": "none"}], ids=["as set up", "off", "wrong"]
+)
+def test_a_reset_removes_it(variables):
+    hosts = cluster(host(1, JOINED, **variables))
+    present = dataclasses.asdict(plans.plan(hosts, DISK, ROLES[1:], options=Options(report=True)).hosts["core-01"])
+    services = reset.plan(hosts.hosts["core-01"], hosts, DISK, present).services
+    (gone,) = (one for one in services if one["name"] == network.UNIT)
+    assert set(gone["restore"]) == {one["path"] for one in planned(three()).services[0]["files"]}
+    assert gone["sockets"] == [network.SOCKET]
+    assert "/var/lib/flotilla/network" in {path for one in services for path in one["absent"]}
+
+
+def without(role: str, one: Host) -> plans.Plan:
+    return plans.plan(cluster(one), DISK, ROLES, left_out=tags.left_out(ROLES, ["all"], [role]))
+
+
+def test_on_a_new_machine_the_tags_fleet_and_network_need_each_other():
+    assert any("would have no network" in text for text in without("network", host()).problems)
+    assert any("the network runs on what role fleet installs" in text for text in without("fleet", host()).problems)
+    assert without("network", host(network_enabled=False)).problems == []
+
+
+def test_a_machine_that_has_it_is_left_alone_without_the_tag():
+    plan = without("network", host(1, having(network_role=JOINED["paths"]["network_role"]["text"])))
+    assert plan.problems == []
+    assert network.UNIT not in [one["name"] for one in plan.hosts["core-01"].services]
