@@ -51,7 +51,7 @@ def test_a_timer_beside_the_replica_saves_its_data() -> None:
 def test_a_replica_stays_with_its_data_unless_it_restores_them() -> None:
     stays, moves = units()["db@1.service"], units(backup={**BACKUP, "restore": True})["db@1.service"]
     assert stays["X-Fleet", "Sticky"] == ["true"]
-    assert stays["Service", "ExecStop"] == ["-/usr/bin/docker stop --time=10 db-%i"]
+    assert stays["Service", "ExecStop"] == ["-/usr/lib/flotilla/container --stop db-%i 10"]
     assert ("X-Fleet", "Sticky") not in moves
     assert moves["Service", "ExecStopPost"][1] == "/usr/local/bin/fleetctl volumes leave db@%i.service db-%i db:/data"
     # so that turning it on later starts no container anew

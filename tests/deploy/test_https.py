@@ -14,25 +14,33 @@ import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from support.planning import service_plan
+from support.planning import Planned, after, service_plan
+
+from flotilla.common.network import NetworkSettings
+from flotilla.fleetd.network import haproxy
+from flotilla.fleetd.network.view import View
+from flotilla.fleetd.services import Announcement
 
 ACME = {"email": "ops@shop.example"}
 SHOP: dict[str, t.Any] = {"service": "web", "host": "shop.example", "tls": True}
 
 
-def planned(*listen: dict[str, t.Any], **more: t.Any) -> dict[str, t.Any]:
+def planned(*listen: dict[str, t.Any], **more: t.Any) -> Planned:
     return service_plan([], [], "shop", [{"name": "front", "listen": list(listen), "acme": ACME, **more}])
 
 
-def frontends(plan: dict[str, t.Any]) -> dict[str, list[str]]:
-    """The lines of each frontend and backend."""
+def sections(plan: Planned, *announced: Announcement) -> dict[str, list[str]]:
+    """The lines of each frontend and backend that a machine's HAProxy gets."""
+    settings = NetworkSettings("198.18.0.0/16", "198.19.0.0/16", 24, "192.0.2.1", 51820)
+    view = View(settings, "a", applications={"shop": plan.network}, announced=announced)
+    served, errors = haproxy.select(view, lambda _application, _route: "")
+    assert (plan.errors, errors) == ([], {})
     parts: dict[str, list[str]] = {}
     lines: list[str] = []
-    for line in plan.units[0]["content"].splitlines():
-        text = line.partition("=")[2]
-        if text.startswith(("frontend ", "backend ")):
-            lines = parts.setdefault(text.split()[1], [])
-        lines.append(text)
+    for line in haproxy.configuration(view, served, has_ipv6=True).text("1").splitlines():
+        if line.startswith(("frontend ", "backend ")):
+            lines = parts.setdefault(line.split()[1], [])
+        lines.append(line)
     return parts
 
 
@@ -55,27 +63,32 @@ def own(*names: str, days: int = 9, key: t.Any = None) -> dict[str, str]:
 def test_hosts_share_a_port_and_have_services_of_their_own() -> None:
     plan = planned(SHOP, {**SHOP, "service": "docs", "host": "Docs.example"}, {"service": "rest", "port": 443})
     assert plan.errors == []
-    port = frontends(plan)["port-443"]
-    assert any(line.startswith("bind :443 ssl crt /run/fleet/files/shop-tls/ strict-sni ") for line in port)
-    assert "use_backend web-443 if { req.hdr(host),host_only -i shop.example }" in port
-    assert "use_backend docs-443 if { req.hdr(host),host_only -i docs.example }" in port
-    assert port[-1] == "default_backend rest-443"
+    port = sections(plan)["port::443"]
+    assert any(
+        line.startswith(f"bind :443 ssl crt-list {haproxy.certificate_list('', 443)} strict-sni ") for line in port
+    )
+    assert any(line.startswith("bind :::443 v6only ssl ") for line in port)
+    assert "use_backend shop:front:web:http if { req.hdr(host),host_only -i shop.example }" in port
+    assert "use_backend shop:front:docs:http if { req.hdr(host),host_only -i docs.example }" in port
+    assert port[-1] == "default_backend shop:front:rest:http"
 
 
 def test_plain_http_leads_to_https_and_the_authority_to_what_answers_it() -> None:
-    parts = frontends(planned(SHOP, {**SHOP, "host": "b.example", "port": 8443}, {"service": "old", "port": 80}))
-    asked = [line for line in parts["port-80"] if line.startswith("http-request redirect prefix ")]
+    plan = planned(SHOP, {**SHOP, "host": "b.example", "port": 8443}, {"service": "old", "port": 80})
+    parts = sections(plan, Announcement(service="front-acme", unit="u", machine="a", address="192.0.2.1", port=62100))
+    asked = [line for line in parts["port::80"] if line.startswith("http-request redirect prefix ")]
     assert [line.split()[3] for line in asked] == ["https://shop.example", "https://b.example:8443"]
     assert all(line.endswith("!{ path_beg /.well-known/acme-challenge/ }") for line in asked)
-    assert "use_backend front-acme if { path_beg /.well-known/acme-challenge/ }" in parts["port-80"]
-    assert parts["port-80"][-1] == "default_backend old-80"
-    assert "@each front-acme server $name $endpoint" in parts["front-acme"]
+    challenge = "{ req.hdr(host),host_only -i shop.example } { path_beg /.well-known/acme-challenge/ }"
+    assert f"use_backend shop:front:front-acme:http if {challenge}" in parts["port::80"]
+    assert parts["port::80"][-1] == "default_backend shop:front:old:http"
+    assert parts["shop:front:front-acme:http"][-1].startswith("server 192.0.2.1:62100 192.0.2.1:62100 ")
 
 
 def test_a_host_with_an_entry_for_plain_http_is_not_sent_away() -> None:
-    port = frontends(planned(SHOP, {"service": "web", "host": "shop.example"}))["port-80"]
+    port = sections(planned(SHOP, {"service": "web", "host": "shop.example"}))["port::80"]
     assert not any("redirect" in line for line in port)
-    assert "use_backend web-80 if { req.hdr(host),host_only -i shop.example }" in port
+    assert "use_backend shop:front:web:http if { req.hdr(host),host_only -i shop.example }" in port
 
 
 def test_one_unit_of_the_cluster_obtains_certificates() -> None:
@@ -84,11 +97,12 @@ def test_one_unit_of_the_cluster_obtains_certificates() -> None:
     (unit,) = (unit for unit in plan.units if unit["name"] == "front-acme.service")
     words = unit["content"].partition("ExecStart=")[2].partition("\nRuntime")[0].replace("\\\n", "").split()
     assert words[2:] == [
+        "--idle-in-shell",
         "--email=ops@shop.example",
         "--directory=https://ca.example/dir",
         "--authority=/etc/ca.pem",
         "front-acme",
-        "/run/fleet/files/shop-tls",
+        "/run/flotilla-network/certificates/shop-tls",
         "shop.example",
     ]
     assert "[X-Fleet]\nMachineMetadata=edge=yes\nOnPartition=stop\n" in unit["content"]
@@ -105,8 +119,8 @@ def test_a_certificate_of_ones_own_is_a_file_of_the_cluster() -> None:
         "mode": "0400",
         "versioned": False,
     }
-    assert [unit["name"] for unit in plan.units] == ["front.service", "front-follow.service"]
-    assert not any("acme" in line for line in frontends(plan)["port-80"] if line.startswith("use_backend"))
+    assert plan.units == []
+    assert not any("acme" in line for line in sections(plan)["port::80"] if line.startswith("use_backend"))
 
 
 def test_certificates_of_hosts_that_come_stay_and_go() -> None:
@@ -115,17 +129,17 @@ def test_certificates_of_hosts_that_come_stay_and_go() -> None:
 
     plain = {"service": "web", "host": "plain"}
     before = planned(*hosts("stays", "goes", "plain"), {"service": "web", "host": "never"})
-    stored = [{**unit, "state": unit["state"]} for unit in before.units]
     mine = [{**SHOP, "host": name, "tls": own(name)} for name in ("stays", "comes")]
     proxy = {"name": "front", "listen": [*mine, *hosts("obtained"), plain]}
-    after = service_plan([], stored, "shop", [{**proxy, "acme": ACME}])
-    assert after.plan.release.remove_files == ("shop-tls/goes.pem", "shop-tls/plain.pem")
-    assert after.plan.release.remove_files_on_undo == ("shop-tls/comes.pem",)
-    assert [file["name"] for file in after.files] == ["shop-tls/comes.pem", "shop-tls/stays.pem"], (
+    later = service_plan([], proxies=[{**proxy, "acme": ACME}], **after(before))
+    assert later.plan.release.remove_files == ("shop-tls/goes.pem", "shop-tls/plain.pem")
+    assert later.plan.release.remove_files_on_undo == ("shop-tls/comes.pem",)
+    assert [file["name"] for file in later.files] == ["shop-tls/comes.pem", "shop-tls/stays.pem"], (
         "a replacement is last"
     )
     # nobody knows which hosts it serves
-    assert service_plan([], stored, "shop", [{"name": "front", "template": "global"}]).plan.release.remove_files == ()
+    own_template = service_plan([], proxies=[{"name": "front", "template": "global"}], **after(before))
+    assert own_template.plan.release.remove_files == ()
 
 
 @pytest.mark.parametrize(
@@ -176,9 +190,9 @@ def test_the_port_for_plain_http_is_taken_from_others() -> None:
     assert problem.startswith("port 80 of the machines is wanted by service old and by proxy front")
 
 
-@pytest.mark.parametrize("frontend", ["port-443", "port-80", "port-8000"])
-def test_headers_about_the_client_are_not_taken_from_it(frontend: str) -> None:
-    lines = frontends(planned(SHOP, {"service": "plain", "port": 8000}))[frontend]
+@pytest.mark.parametrize("backend", ["shop:front:web:http", "shop:front:front-acme:http", "shop:front:plain:http"])
+def test_headers_about_the_client_are_not_taken_from_it(backend: str) -> None:
+    lines = sections(planned(SHOP, {"service": "plain", "port": 8000}))[backend]
     first = next(line for line in lines if line.startswith("http-request "))
     (pattern,) = re.findall(r"^http-request del-header '(.*)' -m reg$", first)
     forged = ["x-real-ip", "forwarded", "x-forwarded-host", "x-forwarded-for", "x_forwarded_proto", "true-client-ip"]
@@ -187,7 +201,19 @@ def test_headers_about_the_client_are_not_taken_from_it(frontend: str) -> None:
 
 def test_a_trusted_proxy_in_front_keeps_its_headers() -> None:
     plan = planned(SHOP, {"service": "db", "port": 5432, "mode": "tcp"}, trusted_proxies=["192.0.2.0/24", "::1"])
-    assert any(line.endswith(" -m reg unless { src 192.0.2.0/24 ::1 }") for line in frontends(plan)["port-443"])
-    assert not any(line.startswith("http-request") for line in frontends(plan)["port-5432"])
+    assert any(
+        line.endswith(" -m reg unless { src 192.0.2.0/24 ::1 }") for line in sections(plan)["shop:front:web:http"]
+    )
+    assert not any("http" in line or "retry" in line for line in sections(plan)["shop:front:db:tcp"])
     (problem,) = planned(SHOP, trusted_proxies=["cdn.example"]).errors
     assert 'trusted_proxies holds "cdn.example"' in problem
+
+
+def test_only_given_addresses_are_bound_and_a_service_without_replicas_says_so() -> None:
+    addresses = ("192.0.2.1", "2001:db8::1")
+    parts = sections(planned(*({"service": "web", "port": 80, "address": one} for one in addresses), acme=None))
+    binds = [line for lines in parts.values() for line in lines if line.startswith("bind ")]
+    assert binds == ["bind 192.0.2.1:80", "bind [2001:db8::1]:80"]
+    assert parts["shop:front:web:http"][-1].endswith(
+        'status 503 content-type text/plain string "no replica of web is up"'
+    )

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import typing as t
 
-from support.planning import VERSION, Planned, report, service_plan
+from support.planning import VERSION, Planned, after, report, service_plan
 
 from flotilla.common.machine_requests import ForeignContainer, Listener
 from flotilla.common.releases import Release
@@ -33,9 +33,9 @@ def front(port: int, **more: t.Any) -> list[dict[str, t.Any]]:
 def test_machines_are_asked_only_for_what_comes_for_the_first_time() -> None:
     first = planned([WEB], front(8000))
     assert first.inspection
-    assert not planned([{**WEB, "image": "example/web:2"}], front(8000), first.units).inspection
-    assert planned([WEB], front(8001), first.units).inspection
-    assert planned([{**WEB, "volumes": ["page:/page:ro"]}], front(8000), first.units).inspection
+    assert not planned([{**WEB, "image": "example/web:2"}], front(8000), **after(first)).inspection
+    assert planned([WEB], front(8001), **after(first)).inspection
+    assert planned([{**WEB, "volumes": ["page:/page:ro"]}], front(8000), **after(first)).inspection
 
 
 def test_only_new_settings_of_backups_are_checked_and_no_password_travels() -> None:
@@ -65,7 +65,7 @@ def test_a_site_that_no_machine_finds_is_refused_but_not_one_that_is_served() ->
     (problem,) = planned([WEB], [FRONT], reports=[unknown, SILENT]).errors
     assert problem.startswith("shop.example has no address in DNS")
     assert planned([WEB], [FRONT], reports=[unknown, report("b")]).errors == []
-    assert planned([WEB, DB], [FRONT], first.units, reports=[unknown]).errors == []
+    assert planned([WEB, DB], [FRONT], reports=[unknown], **after(first)).errors == []
 
 
 def test_a_program_that_is_missing_is_refused_only_if_it_is_needed() -> None:
@@ -116,8 +116,8 @@ def test_a_port_has_to_be_free_wherever_its_unit_may_run() -> None:
 
 
 def test_an_application_is_not_in_its_own_way() -> None:
-    before, after = planned([{**WEB, "arguments": ["--network=host"]}]).units, [{**WEB, "ports": ["80:80"]}]
-    assert planned(after, stored=before, reports=[report("a", listeners=(Listener(80, "httpd"),))]).errors == []
-    assert planned(after, stored=before, reports=[report("a", listeners=(Listener(80, container="own"),))]).errors
+    before, later = planned([{**WEB, "arguments": ["--network=host"]}]).units, [{**WEB, "ports": ["80:80"]}]
+    assert planned(later, stored=before, reports=[report("a", listeners=(Listener(80, "httpd"),))]).errors == []
+    assert planned(later, stored=before, reports=[report("a", listeners=(Listener(80, container="own"),))]).errors
     proxy = [report("a", listeners=(Listener(8000, "haproxy"),))]
-    assert planned([WEB, DB], front(8000), planned([WEB], front(8000)).units, reports=proxy).errors == []
+    assert planned([WEB, DB], front(8000), reports=proxy, **after(planned([WEB], front(8000)))).errors == []

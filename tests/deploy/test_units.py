@@ -9,12 +9,14 @@ from __future__ import annotations
 import shlex
 import time
 import typing as t
+from dataclasses import replace
 
 import pytest
-from support.planning import VERSION, StillCluster, as_dict, report, service_plan
+from support.planning import VERSION, StillCluster, after, as_dict, report, service_plan
 from write_docs import options_of
 
 from flotilla.common.machine_requests import ForeignContainer
+from flotilla.common.network import Route
 from flotilla.common.unit import file as _unit_file
 from flotilla.deploy import ports
 from flotilla.deploy import volumes as data
@@ -26,6 +28,8 @@ from flotilla.deploy.spec.proxy import Proxy
 from flotilla.deploy.spec.service import Service
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
+FRONT: dict[str, t.Any] = {"name": "front", "listen": [{"service": "web", "port": 80}]}
+TEMPLATE = {"name": "front", "template": "listen x\n  bind :80\n\n  @each web server $name $endpoint\n"}
 SILENT = report("silent", unreachable="no answer")
 
 
@@ -47,7 +51,7 @@ def described(keys: dict[str, t.Any]) -> Service:
 
 
 def units_of(keys: dict[str, t.Any], group: str) -> list[dict[str, t.Any]]:
-    return [as_dict(unit) for unit in service_units(described(keys), group)]
+    return [as_dict(unit) for unit in service_units(replace(described(keys), affinity=group), group)]
 
 
 def test_misspelt_keys_are_told_and_no_value_that_may_be_a_password():
@@ -143,9 +147,10 @@ def test_the_least_that_can_be_said() -> None:
     assert template["content"] == copy["content"]
     found = options(copy["content"])
     assert found["Service", "ExecStart"] == [
-        "/usr/lib/flotilla/container web-%i up --label=flotilla.service=web --label=flotilla.unit=%n example/web:1"
+        "/usr/lib/flotilla/container web-%i up --join=web --label=flotilla.service=web --label=flotilla.unit=%n"
+        " example/web:1"
     ]
-    assert found["Service", "ExecStop"] == ["-/usr/bin/docker stop --time=10 web-%i"]
+    assert found["Service", "ExecStop"] == ["-/usr/lib/flotilla/container --stop web-%i 10"]
     assert found["X-Fleet", "RollingUpdate"] == ["1"]
     assert found["X-Flotilla", "Group"] == ["g"]
     assert ("X-Fleet", "Conflicts") not in found
@@ -179,7 +184,7 @@ def test_all_that_can_be_said() -> None:
     assert [unit["name"] for unit in units] == ["web@.service", *(f"web@{i}.service" for i in (1, 2, 3))]
     found = options(units[1]["content"])
     assert found["Service", "ExecStart"] == [
-        "/usr/lib/flotilla/container web-%i healthy --publish=80:8080 --publish=192.0.2.1:53:53/udp"
+        "/usr/lib/flotilla/container web-%i healthy --join=web --publish=80:8080 --publish=192.0.2.1:53:53/udp"
         ' --publish=9000/tcp "--env=A=b c" --env=PAGE=%i --env-file=/etc/web.env --volume=data:/data --memory=256m'
         ' --cpus=0.5 --pull=never "--health-cmd=wget -q http://127.0.0.1/" --health-interval=2s --health-timeout=5s'
         " --health-retries=3 --label=flotilla.service=web --label=flotilla.unit=%n --read-only example/web:1"
@@ -210,13 +215,12 @@ def test_a_global_service_is_one_unit() -> None:
     assert found["X-Fleet", "Global"] == ["true"]
     assert found["X-Fleet", "MachineMetadata"] == ["disk=ssd"]
     assert found["X-Fleet", "Conflicts"] == ["x"]
-    assert found["Service", "ExecStop"] == ["-/usr/bin/docker stop --time=10 web"]
+    assert found["Service", "ExecStop"] == ["-/usr/lib/flotilla/container --stop web 10"]
     _unit_file.requirements("web.service", _unit_file.parse_unit(unit["content"]))
 
 
 def test_nothing_gives_up_on_what_shall_always_run() -> None:
-    front = {"name": "front", "listen": [{"service": "web", "port": 80}]}
-    for unit in service_plan([{**WEB, "ports": ["80"], "announce": 80}], [], "g", [front]).units:
+    for unit in service_plan([{**WEB, "ports": ["80"], "announce": 80}], [], "g", [TEMPLATE]).units:
         found = options(unit["content"])
         assert found["Service", "Restart"] == ["always"]
         assert found["Unit", "StartLimitIntervalSec"] == ["0"], unit["name"]
@@ -227,7 +231,8 @@ def test_one_that_had_to_be_killed_has_ended_well_and_one_without_memory_is_star
         found = options(units_of({**WEB, **change}, "g")[0]["content"])
         return [found.get(("Service", key)) for key in ("SuccessExitStatus", "RestartForceExitStatus")]
 
-    assert life() == life(restart="on-failure") == [["143 137"], ["137"]]
+    assert life() == [["143 137"], ["137"]]
+    assert life(restart="on-failure") == [None, None]
     assert life(restart="no") == life(schedule="daily") == [["143"], None]
 
 
@@ -290,7 +295,7 @@ def test_a_long_command_goes_on_in_further_lines() -> None:
     (command,) = options(content)["Service", "ExecStart"]
     # what systemd makes of it
     words = shlex.split(command.replace("\\\n", " "))
-    assert words[3:63] == [f"--env={key}={value}" for key, value in environment.items()]
+    assert words[4:64] == [f"--env={key}={value}" for key, value in environment.items()]
     _unit_file.check_options(_unit_file.parse_unit(content))
     assert service_plan([{**WEB, "environment": environment}], [], "g").errors == []
 
@@ -515,18 +520,19 @@ def test_an_update_is_taken_back_to_what_there_was() -> None:
 def test_what_is_described_no_more_goes_and_others_stay() -> None:
     there = stored(
         [
-            *units_of({**WEB, "replicas": 3}, "g"),
+            *units_of({**WEB, "replicas": 4}, "g"),
             *units_of({**WEB, "name": "old", "global": True}, "g"),
             *units_of({**WEB, "name": "theirs"}, "other"),
             {"name": "hand.service", "content": "[Service]\nExecStart=/bin/true\n", "state": "launched"},
         ]
     )
-    plan = service_plan([{**WEB, "replicas": 1}], there, "g")
+    plan = service_plan([{**WEB, "replicas": 2}], there, "g")
     # a copy too many goes first: should it be unwell, it would hold up an update of the others
-    assert turns(plan.units) == ["-web@2.service", "-web@3.service", "web@.service", "web@1.service", "-old.service"]
+    stay = ["web@.service", "web@1.service", "web@2.service"]
+    assert turns(plan.units) == ["-web@3.service", "-web@4.service", *stay, "-old.service"]
     back = {unit["name"]: (unit["content"], unit["state"]) for unit in plan.undo}
     was = {unit["name"]: (unit["content"], unit["state"]) for unit in there}
-    assert back == {name: was[name] for name in ("old.service", "web@2.service", "web@3.service")}
+    assert back == {name: was[name] for name in ("old.service", "web@3.service", "web@4.service")}
 
 
 def turns(units: list[dict[str, t.Any]]) -> list[str]:
@@ -575,7 +581,7 @@ def test_a_new_name_is_up_before_the_old_one_goes_unless_both_cannot_be(
 
 def test_a_proxy_gets_the_port_of_a_service_that_goes() -> None:
     there = stored(units_of({**WEB, "global": True, "ports": ["80:8080"]}, "g"))
-    plan = service_plan([], there, "g", [FRONT])
+    plan = service_plan([], there, "g", [TEMPLATE])
     assert turns(plan.units) == ["-web.service", "front.service", "front-follow.service"]
 
 
@@ -588,17 +594,17 @@ def test_a_text_in_place_of_a_list_is_refused() -> None:
     ]
 
 
-def test_ports_of_other_proxies_are_refused() -> None:
+@pytest.mark.parametrize(("theirs", "who"), [(FRONT, "till"), (TEMPLATE, "till.service")])
+@pytest.mark.parametrize("ours", [FRONT, TEMPLATE])
+def test_ports_of_other_proxies_are_refused(ours: dict[str, t.Any], theirs: dict[str, t.Any], who: str) -> None:
     """Each connection would get to either of both."""
-    there = stored(service_plan([], [], "shop", [{**FRONT, "name": "till", "metadata": ["zone=a"]}]).units)
-    assert service_plan([], there, "shop", [FRONT]).errors == []
-    assert service_plan([], there, "g", [{**FRONT, "metadata": ["zone=b"]}]).errors == []
-    (problem,) = service_plan([], there, "g", [FRONT]).errors
-    assert problem.startswith(
-        "port 80 of the machines is wanted by proxy front and by till.service of the deployment shop"
-    )
-    (problem,) = service_plan([{**WEB, "ports": ["80:80"]}], there, "g").errors
-    assert problem.startswith("port 80 of the machines is wanted by service web and by till.service")
+    there = after(service_plan([], [], "shop", [{**theirs, "name": "till", "metadata": ["zone=a"]}]))
+    assert service_plan([], name="shop", proxies=[ours], **there).errors == []
+    assert service_plan([], name="g", proxies=[{**ours, "metadata": ["zone=b"]}], **there).errors == []
+    (problem,) = service_plan([], name="g", proxies=[ours], **there).errors
+    assert problem.startswith(f"port 80 of the machines is wanted by proxy front and by {who} of the deployment shop")
+    (problem,) = service_plan([{**WEB, "ports": ["80:80"]}], name="g", **there).errors
+    assert problem.startswith(f"port 80 of the machines is wanted by service web and by {who} ")
 
 
 @pytest.mark.parametrize(
@@ -623,12 +629,13 @@ def test_where_a_service_answers(entry: dict[str, t.Any], place: str) -> None:
 
 def test_ports_of_other_proxies_belong_to_the_services_behind_them() -> None:
     listen = [{"service": "web", "port": 81, "mode": "tcp"}, {"service": "shop", "port": 80, "host": "shop.example"}]
-    there = stored(service_plan([], [], "shop", [{"name": "till", "listen": listen}]).units)
-    assert ports.published_by_others(StillCluster(there).state("g")) == {
+    plan = service_plan([{**WEB, "announce": 80}], [], "shop", [{"name": "till", "listen": listen}])
+    there = StillCluster(plan.units, networks={"shop": plan.network})
+    assert ports.published_by_others(there.state("g")) == {
         81: "on all machines by service web of the deployment shop",
-        80: "on all machines by till.service of the deployment shop",
+        80: "on all machines by till of the deployment shop",
     }
-    assert ports.published_by_others(StillCluster(there).state("shop")) == {}
+    assert ports.published_by_others(there.state("shop")) == {}
 
 
 def test_units_of_others_are_refused() -> None:
@@ -646,26 +653,12 @@ def test_units_of_others_are_refused() -> None:
 ANNOUNCED: dict[str, t.Any] = {**WEB, "replicas": 2, "ports": ["8080"], "announce": 8080}
 
 
-def test_a_service_that_is_announced_has_a_sidekick_for_each_copy() -> None:
-    units = {unit["name"]: unit for unit in units_of(ANNOUNCED, "g")}
-    assert {name: unit["state"] for name, unit in units.items()} == {
-        "web@.service": "inactive",
-        "web@1.service": "launched",
-        "web@2.service": "launched",
-        "web-announce@.service": "inactive",
-        "web-announce@1.service": "launched",
-        "web-announce@2.service": "launched",
-    }
-    copy, sidekick = (options(units[name]["content"]) for name in ("web@1.service", "web-announce@1.service"))
-    # a copy that is started brings its sidekick along, and one that is stopped stops it first
-    assert "web-announce@%i.service" in copy["Unit", "Wants"]
-    assert sidekick["Unit", "PartOf"] == ["web@%i.service"]
-    assert sidekick["Unit", "After"][0].split()[0] == "web@%i.service"
-    assert sidekick["X-Fleet", "MachineOf"] == ["web@%i.service"]
-    assert sidekick["Service", "ExecStart"] == [
-        "/usr/local/bin/fleetctl announce --container=web-%i --port=8080 web web@%i.service"
-    ]
-    _unit_file.requirements("web-announce@1.service", _unit_file.parse_unit(units["web-announce@1.service"]["content"]))
+def test_a_service_that_is_announced_has_no_further_unit_and_publishes_nothing() -> None:
+    plan = service_plan([ANNOUNCED])
+    assert turns(plan.units) == ["web@.service", "web@1.service", "web@2.service"]
+    assert "--publish" not in plan.units[1]["content"]
+    assert " --label=flotilla.announce=8080 " in plan.units[1]["content"]
+    assert [service.announce for service in plan.network.services] == [(8080,)]
 
 
 def test_names_and_volumes_that_new_containers_need_for_themselves() -> None:
@@ -691,21 +684,9 @@ def test_names_and_volumes_that_new_containers_need_for_themselves() -> None:
     ],
 )
 def test_a_replica_that_moves_starts_before_it_stops_unless_it_writes(more: dict[str, t.Any], first: bool) -> None:
-    """With what announces it: proxies know the new one before the old one goes."""
+    """Proxies know the new one before the old one goes."""
     units = units_of({**ANNOUNCED, **more}, "g")
     assert {("X-Fleet", "StartFirst") in options(unit["content"]) for unit in units} == {first}
-
-
-def test_the_sidekick_of_a_global_service_is_on_the_same_machines() -> None:
-    service = {**WEB, "global": True, "ports": ["80:80"], "announce": 80, "constraints": {"metadata": ["disk=ssd"]}}
-    unit, sidekick = units_of(service, "g")
-    assert sidekick["name"] == "web-announce.service"
-    found = options(sidekick["content"])
-    assert found["X-Fleet", "Global"] == ["true"]
-    assert found["X-Fleet", "MachineMetadata"] == options(unit["content"])["X-Fleet", "MachineMetadata"]
-    assert found["Service", "ExecStart"] == [
-        "/usr/local/bin/fleetctl announce --container=web --port=80 web web.service"
-    ]
 
 
 def test_a_job_has_a_timer_where_it_is() -> None:
@@ -751,17 +732,13 @@ def test_a_service_on_the_network_of_its_machine_may_be_announced() -> None:
     assert service_plan([service], [], "g").errors == []
 
 
-FRONT: dict[str, t.Any] = {"name": "front", "listen": [{"service": "web", "port": 80}]}
-
-
-def test_a_proxy_is_two_units_and_carries_its_template() -> None:
-    plan = service_plan([], [], "g", [FRONT])
+def test_a_proxy_with_a_template_is_two_units_and_carries_it() -> None:
+    plan = service_plan([], [], "g", [{**TEMPLATE, "metadata": ["edge=yes"]}])
     assert [unit["name"] for unit in plan.units] == ["front.service", "front-follow.service"]
     front, follow = (options(unit["content"]) for unit in plan.units)
-    lines = front["X-Template", "Line"]
-    assert {"bind :80", "@ipv6 bind :::80 v6only"} <= set(lines)
-    assert "@each web server $name $endpoint" in lines
-    assert any(line.startswith("@none web http-request return status 503") for line in lines)
+    assert front["X-Template", "Line"] == ["listen x", "bind :80", "@each web server $name $endpoint"]
+    assert front["X-Fleet", "MachineMetadata"] == ["edge=yes"]
+    assert plan.network.routes == ()
     assert front["X-Fleet", "Global"] == follow["X-Fleet", "Global"] == ["true"]
     assert "front-follow.service" in front["Unit", "Wants"][0]
     assert follow["Unit", "PartOf"] == ["front.service"]
@@ -771,29 +748,17 @@ def test_a_proxy_is_two_units_and_carries_its_template() -> None:
         _unit_file.requirements(unit["name"], _unit_file.parse_unit(unit["content"]))
 
 
-def test_a_proxy_for_connections_and_one_with_a_template_of_its_own() -> None:
+def test_a_proxy_without_a_template_is_routes_and_no_unit() -> None:
     entry = {"service": "db", "port": 5432, "address": "2001:db8::1", "mode": "tcp"}
     plan = service_plan([], [], "g", [{"name": "front", "listen": [entry], "metadata": ["edge=yes"]}])
-    front = options(plan.units[0]["content"])
-    assert [line for line in front["X-Template", "Line"] if "bind " in line] == ["bind [2001:db8::1]:5432"]
-    assert not any("retry" in line or "@none" in line for line in front["X-Template", "Line"])
-    assert front["X-Fleet", "MachineMetadata"] == ["edge=yes"]
-    own = "defaults\n  mode http\n\nbackend x\n  @each web server $name $endpoint\n"
-    plan = service_plan([], [], "g", [{"name": "front", "template": own}])
-    front = options(plan.units[0]["content"])
-    assert front["X-Template", "Line"] == ["defaults", "mode http", "backend x", "@each web server $name $endpoint"]
-
-
-def test_one_port_at_two_addresses_is_two_backends() -> None:
-    entries = [{"service": "web", "port": 80, "address": f"192.0.2.{number}"} for number in (1, 2)]
-    plan = service_plan([], [], "g", [{"name": "front", "listen": entries}])
-    lines = options(plan.units[0]["content"])["X-Template", "Line"]
-    names = [line.split()[1] for line in lines if line.startswith("backend ")]
-    assert names == ["web-80-192-0-2-1", "web-80-192-0-2-2"]
+    assert plan.units == []
+    assert plan.network.routes == (
+        Route("front", 5432, "db", address="2001:db8::1", mode="tcp", metadata=("edge=yes",)),
+    )
 
 
 def test_a_proxy_that_is_described_no_more_goes() -> None:
-    units = service_plan([], [], "g", [FRONT]).units
+    units = service_plan([], [], "g", [TEMPLATE]).units
     plan = service_plan([], stored(units), "g", [])
     assert {unit["name"]: unit["state"] for unit in plan.units} == {
         "front.service": "absent",
@@ -824,11 +789,13 @@ def test_what_is_wrong_with_a_proxy(change: dict[str, t.Any], sentence: str) -> 
     assert problem.startswith(sentence)
 
 
-def test_two_descriptions_cannot_want_one_unit() -> None:
-    services = [{**ANNOUNCED, "global": True, "replicas": None}, {**WEB, "name": "web-announce", "global": True}]
-    assert service_plan(services, [], "g").errors == [
-        "unit web-announce.service is wanted by two descriptions: give one of them another name"
+def test_two_descriptions_cannot_want_one_unit_or_name() -> None:
+    assert service_plan([{**WEB, "name": "front-follow", "global": True}], [], "g", [TEMPLATE]).errors == [
+        "unit front-follow.service is wanted by two descriptions: give one of them another name"
     ]
+    for services, proxies in (([{**WEB, "name": "front"}], [FRONT]), ([], [FRONT, FRONT])):
+        (problem,) = service_plan(services, [], "g", proxies).errors
+        assert problem.startswith('proxy "front" has the name of a service or of another proxy')
 
 
 def test_services_come_after_those_that_they_wait_for() -> None:
@@ -838,19 +805,17 @@ def test_services_come_after_those_that_they_wait_for() -> None:
         {**WEB, "name": "db", "ports": ["5432"], "announce": 5432},
     ]
     units = service_plan(services, [], "g").units
-    after = {unit["name"]: unit.get("after") for unit in units}
-    db = ["db@1.service", "db-announce@1.service"]
-    assert list(after) == [
+    waits = {unit["name"]: unit.get("after") for unit in units}
+    db = ["db@1.service"]
+    assert list(waits) == [
         "db@.service",
         "db@1.service",
-        "db-announce@.service",
-        "db-announce@1.service",
         "migrate.service",
         "web@.service",
         "web@1.service",
     ]
-    assert (after["db@1.service"], after["migrate.service"]) == (None, db)
-    assert after["web@1.service"] == [*db, "migrate.service"]
+    assert (waits["db@1.service"], waits["migrate.service"]) == (None, db)
+    assert waits["web@1.service"] == [*db, "migrate.service"]
 
 
 def test_what_runs_once_is_over_when_it_has_ended_and_does_not_run_to_take_an_update_back() -> None:
@@ -923,13 +888,15 @@ def test_files_that_would_have_one_name_are_refused():
 
 
 def test_a_proxy_listens_for_what_is_announced():
-    def plan(services, name, others=()):
-        return service_plan(services, stored(others), "g", [{"name": "front", "listen": [{"service": name}]}])
+    def plan(services, name, *others):
+        return service_plan(
+            services, name="g", proxies=[{"name": "front", "listen": [{"service": name}]}], **after(*others)
+        )
 
     web = {**WEB, "announce": [80, 81]}
     assert 'proxy front: listen holds service "web", which announces no port' in plan([WEB], "web").errors[0]
     assert plan([web], "web.80").errors[0].endswith("which is not announced: give web or web.81")
     (doubt,) = plan([web], "wep").warnings
     assert doubt.startswith('proxy front answers with an error for service "wep", which no unit announces')
-    for fine in (plan([web], "web.81"), plan([], "web", service_plan([web], [], "other").units)):
+    for fine in (plan([web], "web.81"), plan([], "web", service_plan([web], [], "other"))):
         assert (fine.errors, fine.warnings) == ([], [])

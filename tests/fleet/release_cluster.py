@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import threading
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -21,10 +21,13 @@ from support.wait import wait
 
 from flotilla.common import codec
 from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
+from flotilla.common.network import NO_REPORT, ApplicationNetwork, NetworkReport, Peer
 from flotilla.common.releases import Application
+from flotilla.etcd import op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.files import Cipher, FileStore
+from flotilla.fleetd.model import encode_record
 from flotilla.fleetd.releases import images, rollout
 from flotilla.fleetd.releases.store import ReleaseStore
 from flotilla.fleetd.remote_exec import Answer, Request, machine_request
@@ -41,6 +44,7 @@ class ReleaseCluster:
     :ivar registry: what a pull brings
     :ivar built: the built images on each machine, by its letter
     :ivar volumes: those on each machine, by its letter
+    :ivar network: what each machine says of the network, by its letter
     """
 
     def __init__(self, etcd_url: str, folder: Path) -> None:
@@ -51,6 +55,10 @@ class ReleaseCluster:
         self.volumes: dict[str, set[str]] = {letter: set() for letter in "abc"}
         self.unhealthy: tuple[str, ...] = ()
         self.built: dict[str, set[str]] = {letter: set() for letter in "abc"}
+        self.network = {
+            letter: NetworkReport(subnet=f"198.18.{number}.0/24", service_range="198.19.0.0/16")
+            for number, letter in enumerate("abc", 1)
+        }
         self.journal = "it says why\n"
         self.machines: list[FakeMachine] = []
         self._url, self._folder = etcd_url, folder
@@ -71,9 +79,11 @@ class ReleaseCluster:
     async def _boot(self, machine: FakeMachine) -> None:
         files = FileStore(machine.etcd, machine.keys, self._cipher)
         machine.agent.files.store = files
-        machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version="2.1.0")
+        machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version="3.0.0")
         machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files)).run)
         machine.engine.leader_jobs.append(images.ImageCopies(machine.engine, machine.etcd, machine.keys).run)
+        peer = Peer(f"core-{machine.id[0]}", self.network[machine.id[0]].subnet, "192.0.2.1", 51820)
+        await machine.etcd.txn([], [op_put(machine.keys.peer(machine.id), encode_record(peer))])
         await machine.start()
 
     async def start(self) -> None:
@@ -111,7 +121,7 @@ class ReleaseCluster:
             unhealthy=self.unhealthy if request.health else (),
             errors=tuple(f"cannot pull {name}: no such image" for name in request.pull if name not in self.registry),
             images={name: image for name, image in found.items() if image},
-            firewall="active",
+            network=self.network[letter] if request.network else NO_REPORT,
             volumes=tuple(sorted(self.volumes[letter])),
         )
 
@@ -158,6 +168,10 @@ class ReleaseCluster:
 
     def history(self, name: str = "shop") -> Application:
         return self.run(self.store.application(name))
+
+    def networks(self) -> Mapping[str, ApplicationNetwork]:
+        """The stored names and routes, by application."""
+        return self.run(self.store.state("shop")).networks
 
     def states(self, name: str = "shop") -> list[str]:
         return [release.state for release in self.history(name).releases]

@@ -80,7 +80,7 @@ CASES = [
 CHANGE_NOTHING = {
     *("cat", "check", "completion", "events", "explain", "help", "journal", "notices", "status", "top", "version"),
     *("list-announced", "list-files", "list-machines", "list-unit-files", "list-units", "verify", "__complete"),
-    "kept-images",
+    *("await-network", "kept-images"),
 }
 JUDGED_ELSEWHERE = {
     **dict.fromkeys(("exec", "ssh", "fd-forward"), "the status is that of the remote command"),

@@ -5,14 +5,16 @@
 
 from __future__ import annotations
 
+import argparse
 import io
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -21,15 +23,21 @@ from ctl_runner import FLEET, killed
 from release_cluster import SECONDS, ReleaseCluster, release_cluster
 from support import docker_compose
 from support.etcd import EtcdProcess
+from support.planning import VERSION_2, release_of_version_2
 from support.wait import wait
 
 from flotilla.cli.flotilla import releases
+from flotilla.cli.flotilla.context import Context
 from flotilla.cli.flotilla.main import main
+from flotilla.client.applications import Cluster
 from flotilla.common.machine_requests import Image
+from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link, names_for
+from flotilla.common.releases import ReleaseStatus, Submission
 from flotilla.common.unit import actions
 from flotilla.common.unit.file import parse_unit, serialize
-from flotilla.deploy.application import Application, Sources
-from flotilla.deploy.render.units import service_units
+from flotilla.deploy import move_over
+from flotilla.deploy.errors import ReleaseFailedError
+from flotilla.deploy.follow import Observer
 from flotilla.fleetd.engine import notices
 from flotilla.fleetd.releases import rollout
 
@@ -95,6 +103,13 @@ class Shop:
     def content(self, unit: str = WEB[0]) -> str:
         return serialize(self.cluster.run(self.cluster.api.unit_view(unit)).unit.options)
 
+    def routes(self) -> list[tuple[int, str]]:
+        """Port and service of each stored route."""
+        return [(route.port, route.service) for one in self.cluster.networks().values() for route in one.routes]
+
+    def starts(self, unit: str) -> int:
+        return sum(machine.systemd.starts[unit] for machine in self.cluster.machines)
+
     def files(self) -> list[str]:
         return self.cluster.run(self.cluster.store.files.names())
 
@@ -119,6 +134,12 @@ def shop(
         yield Shop(cluster, tmp_path, capfd)
 
 
+@pytest.fixture
+def client(shop: Shop) -> Iterator[Cluster]:
+    with closing(Context(argparse.Namespace(endpoint=f"unix://{shop.cluster.socket}"))) as context:
+        yield context.cluster
+
+
 def test_from_up_to_down(shop: Shop) -> None:
     said = shop.up(1, web="ports: ['8080:80'], environment: {PASSWORD: canary}")
     assert "create  web" in said
@@ -128,7 +149,7 @@ def test_from_up_to_down(shop: Shop) -> None:
     assert shop.ok("up").splitlines()[1:] == ["shop is up to date at release 1."]
     replicas = json.loads(shop.ok("ps", "--format=json"))
     assert [(one["service"], one["state"], one["image"]) for one in replicas] == [("web", "running", "web:1")] * 2
-    assert shop.ok("ls").splitlines()[1].split()[:4] == ["shop", "6/6", "1", "deployed"]
+    assert shop.ok("ls").splitlines()[1].split()[:4] == ["shop", "2/2", "1", "deployed"]
     assert shop.ok("logs", "web").splitlines() == ["shop-web@1: it says why", "shop-web@2: it says why"]
     everything = shop.cluster.run(shop.cluster.store.etcd.prefix(shop.cluster.store.keys.prefix)).kvs
     assert not any(b"canary" in kv.value for kv in everything)
@@ -142,7 +163,7 @@ def test_from_up_to_down(shop: Shop) -> None:
 
     assert shop.ok("down").endswith("shop is removed.\n")
     assert (shop.cluster.units(), shop.files(), shop.cluster.states()) == ({}, [], [])
-    assert shop.cluster.run(shop.cluster.store.releases()) == []
+    assert (shop.cluster.run(shop.cluster.store.releases()), shop.cluster.networks()) == ([], {})
     assert "has no application shop: deploy it" in shop.refused("ps")
     assert shop.ok("down") == "The cluster has no application shop.\n"
 
@@ -398,32 +419,162 @@ def test_volumes_go_only_when_the_user_has_seen_them_and_agrees(shop: Shop, monk
     assert (shop.cluster.volumes["b"], shop.cluster.running()) == ({"other"}, {})
 
 
-def test_units_from_before_are_release_1_and_nothing_restarts(shop: Shop) -> None:
-    shop.write(1, MIGRATION % 1)
-    state = shop.cluster.run(shop.cluster.store.state("shop"))
-    for service in Application(Sources(compose=["."])).deployment(state, {})[0].services:
-        for unit in service_units(replace(service, adopted=True), "shop"):
-            options = parse_unit(unit.content.partition("Claims=1")[0])
-            shop.cluster.run(shop.cluster.api.put_unit(unit.name, options, unit.state, None))
+def test_a_second_replica_restarts_no_first_one(shop: Shop) -> None:
+    shop.up(1, "api: {image: x}")
+    shop.ok("scale", "api=2")
+    assert shop.starts("shop-api@1.service") == 1
+    assert sum(machine.systemd.calls["reload_unit"] for machine in shop.cluster.machines) == 0
+
+
+def test_a_rollback_brings_back_names_and_routes(shop: Shop) -> None:
+    shop.up(1, web="ports: ['8080:80']")
+    before = shop.cluster.networks()
+    assert shop.routes() == [(8080, "shop-web")]
+    shop.cluster.fail("web:2")
+    shop.write(2, "extra: {image: x}", "ports: ['8081:80']")
+    assert "was rolled back" in shop.refused("up")
+    assert shop.cluster.networks() == before
+
+
+def test_a_release_of_routes_alone_is_deployed_and_rolled_back(shop: Shop) -> None:
+    shop.up(1, web="ports: ['8080:80']")
+    assert "update  ports" in shop.up(1, web="ports: ['8081:80']")
+    assert shop.routes() == [(8081, "shop-web")]
+    shop.ok("rollback")
+    assert shop.routes() == [(8080, "shop-web")]
+    network = shop.cluster.network
+    network["b"] = replace(network["b"], route_errors={"shop": ("cannot listen at port 8082",)})
+    shop.write(1, web="ports: ['8082:80']")
+    assert "was rolled back: Machine core-b cannot listen at port 8082" in shop.refused("up")
+    assert (shop.routes(), shop.starts(WEB[0])) == ([(8080, "shop-web")], 1)
+
+
+def test_a_port_leads_to_its_old_service_until_the_new_one_is_up(shop: Shop) -> None:
+    shop.up(1, "old: {image: x, ports: ['8080:80']}")
+    with shop.deploying(2, "new: {image: x, ports: ['8080:80']}") as process:
+        assert shop.routes() == [(8080, "shop-old")]
+        assert {one.name for one in shop.cluster.networks()["shop"].services} == {"shop-web", "shop-old", "shop-new"}
+        shop.cluster.hold_updates(False)
+        assert process.wait(SECONDS) == 0
+    assert shop.routes() == [(8080, "shop-new")]
+    assert shop.cluster.networks()["shop"].service("shop-old") is None
+
+
+def test_network_shows_each_pair_of_machines(shop: Shop) -> None:
+    network, ids = shop.cluster.network, [machine.id for machine in shop.cluster.machines]
+    network["a"] = replace(network["a"], encrypted=True, links=(Link(ids[1], "core-b", 1420, 0.5),))
+    rows = [line.split() for line in shop.ok("network").splitlines()]
+    assert rows[1] == ["core-a", "198.18.1.0/24", "core-b", "encrypted", "1420", "0.5"]
+    network["b"] = replace(network["b"], links=(Link(ids[2], "core-c"),))
+    assert "core-b does not reach core-c through the network: open the UDP port" in shop.refused("network")
+    assert [link["state"] for link in json.loads(shop.refused("network", "--format=json"))["links"]] == [
+        "encrypted",
+        "down",
+    ]
+
+
+def test_network_tells_why_a_name_does_not_answer(shop: Shop) -> None:
+    shop.up(1, "db: {image: x}, apart: {image: x, network_mode: bridge}")
+    network = shop.cluster.network
+
+    def runs(letter: str, service: str, state: str, *links: Link) -> None:
+        endpoint = Endpoint("198.18.9.2", f"shop-{service}", f"shop-{service}@1.service", state=state)
+        network[letter] = replace(network[letter], endpoints=(endpoint,), links=links)
+
+    assert "db: shop-db has no healthy replica (none runs)" in shop.refused("network", "web", "db")
+    runs("b", "db", UNHEALTHY)
+    assert "no healthy replica (unhealthy)" in shop.refused("network", "web", "db")
+    runs("b", "db", READY)
+    name, service, address, *rest = shop.ok("network", "web", "DB").splitlines()[1].split()
+    assert (name, service, address[:7], rest) == ("db", "shop-db", "198.19.", ["core-b:ready", "yes"])
+    runs("a", "web", READY, Link(shop.cluster.machines[1].id, "core-b"))
+    assert "db: core-a does not reach core-b" in shop.refused("network", "web", "db")
+    assert "put both into one network" in shop.refused("network", "web", "shop-apart")
+    assert "no service has this name" in shop.refused("network", "web", "nope")
+    listed = json.loads(shop.ok("network", "web", "--format=json"))
+    assert [one["name"] for one in listed] == ["db", "shop-db", "shop-web", "web"]
+
+
+def deploy_as_version_2(shop: Shop, *names: str) -> None:
+    """Have these releases deployed, and the compose file of shop in the folder."""
+    (shop.folder / "compose.yaml").write_text((VERSION_2 / "compose.yaml").read_text())
+    for name in names:
+        release = replace(release_of_version_2(name), monitor=0)
+        submission = Submission(release, ReleaseStatus(token=name), shop.cluster.history(name).base)
+        shop.cluster.run(shop.cluster.store.submit(name, submission))
+        wait(name, SECONDS, lambda name=name: shop.cluster.states(name) == ["deployed"], pause=0.05)
+
+
+def test_applications_of_version_2_move_over_and_no_migration_runs_again(shop: Shop, client: Cluster) -> None:
+    deploy_as_version_2(shop, "shop", "blog")
+    assert "db is not in the cluster's network" in shop.refused("network", "db")
+    first, second = move_over.moves(client)
+    assert (first.application, second.application) == ("shop", "blog"), "what is used goes first"
+    assert first.lines[:2] == [
+        "service shop-app restarts: the new container is up first",
+        "service shop-db restarts: it is down until it is up again",
+    ]
+    assert second.lines[-1] == "service blog no longer reaches mail, which is no service of an application"
+    for move in (first, second):
+        move_over.move(client, move.application, Observer())
+    assert move_over.moves(client) == []
+    assert sorted(name for name in shop.cluster.units() if "@." not in name) == [
+        "blog@1.service",
+        "shop-app@1.service",
+        "shop-app@2.service",
+        "shop-db@1.service",
+        "shop-migrate.service",
+    ]
+    assert "--add-host" not in shop.content("shop-app@1.service")
+    assert shop.routes() == [(8080, "shop-app")]
+    networks = shop.cluster.networks()
+    assert {"app", "db"} <= names_for("shop-app", networks).keys()
+    assert [one.name for one in names_for("blog", networks)["db"]] == ["shop-db"]
+    shop.ok("up")
+    assert "up to date" in shop.ok("up")
+    assert shop.starts("shop-migrate.service") == 1
+
+
+def test_a_move_that_fails_leaves_the_units_of_version_2(shop: Shop, client: Cluster) -> None:
+    deploy_as_version_2(shop, "shop")
+    before = {name: shop.content(name) for name in shop.cluster.units()}
+    for machine in shop.cluster.machines:
+        machine.systemd.failing.add("--join=shop-app ")
+    with pytest.raises(ReleaseFailedError, match="was rolled back"):
+        move_over.move(client, "shop", Observer())
+    assert ({name: shop.content(name) for name in shop.cluster.units()}, shop.cluster.networks()) == (before, {})
+    assert [move.application for move in move_over.moves(client)] == ["shop"]
+
+
+def test_a_migration_of_version_2_runs_again_only_if_it_has_changed(shop: Shop) -> None:
+    deploy_as_version_2(shop, "shop")
+    shop.ok("up")
+    assert (shop.starts("shop-migrate.service"), shop.routes()) == (1, [(8080, "shop-app")])
+    file = shop.folder / "compose.yaml"
+    file.write_text(file.read_text().replace("[migrate,", "[migrate, --more,"))
+    shop.ok("up")
+    assert shop.starts("shop-migrate.service") == 2
+
+
+def test_units_from_before_are_release_1_and_move_over_by_a_deployment(shop: Shop, client: Cluster) -> None:
+    deploy_as_version_2(shop)
+    for unit in release_of_version_2("shop").units:
+        # until version 2.1, units had no claims, and the name of their image
+        text = re.sub(r"--label=flotilla.image=(\S+) (.*)sha256:\w+", r"\2\1", unit.content.partition("Claims=1")[0])
+        shop.cluster.run(shop.cluster.api.put_unit(unit.name, parse_unit(text), unit.state, None))
     wait(
         "the old units",
         SECONDS,
         lambda: all(one.up for one in shop.cluster.run(shop.cluster.store.state("shop")).units),
     )
     assert shop.ok("history").splitlines()[1].split() == ["1", "*", "deployed", "-", "-", "-", "adopted"]
-
-    def starts() -> list[object]:
-        return [(dict(one.systemd.starts), one.systemd.calls["reload_unit"]) for one in shop.cluster.machines]
-
-    before = starts()
+    assert [move.is_possible for move in move_over.moves(client)] == [False]
     shop.ok("up")
     assert "up to date at release 2" in shop.ok("up")
-    assert starts() == before
-    shop.cluster.images["web:1"] = Image("sha256:loaded-again")
-    shop.ok("up")
-    assert " sha256:loaded-again\n" in shop.content()
+    assert (shop.starts("shop-migrate.service"), move_over.moves(client)) == (1, [])
     shop.ok("rollback", "1")
-    assert "Claims=1" not in shop.content()
+    assert "Claims=1" not in shop.content("shop-app@1.service")
+    assert (shop.cluster.networks(), shop.starts("shop-migrate.service")) == ({}, 1)
 
 
 def test_completion_offers_verbs_flags_and_services(shop: Shop) -> None:

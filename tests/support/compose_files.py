@@ -20,6 +20,13 @@ from support.planning import Planned, StillCluster, Unit, plan_sources
 Described = dict[str, dict[str, Any]]
 
 
+def without_defaults(service: Mapping[str, Any]) -> dict[str, Any]:
+    """A description without what all have: docker compose's labels, and networks."""
+    arguments = [word for word in service.get("arguments", ()) if not word.startswith("--label=com.docker.compose.")]
+    rest = {key: value for key, value in service.items() if key not in ("arguments", "networks")}
+    return {**rest, "arguments": arguments} if arguments else rest
+
+
 @dataclass
 class Plan:
     """What a deployment of compose files has planned, and the descriptions that it has made of them."""
@@ -62,13 +69,12 @@ class Files:
         proxies: Sequence[Any] = (),
         stored: Sequence[Unit] = (),
         images: Mapping[str, Image] | None = None,
-        firewall: bool = True,
         **cluster: Any,
     ) -> Plan:
         """The plan for files that are there; ``cluster`` are further fields of the StillCluster."""
         paths, parent = [paths] if isinstance(paths, str) else paths, str(self.folder.parent)
         still = StillCluster(stored, images=images or {}, **cluster)
-        planned = plan_sources(Sources(name, paths, parent, variables or {}, proxies=proxies), still, firewall=firewall)
+        planned = plan_sources(Sources(name, paths, parent, variables or {}, proxies=proxies), still)
         if planned.errors:
             return Plan(planned)
         project = read_project(paths, parent, name, variables or {})

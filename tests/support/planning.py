@@ -6,12 +6,15 @@
 from __future__ import annotations
 
 import dataclasses
+import json
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from flotilla.client.applications import Cluster, FileContent, StoredFile
-from flotilla.common import releases
+from flotilla.common import codec, releases
 from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
+from flotilla.common.network import ApplicationNetwork
 from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit, Submission
 from flotilla.deploy.application import Application, Sources
 from flotilla.deploy.apply import Options, apply
@@ -22,12 +25,20 @@ from flotilla.deploy.stored import options_of
 
 #: A real version is a hash with the cluster's key.
 VERSION = "0" * 16
+SUBNET = "198.18.1.0/24"
+#: Releases as version 2.1 has stored them: shop of the compose file there, and blog, which uses its database.
+VERSION_2 = Path(__file__).with_name("version_2")
 Unit = Mapping[str, Any]
 
 
 def report(name: str, **fields: Any) -> MachineReport:
     """What the machine of this name says; its id is its name."""
-    return MachineReport(**{"machine": name, "name": name, "firewall": "active", **fields})
+    return MachineReport(**{"machine": name, "name": name, **fields})
+
+
+def release_of_version_2(name: str) -> Release:
+    """One of those in VERSION_2."""
+    return codec.decode(Release, json.loads((VERSION_2 / f"{name}.json").read_text()))
 
 
 def stored_unit(unit: Unit) -> StoredUnit:
@@ -39,7 +50,10 @@ def stored_unit(unit: Unit) -> StoredUnit:
 
 @dataclasses.dataclass
 class StillCluster(Cluster):
-    """Machines that have every image under its name alone, unless ``images`` or their reports say more."""
+    """Machines that have every image under its name alone, unless ``images`` or their reports say more.
+
+    :ivar outside: names of the machines that have not joined the network
+    """
 
     units: Sequence[Unit] = ()
     reports: Sequence[MachineReport] = (report("core-01"),)
@@ -47,14 +61,24 @@ class StillCluster(Cluster):
     missing: tuple[str, ...] = ()
     address: str = "192.0.2.1"
     current: Release = dataclasses.field(default_factory=Release)
+    networks: Mapping[str, ApplicationNetwork] = dataclasses.field(default_factory=dict)
+    outside: tuple[str, ...] = ()
+    announced: tuple[str, ...] = ()
     requests: list[MachineRequest] = dataclasses.field(default_factory=list)
     files: list[FileContent] = dataclasses.field(default_factory=list)
     labels: dict[str, Sequence[str]] = dataclasses.field(default_factory=dict)
 
     def state(self, application: str) -> ClusterState:
-        machines = tuple(ClusterMachine(one.machine, one.name, self.address) for one in self.reports)
+        machines = tuple(
+            ClusterMachine(one.machine, one.name, self.address, subnet="" if one.name in self.outside else SUBNET)
+            for one in self.reports
+        )
         units = tuple(stored_unit(unit) for unit in self.units if unit.get("state") != "absent")
-        return ClusterState(releases.Application(application), self.current, units, machines, self.missing)
+        history = releases.Application(application)
+        return ClusterState(history, self.current, units, machines, self.missing, self.announced, self.networks)
+
+    def network(self, application: str) -> tuple[ClusterState, Sequence[MachineReport]]:
+        return self.state(application), self.reports
 
     def read(
         self, application: str, files: Sequence[FileContent], request: MachineRequest
@@ -91,6 +115,7 @@ class Planned(Observer):
     """What a deployment has planned, and the cluster that it has asked."""
 
     cluster: StillCluster
+    name: str = ""
     plan: ReleasePlan = dataclasses.field(default_factory=ReleasePlan)
     errors: list[str] = dataclasses.field(default_factory=list)
 
@@ -104,6 +129,10 @@ class Planned(Observer):
     @property
     def undo(self) -> list[dict[str, Any]]:
         return [as_dict(unit) for unit in self.plan.release.undo]
+
+    @property
+    def network(self) -> ApplicationNetwork:
+        return self.plan.release.network
 
     @property
     def files(self) -> list[dict[str, Any]]:
@@ -125,11 +154,20 @@ def as_dict(unit: releases.ReleaseUnit) -> dict[str, Any]:
     return {"name": unit.name, "state": unit.state, **{key: value for key, value in more.items() if value}}
 
 
+def after(*plans: Planned) -> dict[str, Any]:
+    """What a cluster has once these are deployed, as the keyword arguments ``stored`` and ``networks``."""
+    assert [plan.errors for plan in plans] == [[]] * len(plans)
+    units = [unit for plan in plans for unit in plan.units if unit["name"] not in plan.plan.release.removed_units]
+    return {"stored": units, "networks": {plan.name: plan.network for plan in plans}}
+
+
 def plan_sources(sources: Sources, cluster: StillCluster, **options: Any) -> Planned:
     """Deploy; ``options`` are those of ``apply``."""
     planned = Planned(cluster)
     try:
-        apply(Application(sources), cluster, Options(**{"author": "test", "commit": "none", **options}), planned)
+        application = Application(sources)
+        planned.name = application.name
+        apply(application, cluster, Options(**{"author": "test", "commit": "none", **options}), planned)
     except RefusedError as error:
         planned.errors = error.errors
     return planned
@@ -137,8 +175,8 @@ def plan_sources(sources: Sources, cluster: StillCluster, **options: Any) -> Pla
 
 def service_plan(
     services: Sequence[Any],
-    stored: Sequence[Unit],
-    name: str,
+    stored: Sequence[Unit] = (),
+    name: str = "shop",
     proxies: Sequence[Any] = (),
     new_volumes: bool = False,
     **cluster: Any,

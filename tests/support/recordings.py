@@ -88,7 +88,7 @@ def _plan(variables: Mapping[str, Any], folder: Path) -> Planned:
 
 
 def _text(plan: Planned) -> str:
-    """Units in the order in which they are submitted, then files; a repeated unit text is named and not shown."""
+    """Units in the order in which they are submitted, files, and the network; a repeated text is only named."""
     parts, first_with = [], {}
     for unit in plan.units:
         first = first_with.setdefault(unit["content"], unit["name"])
@@ -99,6 +99,8 @@ def _text(plan: Planned) -> str:
         others = {key: value for key, value in entry.items() if key not in ("name", "content")}
         ending = "" if content.endswith("\n") else "\n(no newline at the end)\n"
         lines.append(f"==> {kind} {entry['name']} {json.dumps(others, sort_keys=True)}\n{content}{ending}")
+    for kind, entries in (("service", plan.network.services), ("route", plan.network.routes)):
+        lines += [f"==> {kind} {json.dumps({k: v for k, v in vars(one).items() if v})}\n" for one in entries]
     return "\n".join(lines)
 
 

@@ -15,19 +15,27 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import ModuleType
 from typing import Any
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import firewall
+from support.wait import wait
 
 from flotilla.node.container import arguments, run
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = ROOT / "src/flotilla/node/container/run.py"
 IMAGES_SCRIPT = ROOT / "roles/docker/files/docker-images.sh"
-SHORTER = {"SETTLE = 1.0": 0.1, "CHECKED = 5.0": 0.3, "LATE = 60.0": 1.0, "OTHER_PORTS = 10.0": 0.5}
+SHORTER = {
+    "PATIENCE = 60.0": 1.0,
+    "SETTLE = 1.0": 0.1,
+    "CHECKED = 5.0": 0.3,
+    "LATE = 60.0": 1.0,
+    "OTHER_PORTS = 10.0": 0.5,
+}
 AWAY = "away"
 GONE = "gone"
 
@@ -61,10 +69,12 @@ class Engine:
         self.root = root
         (root / "container").mkdir()
         for file in PROGRAM.parent.glob("*.py"):
-            text = re.sub("/(run|var/lib|proc)/", f"{root}/", file.read_text())
+            text = re.sub("/(run|var/lib|proc|etc(?=/docker))/", f"{root}/", file.read_text())
             for line, seconds in SHORTER.items():
                 text = text.replace(line, f"{line.split()[0]} = {seconds}")
             (root / "container" / file.name).write_text(text)
+        launcher = f"import sys; sys.path[:0] = ['{root}']; from container.main import main"
+        self._play("container", f"#!{sys.executable} -IS\n{launcher}; sys.exit(main(sys.argv[1:]))\n")
         self._play("docker", COMMAND.format(root=root))
         self._play("systemd-run", f'#!/bin/sh\necho "$*" >>{root}/systemd-run\n')
         self.notified = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -90,8 +100,7 @@ class Engine:
             "PATH": f"{self.root}/bin:{os.environ['PATH']}",
             "NOTIFY_SOCKET": str(self.root / "notify"),
         }
-        launcher = f"import sys; sys.path[:0] = ['{self.root}']; from container.main import main"
-        command = [sys.executable, "-IS", "-c", f"{launcher}; sys.exit(main(sys.argv[1:]))", *words]
+        command = [str(self.root / "bin/container"), *words]
         done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=30, check=False)
         return done.returncode, done.stdout, done.stderr
 
@@ -556,7 +565,7 @@ def test_a_new_version_without_a_check_listens_before_the_old_one_stops(docker: 
     old, silent = listener(docker, 1, "00000000:0050", "00000000:0051", "00000000:0035"), listener(docker, 2)
     docker.looks(old, *[silent] * 6, listener(docker, 3, "00000000:0050", "00000000:0051"), silent)
     assert docker.run("--update", "beside", "7")[0] == 0
-    assert len(docker.asked) == 9
+    assert len(docker.asked) == 10, "the last one is for the network"
 
 
 def test_a_new_version_may_give_up_one_of_its_ports(engine: Engine) -> None:
@@ -638,20 +647,19 @@ def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
 
 
 def test_what_fails_again_and_again_rests_longer_each_time(
-    program: ModuleType, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    program: ModuleType, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rests: list[float] = []
     monkeypatch.setattr(time, "sleep", rests.append)
 
     def rest(code: int, image: str = "image:1") -> list[float]:
         rests.clear()
-        failures = program.Failures("web-1", ["--env=SECRET=x", image])
+        failures = program.Failures("web-1", image)
         failures.rest()
         failures.note(code)
         return list(rests)
 
     assert [rest(1) for _try in range(7)] == [[], [0], [2], [6], [14], [30], [30]]
-    assert (tmp_path / "failures-web-1").stat().st_mode & 0o777 == 0o600
     # another version begins at once, and so does what was stopped or has ended well
     assert rest(1, "image:2") == []
     assert rest(143, "image:2") == [0]
@@ -659,13 +667,13 @@ def test_what_fails_again_and_again_rests_longer_each_time(
 
 
 def test_one_that_ran_for_a_while_has_no_rest(program: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
-    failures = program.Failures("web-1", ["image"])
+    failures = program.Failures("web-1", "image")
     failures.rest()
     begun = time.monotonic()
     monkeypatch.setattr(time, "monotonic", lambda: begun + 11)
     failures.note(1)
     monkeypatch.setattr(time, "sleep", pytest.fail)
-    program.Failures("web-1", ["image"]).rest()
+    program.Failures("web-1", "image").rest()
 
 
 def test_ports_for_the_cluster_come_from_the_range_that_the_firewall_closes(engine: Engine) -> None:
@@ -685,3 +693,146 @@ def test_what_another_unit_publishes_is_left_to_the_engine(engine: Engine) -> No
     engine.looks(state("exited", 0))
     engine.run("web-1", "started", "--publish=80", "image")
     assert engine.calls() == ["run --detach --name web-1 --label=flotilla --publish=80 image"]
+
+
+class Network:
+    """The socket of the machine's network service. It notes each request among the engine's calls."""
+
+    def __init__(self, root: Path) -> None:
+        self.refused = ""
+        network = self
+
+        class Handler(socketserver.StreamRequestHandler):
+            def handle(self) -> None:
+                request = json.loads(self.rfile.readline())
+                with (root / "calls").open("a") as calls:
+                    print(*request.values(), file=calls)
+                options = ["--ip=198.18.1.2", "--volume=/r:/etc/resolv.conf"]
+                answer = {"error": "it refuses"} if request["action"] == network.refused else {"options": options}
+                self.wfile.write(json.dumps(answer).encode())
+
+        self.server = socketserver.UnixStreamServer(str(root / "flotilla-network.sock"), Handler)
+
+
+@pytest.fixture
+def network(tmp_path: Path) -> Iterator[Network]:
+    made = Network(tmp_path)
+    with made.server:
+        threading.Thread(target=made.server.serve_forever, args=(0.01,), daemon=True).start()
+        yield made
+        made.server.shutdown()
+
+
+UNIT = "--label=flotilla.unit=web@1.service"
+
+
+def joined(status: str, code: int = 0, log: str = "json-file", name: str = "ab12") -> dict[str, Any]:
+    """A container in the network."""
+    found = state(status, code)
+    found["Config"]["Labels"] |= {"flotilla.lease": "1", "flotilla.unit": "web@1.service", "OBJECT_SYSTEMD_UNIT": "x"}
+    return {"Id": name, **found, "HostConfig": {"LogConfig": {"Type": log}}}
+
+
+@pytest.mark.usefixtures("network")
+def test_a_container_gets_its_address_first_and_connections_when_it_is_up(docker: Docker) -> None:
+    docker.looks(joined("running"), joined("exited"))
+    assert docker.run("web-1", "started", "--join=web", UNIT, "image") == (0, "", "")
+    assert docker.calls() == [
+        "join web web@1.service bridge",
+        f"run --detach --name web-1 --label=flotilla --ip=198.18.1.2 --volume=/r:/etc/resolv.conf {UNIT} image",
+        "up ab12",
+    ]
+
+
+@pytest.mark.usefixtures("network")
+def test_a_container_keeps_a_resolv_conf_of_its_own(engine: Engine) -> None:
+    engine.looks(joined("exited"))
+    engine.run("web-1", "started", "--join=web:host", "--volume=/own:/etc/resolv.conf:ro", "image")
+    asked, made = engine.calls()
+    assert (asked, re.findall(r"--volume=(\S+)", made)) == ("join web  host", ["/own:/etc/resolv.conf:ro"])
+
+
+@pytest.mark.usefixtures("network")
+@pytest.mark.parametrize(
+    ("unlimited", "settings", "own", "is_journal"),
+    [
+        (True, "{}", "--init", True),
+        (False, "{}", "--init", False),
+        (True, "{}", "--log-driver=none", False),
+        (True, '{"log-driver": "gelf"}', "--init", False),
+    ],
+)
+def test_output_goes_straight_to_the_journal_unless_it_is_limited_or_wanted_elsewhere(
+    docker: Docker, unlimited: bool, settings: str, own: str, is_journal: bool
+) -> None:
+    (docker.root / "docker").mkdir()
+    (docker.root / "docker/daemon.json").write_text(settings)
+    (docker.root / "systemd/units").mkdir(parents=True)
+    if unlimited:
+        (docker.root / "systemd/units/log-rate-limit-burst:docker.service").symlink_to("100")
+    docker.looks(joined("exited"))
+    docker.run("web-1", "started", "--join=web", UNIT, own, "image")
+    words = docker.calls()[1].split()
+    assert ({"--log-driver=journald", "--label=OBJECT_SYSTEMD_UNIT=web@1.service"} <= {*words}) == is_journal
+
+
+@pytest.mark.parametrize(("action", "said"), [("join", "Error: it refuses"), ("up", "it refuses")])
+def test_what_the_network_refuses_is_not_ready(docker: Docker, network: Network, action: str, said: str) -> None:
+    network.refused = action
+    docker.looks(joined("running"))
+    assert docker.run("web-1", "started", "--join=web", "image")[0] == 1
+    assert (docker.ready(), docker.calls()[-1].split()[0]) == (f"ERRNO=5\nSTATUS={said}", action)
+
+
+def test_without_the_network_service_nothing_starts_and_all_stops(docker: Docker) -> None:
+    status, _out, said = docker.run("web-1", "started", "--join=web", "--env=SECRET=x", "image")
+    assert (status, "network service does not answer" in said) == (1, True)
+    assert "SECRET" not in (docker.root / "flotilla/failures-web-1").read_text()
+    assert docker.run("--stop", "web-1", "7")[0] == 0
+    assert docker.calls() == ["stop --time=7 web-1"]
+
+
+@pytest.mark.usefixtures("network")
+def test_connections_turn_away_before_a_container_stops(docker: Docker) -> None:
+    assert docker.run("--stop", "web-1", "7")[0] == 0
+    assert docker.calls() == ["leave web-1", "stop --time=7 web-1"]
+
+
+@pytest.mark.usefixtures("network")
+def test_a_shell_waits_for_the_end_and_goes_on_after_a_false_alarm(docker: Docker) -> None:
+    def shell() -> list[str]:
+        found = subprocess.run(
+            ["pgrep", "-f", f"^sh -c read .*{docker.root}/"], capture_output=True, text=True, check=False
+        )
+        return found.stdout.split()
+
+    docker.looks(joined("running", log="journald"))
+    pipe = docker.root / "flotilla/waiting-web@1.service"
+    with ThreadPoolExecutor() as pool:
+        ended = pool.submit(docker.run, "web-1", "started", "--join=web", UNIT, "image")
+        wait("the shell", 20, shell, pause=0.05)
+        first, looks = shell(), len(docker.asked)
+        pipe.write_text("\n")
+        wait("the shell again", 20, lambda: len(docker.asked) > looks and shell() == first, pause=0.05)
+        docker.looks(joined("exited", 3, log="journald"))
+        pipe.write_text("\n")
+        assert ended.result() == (3, "", "container web-1: ended with 3\n")
+    assert not any("/logs" in path for path in docker.asked)
+
+
+def test_failures_are_counted_on_after_the_shell(docker: Docker) -> None:
+    (docker.root / "flotilla").mkdir()
+    docker.looks(joined("exited", 3, log="journald"))
+    assert docker.run("--resume", "web-1", "version", "2", str(time.monotonic()))[0] == 3
+    assert (docker.root / "flotilla/failures-web-1").read_text() == "3\nversion"
+
+
+def test_a_new_version_gets_connections_before_it_takes_the_name_or_else_goes(docker: Docker, network: Network) -> None:
+    played_unit(docker, "web-1", "started", "--join=web", "image:2")
+    docker.looks(joined("running"), joined("running", name="new"))
+    assert docker.run("--update", "instead", "7")[0] == 0
+    steps = ["join", "create", "leave", "stop", "start", "up", "rename", "rename"]
+    assert ([call.split()[0] for call in docker.calls()], docker.calls()[5]) == (steps, "up new")
+    network.refused = "up"
+    assert docker.run("--update", "beside", "7")[0] == 1
+    assert docker.calls()[-3:-1] == ["rm --force --volumes web-1.new", "start web-1"]

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.compose_files import Files
-from support.planning import report, service_plan
+from support.compose_files import Files, without_defaults
+from support.planning import after, report, service_plan
 
 from flotilla.common.machine_requests import Image, Listener
 from flotilla.deploy.compose import install
@@ -80,7 +80,11 @@ def test_what_docker_compose_runs_is_not_refused(files: Files) -> None:
     volumes = f"['./empty:/e:ro', './missing:/m:ro', './key.bin:/{target}:ro']"
     plan = files.read(f"services: {{{'a' * 60}: {{image: x, environment: [NOT_SET], volumes: {volumes}}}}}")
     assert plan.errors == []
-    assert plan.services[0]["arguments"] == ["--tmpfs=/e:ro,mode=755", "--tmpfs=/m:ro,mode=755", "--env=NOT_SET"]
+    assert without_defaults(plan.services[0])["arguments"] == [
+        "--tmpfs=/e:ro,mode=755",
+        "--tmpfs=/m:ro,mode=755",
+        "--env=NOT_SET",
+    ]
     (file,) = plan.planned.files
     assert file["content"].encode("utf-8", "surrogateescape") == b"\xff\x00\x80"
     check_file(file["name"], file["mode"], 3)
@@ -88,7 +92,7 @@ def test_what_docker_compose_runs_is_not_refused(files: Files) -> None:
 
 def test_a_check_called_none_is_no_check(files: Files) -> None:
     plan = files.read("services: {a: {image: x, healthcheck: {test: NONE}}}")
-    assert plan.services[0]["arguments"] == ["--no-healthcheck"]
+    assert without_defaults(plan.services[0])["arguments"] == ["--no-healthcheck"]
     assert "services.a.healthcheck.test: docker compose would run a program called NONE" in plan.warnings[0]
     assert files.read("services: {a: {image: x, healthcheck: {test: [NONE]}}}").warnings == []
 
@@ -128,7 +132,7 @@ services:
 """
     plan = files.read(text)
     assert plan.services[0]["ports"] == ["443/tcp", "127.0.0.1:90:90/udp", "71:70"]
-    assert plan.services[0]["arguments"] == ["--publish=8080-8082:80"]
+    assert without_defaults(plan.services[0])["arguments"] == ["--publish=8080-8082:80"]
     assert plan.services[0]["announce"] == [3000, 3001]
     listen = [
         {"service": "shop-a", "mode": "tcp", "port": 3000},
@@ -215,13 +219,12 @@ def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
     (problem,) = files.read(text, reports=[report("c-01", listeners=(Listener(80, container="shop-web-1"),))]).errors
     assert problem.startswith(f'{begin} c-01 by container shop-web-1, which "docker compose down"')
 
-    def stored(group: str) -> list[dict[str, Any]]:
-        units = service_plan(first.services, [], group, first.proxies).units
-        return [{**unit, "state": unit["state"]} for unit in units]
+    def stored(group: str) -> dict[str, Any]:
+        return after(service_plan(first.services, [], group, first.proxies))
 
-    again = files.read(text, reports=[report("c-01", listeners=(Listener(80, "haproxy"),))], stored=stored("shop"))
+    again = files.read(text, reports=[report("c-01", listeners=(Listener(80, "haproxy"),))], **stored("shop"))
     assert (again.errors, again.planned.inspection) == ([], None)
-    (problem,) = files.read(text, stored=stored("till")).errors
+    (problem,) = files.read(text, **stored("till")).errors
     assert (
         problem == f"{begin} all machines by service shop-web of the deployment till: free it, or publish another one"
     )
@@ -294,9 +297,9 @@ def test_a_service_in_the_network_of_another_runs_beside_it_with_its_names(files
     assert {"PartOf=shop-vpn@1.service", "MachineOf=shop-vpn@1.service"} <= {*web.splitlines()}
     assert {"Wants=shop-web@1.service", "Sticky=true"} <= {*vpn.splitlines()}
     assert "UpdateBy" not in vpn
-    # docker refuses --add-host beside another container's network; the port is that of the one that starts last
+    # the port is that of the one that starts last
     assert [command_of(text)[0].split()[2] for text in (vpn, web)] == ["up", "up:80"]
-    assert ["--add-host=db:" in text for text in (vpn, web)] == [True, False]
+    assert [command_of(text)[0].split()[3] for text in (vpn, web)] == ["--join=shop-vpn", "--join=shop-web:none"]
     assert "--network=container:shop-vpn-1" in web.split()
 
 
@@ -305,7 +308,7 @@ def test_a_service_in_the_network_of_another_runs_beside_it_with_its_names(files
     [
         ("network_mode: 'container:theirs'", "write service:NAME for a service of this file"),
         ("network_mode: 'service:a', pid: 'service:b'", "shares namespaces with shop-a and shop-b"),
-        ("network_mode: 'service:a', ports: ['80:80']", "give ports, announce and uses to that service"),
+        ("network_mode: 'service:a', ports: ['80:80']", "give ports, announce, networks and uses to that service"),
         ("pid: 'service:a', deploy: {mode: global}", "make both global"),
     ],
 )
@@ -355,7 +358,8 @@ def test_a_folder_with_what_is_added_for_this_place(files: Files) -> None:
     (files.folder / "compose.yaml").write_text("services: {a: {image: x}}")
     (files.folder / "compose.override.yaml").write_text("services: {a: {user: '7'}}")
     plan = files.plan("shop")
-    assert plan.services == [{"name": "shop-a", "image": "x", "arguments": ["--user=7"], "restart": "on-failure"}]
+    (service,) = map(without_defaults, plan.services)
+    assert service == {"name": "shop-a", "image": "x", "arguments": ["--user=7"], "restart": "on-failure"}
 
 
 def test_a_file_that_is_no_yaml_is_named_with_its_line(files: Files) -> None:
@@ -384,7 +388,7 @@ def leaves(schema: dict[str, Any], root: dict[str, Any], path: str = "", seen: t
 # Keys without a row beside some that have one: somebody has seen to it that the row above tells of them.
 WITH_THE_ROW_ABOVE = {
     "configs.*": "content environment file name",
-    "networks.*": "attachable driver driver_opts enable_ipv4 enable_ipv6 ipam labels name",
+    "networks.*": "attachable driver_opts enable_ipv4 labels name",
     "secrets.*": "driver_opts environment file name",
     "volumes.*": "name",
     "services.*.build": "dockerfile dockerfile_inline",
@@ -424,7 +428,7 @@ services:
     plan, described = files.read(text), files.described(text)
     assert described["db"]["volumes"] == ["shop_db_var-lib-postgresql-data:/var/lib/postgresql/data"]
     assert [name for name, service in described.items() if "constraints" in service] == ["db"]
-    assert described["web"]["arguments"] == ["--volume=/app/node_modules", "--volume=/tmp"]
+    assert without_defaults(described["web"])["arguments"] == ["--volume=/app/node_modules", "--volume=/tmp"]
     named, lost = plan.warnings
     assert "services.db.volumes: /var/lib/postgresql/data is stored in the volume shop_db_var" in named
     assert "services.many.volumes: data in /data is lost when a container is replaced" in lost
@@ -497,11 +501,11 @@ def test_nobody_waits_for_an_optional_service_that_is_left_out(files: Files) -> 
 
 def test_limits_of_zero(files: Files) -> None:
     service = files.described("services: {a: {image: x, ulimits: {nofile: {soft: 0, hard: 10}, core: 0}}}")["a"]
-    assert service["arguments"] == ["--ulimit=core=0:0", "--ulimit=nofile=0:10"]
+    assert without_defaults(service)["arguments"] == ["--ulimit=core=0:0", "--ulimit=nofile=0:10"]
 
 
 def test_a_port_for_udp_does_not_stand_in_for_the_same_one_for_tcp(files: Files) -> None:
     """As Caddy has them, for HTTP/3."""
-    units = files.read("services: {a: {image: x, ports: ['443:443', '443:443/udp']}}").planned.units
-    (content,) = (unit["content"] for unit in units if unit["name"] == "shop-a@1.service")
-    assert {"--publish=443:443/udp", "--publish=443"} <= {*content.split()}
+    planned = files.read("services: {a: {image: x, ports: ['443:443', '443:443/udp']}}").planned
+    assert re.findall(r"--publish=\S+", planned.units[1]["content"]) == ["--publish=443:443/udp"]
+    assert [(route.port, route.service, route.target) for route in planned.network.routes] == [(443, "shop-a", 443)]

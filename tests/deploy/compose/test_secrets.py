@@ -12,7 +12,7 @@ from unittest import mock
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _build
-from support.compose_files import Files
+from support.compose_files import Files, without_defaults
 from support.planning import service_plan
 
 from flotilla.deploy.render.files import files_of
@@ -71,7 +71,7 @@ def test_values_of_variables_are_in_no_unit_and_reach_the_engine(files: Files, t
 
 
 def test_a_service_without_variables_keeps_its_unit(files: Files) -> None:
-    service = files.described("services: {a: {image: x, command: [sh, -c, 'echo $$HOME']}}")["a"]
+    service = without_defaults(files.described("services: {a: {image: x, command: [sh, -c, 'echo $$HOME']}}")["a"])
     assert (service["command"], service.keys() & {"arguments", "secret_environment"}) == (
         ["sh", "-c", "echo $HOME"],
         set(),

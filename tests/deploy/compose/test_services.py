@@ -10,6 +10,7 @@ import pathlib
 import typing as t
 
 import pytest
+from support.compose_files import without_defaults
 from support.planning import service_plan
 
 from flotilla.common.machine_requests import Image
@@ -37,7 +38,7 @@ def one(service: Service, folder: str = "/none", **top: t.Any) -> Service:
     """The description of a service, without its name and image."""
     imported = read({"a": service}, folder, **top)
     assert imported.errors == []
-    return {key: value for key, value in imported.services[0].items() if key not in ("name", "image")}
+    return {key: value for key, value in without_defaults(imported.services[0]).items() if key not in ("name", "image")}
 
 
 @pytest.mark.parametrize(
@@ -269,71 +270,13 @@ def test_secrets_that_another_user_reads() -> None:
     assert described["files"] == [{"path": "/run/secrets/s", "content": "x", "mode": "0404"}]
 
 
-def uses(of: dict[str, Service], **more: t.Any) -> dict[str, t.Any]:
-    return {service["name"].removeprefix("shop-"): service.get("uses") for service in read(of, **more).services}
-
-
-def test_services_use_those_that_they_name() -> None:
-    group = {
-        "web": {
-            "environment": {"URL": "postgres://u:p@db:5432/cache", "POSTGRES_DB": "queue", "X": "queue.example.org"}
-        },
-        "db": {},
-        "cache": {},
-        "queue": {"expose": ["5672"]},
-        "reader": {"command": ["read", "redis://store,/srv/db/x"], "networks": {"back": None}},
-        "redis": {"networks": {"back": {"aliases": ["store"]}}, "ports": [{"target": 6379}]},
-        "worker": {"depends_on": {"queue": {"condition": "service_started"}, "web": {"condition": "service_started"}}},
-    }
-    assert uses(group) == {
-        "web": ["db=shop-db"],
-        "db": None,
-        "cache": None,
-        "queue": None,
-        "reader": ["store=shop-redis"],
-        "redis": None,
-        "worker": ["queue=shop-queue"],
-    }
-
-
-def test_a_service_does_not_use_one_that_waits_for_it() -> None:
-    imported = read(
-        {
-            "db": {"command": ["--user", "feeds"], "expose": ["5432"]},
-            "feeds": {"depends_on": {"db": {"condition": "service_started"}}, "expose": ["80"]},
-        }
-    )
-    assert {service["name"]: service.get("uses") for service in imported.services} == {
-        "shop-db": None,
-        "shop-feeds": ["db=shop-db"],
-    }
-
-
-def test_a_service_that_nobody_names_is_used_by_those_that_use_others() -> None:
-    """Immich's server knows the name of its machine learning by itself."""
-    imported = read(
-        {
-            "web": {"image": "web", "environment": {"DB": "db"}},
-            "worker": {"image": "web", "environment": {"DB": "db"}, "expose": ["80"]},
-            "db": {"expose": ["5432"]},
-            "learning": {},
-        },
-        known=services.Known({"learning": Image("", ports=("3003/tcp",))}),
-    )
-    assert {service["name"]: service.get("uses") for service in imported.services} == {
-        "shop-web": ["db=shop-db", "learning=shop-learning"],
-        "shop-worker": ["db=shop-db", "learning=shop-learning"],
-        "shop-db": None,
-        "shop-learning": None,
-    }
-
-
-def test_images_tell_ports_that_the_file_does_not() -> None:
+def test_only_published_ports_are_announced_whatever_the_image_exposes() -> None:
     group = {"web": {"environment": {"DB_HOST": "db"}}, "db": {"ports": [{"target": 80, "published": "80"}]}}
     said = {"db": Image("", ports=("5432/tcp", "53/udp"), volumes=("/data",))}
     again = read(group, known=services.Known(said))
-    assert again.services[1]["announce"] == [80, 5432]
-    assert again.services[1]["wait_for_ports"] == [80], "a port that the image exposes may never be used"
+    assert again.services[1]["announce"] == [80]
+    unit = service_plan(again.services).units[3]["content"]
+    assert "container shop-db-%i up:80 " in unit, "a port that the image exposes may never be used"
     assert again.services[1]["restart"] == "always"
     assert "the image's data in /data is lost when a container is replaced" in again.warnings[0]
 
@@ -358,7 +301,7 @@ def test_a_port_that_somebody_has_already_is_refused() -> None:
 def test_the_file_has_words_of_this_collection() -> None:
     ours = {"a": {"schedule": "daily", "constraints": {"metadata": ["disk=ssd"]}, "uses": ["mail:25"]}}
     imported = read({"a": {"deploy": {"placement": {"max_replicas_per_node": 1}}}}, **{services.OURS: ours})
-    assert imported.services[0] == {
+    assert without_defaults(imported.services[0]) == {
         "name": "shop-a",
         "image": "a",
         "restart": "on-failure",
@@ -397,10 +340,10 @@ def test_times_of_cron(cron: str, event: str) -> None:
 def test_jobs_are_services_that_run_at_times() -> None:
     """The model is made up: docker compose refuses the key up to 5.5.1."""
     night: t.Any = {"image": "x", "networks": DEFAULT, "triggers": {"schedule": [{"cron": "0 3 * * *"}]}}
-    imported = read({"db": {"expose": ["5432"]}}, jobs={"night": {**night, "environment": {"DB": "db"}}})
+    imported = read({"db": {"expose": ["5432"]}}, jobs={"night": night})
     assert imported.errors == []
     assert imported.services[1]["schedule"] == "*-*-* 3:0:00"
-    assert imported.services[1]["uses"] == ["db=shop-db"]
+    assert imported.services[1]["networks"] == {"shop_default": ["night"]}
     for schedule in ([], [{"cron": "0 3 1 * 1"}], [{"cron": "0 3 L * *"}], [{"cron": "@hourly"}, {"cron": "@daily"}]):
         (problem,) = read({}, jobs={"night": {**night, "triggers": {"schedule": schedule}}}).errors
         assert "jobs.night.triggers: cannot be converted to a systemd timer: use one schedule" in problem

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.compose_files import Files, Plan
+from support.compose_files import Files, Plan, without_defaults
 from support.planning import report, service_plan
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -126,30 +126,11 @@ def test_hooks_are_refused_by_each_version(files: Files) -> None:
 # -- ports
 
 
-@pytest.mark.parametrize(
-    ("ports", "is_told"),
-    [("127.0.0.1:5432:5432", True), ("[::1]:5432:5432", True), ("127.0.0.1::5432", True), ("5432:5432", False)],
-)
-def test_a_port_for_the_machine_alone_that_others_reach_is_told(files: Files, ports: str, is_told: bool) -> None:
-    text = f"services: {{db: {{image: x, ports: ['{ports}']}}, web: {{image: y, environment: {{U: 'db:5432'}}}}}}"
-    plan = files.read(text, firewall=False, reports=[report("c-01", firewall="absent")])
-    assert ["shop-db can be reached by anyone who" in warning for warning in plan.warnings] == [True] * is_told
-    assert files.read(text).warnings == []
-
-
-def test_a_private_service_is_refused_where_the_firewall_does_not_run(files: Files) -> None:
-    """As on a cluster of release 1.0.0 that has not seen site.yml since."""
-    text = "services: {db: {image: x, expose: [5432]}, web: {image: y, environment: {U: 'db:5432'}}}"
-    for state, expected in (("absent", True), ("inactive", False)):
-        (error,) = files.read(text, reports=[report("c-01"), report("c-02", firewall=state)], firewall=expected).errors
-        assert "shop-db would be open to the network, as flotilla-firewall.service does not run on c-02" in error
-    assert files.read(text, reports=[report("c-01", firewall="absent")], firewall=False).errors == []
-
-
 def test_a_port_of_dockers_choice_keeps_its_address(files: Files) -> None:
-    plan = files.read("services: {a: {image: x, ports: ['127.0.0.1::5432', '[::1]::53/udp']}}", firewall=False)
+    plan = files.read("services: {a: {image: x, ports: ['127.0.0.1::5432', '[::1]::53/udp']}}")
     arguments = ["--publish=127.0.0.1::5432", "--publish=[::1]::53/udp"]
-    assert plan.services == [{"name": "shop-a", "image": "x", "arguments": arguments, "restart": "always"}]
+    (service,) = map(without_defaults, plan.services)
+    assert service == {"name": "shop-a", "image": "x", "arguments": arguments, "restart": "always"}
     assert plan.warnings == []
 
 
@@ -174,59 +155,6 @@ def test_a_port_twice(files: Files, a: list[str], b: list[str], said: str) -> No
     assert [problem.rpartition(": ")[0] for problem in problems] == [f"shop/0.yaml: services.a.ports: {said}"] * bool(
         said
     )
-
-
-# -- names
-
-
-@pytest.mark.parametrize(
-    ("keys", "hosts"),
-    [
-        ("healthcheck: {test: [CMD, mongosh, --host, mongo]}", ["mongo"]),
-        ("environment: {Q: '1@one:9093'}, container_name: one", ["one"]),
-        ("command: [x, 'rs:1'], networks: {default: {aliases: [rs]}}", ["rs"]),
-        ("environment: {URL: 'mongo://x/mongo', DB_USER: mongo}", []),
-        ("command: [x, mongo], hostname: mongo", []),
-        ("command: [x, mongo], network_mode: host", []),
-        ("command: [x, mongo], extra_hosts: ['mongo:192.0.2.1']", []),
-    ],
-)
-def test_the_name_of_a_service_is_its_own_container(files: Files, keys: str, hosts: list[str]) -> None:
-    service = files.described(f"services: {{mongo: {{image: x, {keys}}}}}")["mongo"]
-    own = [word for word in service.get("arguments", []) if word.endswith("0.0.0.0")]
-    assert own == [f"--add-host={host}:0.0.0.0" for host in hosts]
-
-
-def test_a_hostname_is_a_name_for_others(files: Files) -> None:
-    text = """
-services:
-  db: {image: x, hostname: mysql}
-  cache: {image: x}
-  odd: {image: x, hostname: localhost}
-  other: {image: x, hostname: cache}
-  web: {image: x, environment: {A: 'mysql:3306', B: 'localhost:80', C: 'cache:1'}}
-"""
-    assert files.described(text)["web"]["uses"] == ["cache=shop-cache", "mysql=shop-db"]
-
-
-def test_an_external_network_is_told(files: Files) -> None:
-    text = "services: {a: {image: x, networks: [p, q]}}\nnetworks: {p: {external: true}, q: {external: false}}"
-    assert told(files.read(text)) == ["shop/0.yaml: networks.p.external"]
-
-
-@pytest.mark.parametrize(
-    ("keys", "name", "key"),
-    [
-        ("expose: [8125/udp]", "statsd:8125", "expose"),
-        ("expose: [8125/udp]", "statsd", "expose"),
-        ("ports: ['8125:8125/udp']", "statsd:8125", "ports"),
-        ("expose: [8125/udp, 80]", "statsd:80", ""),
-        ("ports: ['443:443', '443:443/udp']", "statsd:443", ""),
-    ],
-)
-def test_udp_does_not_go_by_name(files: Files, keys: str, name: str, key: str) -> None:
-    plan = files.read(f"services: {{statsd: {{image: x, {keys}}}, a: {{image: y, environment: {{S: '{name}'}}}}}}")
-    assert told(plan) == [f"shop/0.yaml: services.statsd.{key}"] * bool(key)
 
 
 # -- time
@@ -257,7 +185,9 @@ def test_the_check_of_an_image_counts_for_who_waits_for_health(files: Files, con
 
 
 def test_no_time_to_stop_is_kept(files: Files) -> None:
-    assert "stop --time=0 " in stored(files.read("services: {a: {image: x, stop_grace_period: 0s}}"))[1]["content"]
+    assert (
+        "--stop shop-a-%i 0\n" in stored(files.read("services: {a: {image: x, stop_grace_period: 0s}}"))[1]["content"]
+    )
 
 
 def test_a_limit_of_restarts_is_told(files: Files) -> None:
@@ -315,7 +245,7 @@ def test_the_stack_file_of_the_page_for_swarm(files: Files) -> None:
     plan = files.read(stack, name="shop", variables={"DB_PASSWORD": "word"})
     assert (plan.errors, plan.warnings) == ([], [])
     agent, db, web = plan.services
-    assert (web["replicas"], web["parallel"], web["uses"]) == (4, 2, ["db=shop-db"])
+    assert (web["replicas"], web["parallel"], web["networks"].keys()) == (4, 2, db["networks"].keys())
     assert web["constraints"] == {"spread_by": "rack", "max_per_machine": 2}
     assert db["constraints"] == {"metadata": ["disk=ssd"], "sticky": True}
     assert db["files"] == web["files"] == [{"path": "/run/secrets/db_password", "content": "word", "mode": "0444"}]

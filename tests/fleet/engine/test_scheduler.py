@@ -746,6 +746,26 @@ def test_rebalance_evens_out_after_a_machine_came_back() -> None:
     assert rebalance(w.snapshot(), 99) == ()
 
 
+def test_units_of_one_affinity_prefer_one_machine_and_go_where_they_fit() -> None:
+    w = world(*(unit(f"{word}{n}.service", Affinity=word) for word in ("blog", "shop") for n in range(3)))
+    assert [w.where(f"{word}{n}.service") for word in ("blog", "shop") for n in range(3)] == [A] * 3 + [B] * 3
+    w.units["x.service"] = unit("x.service", Affinity="shop", Conflicts="shop*")
+    w.settle()
+    assert w.where("x.service") == C
+    w.lose(A)
+    w.settle()
+    assert {w.where(f"blog{n}.service") for n in range(3)} == {C}
+
+
+def test_rebalance_parts_no_units_of_one_affinity() -> None:
+    w = world(
+        *(unit(f"u{n}.service", Affinity="shop") for n in range(4)), unit("v.service", Affinity="v"), machines="a"
+    )
+    w.machines[B] = Machine(B)
+    w.settle()
+    assert [move.name for move in rebalance(w.snapshot(), 99)] == ["v.service"]
+
+
 def test_rebalance_parts_replicas_and_moves_what_runs_beside_them() -> None:
     pairs = [(f"web@{n}.service", f"side@{n}.service") for n in range(1, 4)]
     w = world(*(unit(web) for web, _side in pairs), unit("a.service"), unit("b.service"), machines="a")

@@ -34,6 +34,10 @@ class Sites:
 
     def targets(self, path: str, ports: t.Sequence[int], report: Report) -> set[int]:
         """Return the ports that the entries lead to. One without ``target`` gets the service's only port."""
+        if not self.entries:
+            report.refuse(path, f"{' and '.join(self.settings)} has no effect without listen: add that, or remove it")
+        if any(isinstance(entry, dict) and "service" in entry for entry in self.entries):
+            report.refuse(f"{path}.listen", "an entry leads to the service that it stands below: remove service")
         for entry in list(self.entries):
             only = ports[0] if len(ports) == 1 else ""
             target = str(entry.get("target", only)) if isinstance(entry, dict) else ""
@@ -54,7 +58,7 @@ def take_sites(ours: Description) -> Sites | None:
     entries = [
         dict(one) if isinstance(one, dict) else one for one in (listen if isinstance(listen, list) else [listen])
     ]
-    return Sites(entries, settings) if entries else None
+    return Sites(entries, settings) if entries or settings else None
 
 
 def proxies(
