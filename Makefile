@@ -148,6 +148,10 @@ test-services: venv base ## every example of a service deployed, updated, hurt a
 test-compose: venv apt-lists base ## ten well-known applications by their compose files, on three hosts that lose one
 	$(BIN)/pytest -v -rP tests/compose
 
+.PHONY: test-network
+test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of the network, with docker and podman: about ten minutes
+	$(BIN)/pytest -v tests/network
+
 .PHONY: test-quadlets
 test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets, and a folder of them on three hosts: about five minutes
 	$(BIN)/pytest -rP tests/quadlets
@@ -217,7 +221,7 @@ test-all: venv ## every slow suite that has not passed on this code, for hours (
 	@$(BIN)/python tools/run_suites.py $(SLOW_SUITES) $(if $(AGAIN),--again) --only $(SUITES)
 
 ##@ Measurements
-.PHONY: bench-up bench-again bench-failover bench-fleet bench-loop bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets
+.PHONY: bench-up bench-again bench-failover bench-fleet bench-loop bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets bench-network
 bench-up: venv ## the play beside a script that does the minimum, on fresh hosts
 	@$(BIN)/python tests/bench/bench_up.py
 
@@ -236,13 +240,16 @@ bench-loop: venv apt-lists ## flotilla up, the role and the git job beside docke
 bench-deploy: venv ## containers deployed by role service beside Swarm's, on the same hosts in one run
 	@$(BIN)/python tests/bench/bench_deploy.py
 
+bench-network: venv ## what the network costs: site.yml, memory, starts, throughput and names, beside 051072ef
+	@$(BIN)/python tests/bench/bench_network.py
+
 bench-quadlets: venv ## 100 Quadlets until they are active, beside 100 services with docker: about six minutes
 	@$(BIN)/python tests/bench/bench_quadlets.py
 
 bench-power: venv ## from power-on to all units active, beside one machine with plain systemd (UNITS=30)
 	@$(BIN)/python tests/bench/bench_power.py
 
-bench-services: venv ## what users notice of an update, a changed password and the proxy: about five minutes
+bench-services: venv ## what users notice of an update and of a changed password: about five minutes
 	@$(BIN)/python tests/bench/bench_services.py
 
 bench-etcd: venv ## keys put by a play, writes the role's etcd takes beside one by hand, and the last day two

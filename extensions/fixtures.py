@@ -71,11 +71,16 @@ def give_up_after(end: float, what: str, seconds: float, last: object) -> None:
     raise AssertionError(f"not within {seconds:g} s: {what}; the last answer was {last!r}")
 
 
+@functools.cache
+def _opener() -> urllib.request.OpenerDirector:
+    """Making one loads all certificate authorities, which takes many times as long as a request."""
+    return urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
 def get(address: str, port: int, path: str = "/", seconds: float = _HTTP_SECONDS) -> str:
     """A page by HTTP, past any proxy. Raises OSError for an error status, or without an answer in ``seconds``."""
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
-        with opener.open(f"http://{address}:{port}{path}", timeout=seconds) as answer:
+        with _opener().open(f"http://{address}:{port}{path}", timeout=seconds) as answer:
             return str(answer.read().decode())
     except urllib.error.HTTPError as refusal:
         refusal.close()

@@ -1,5 +1,5 @@
 ---
-# Moves a running cluster of version 2 onto the network. Without confirmation it only lists what restarts and closes.
+# Moves a running cluster of version 2 onto the network. If containers have to restart, it lists them and asks for confirmation.
 #   ansible-playbook -i INVENTORY flotilla.cluster.network
 #   ansible-playbook -i INVENTORY flotilla.cluster.network -e network_confirm=true
 # A run that was killed, or that has failed, is finished by the next one.
@@ -48,11 +48,16 @@
   any_errors_fatal: true
   tasks:
     # Until its next start docker would lose lines in the journal, so each container would keep a process that copies them.
-    - name: Restart docker where that leaves its containers running
+    # A restart would end units that run "docker run" in the foreground, so it is left out where a container is not a replica's.
+    - name: Restart docker where that interrupts nothing
       ansible.builtin.shell:
-        cmd: test "$(docker info --format '{{ '{{.LiveRestoreEnabled}}' }}')" != true || { systemctl restart docker; echo restarted; }
+        cmd: >-
+          test "$(docker info --format '{{ '{{.LiveRestoreEnabled}}' }}')" = true
+          && test "$(docker ps --quiet)" = "$(docker ps --quiet --filter label=flotilla.service)" || exit 0;
+          systemctl restart docker && echo restarted
         creates: /run/systemd/units/log-rate-limit-burst:docker.service
       register: __network_docker
+      throttle: 1
       changed_when: __network_docker.stdout == 'restarted'
       when: __flotilla_look.settings.docker_engine == 'docker'
 

@@ -38,9 +38,22 @@
       retries: 20
       delay: 5
 
-# Its runs of site.yml also remove those machines' records from etcd.
 - name: Replace the key of files, and the passwords of etcd's users
   ansible.builtin.import_playbook: rotate_secrets.yml
+
+- name: Take removed machines out of the network
+  hosts: "{{ fleet_group | default('machines') }}"
+  gather_facts: false
+  strategy: linear
+  run_once: true
+  tasks:
+    - name: Remove their records where etcd has no users, with which site.yml removes them
+      flotilla.cluster.fleet_etcd_users:
+        machines: "{{ groups[fleet_group | default('machines')] | map('extract', hostvars, ['__flotilla_look', 'host', 'facts', 'machine_id']) }}"
+        prefix: "{{ fleet_etcd_key_prefix | default(omit) }}"
+      module_defaults:
+        group/flotilla.cluster.etcd: "{{ __flotilla_plan.users.login }}"
+      when: not __flotilla_plan.users.wanted
 
 - name: Report what the machines could read
   hosts: "{{ fleet_group | default('machines') }}"

@@ -29,11 +29,11 @@ _TIMEOUT = 600.0
 _PINGS = [{"hosts": "all", "gather_facts": False, "tasks": [{"ansible.builtin.ping": {}}] * 2}]
 
 
-def checked_out(tree: Path) -> dict[str, str]:
-    """Put the earlier commit there; returns the environment in which Ansible finds it."""
-    archive = subprocess.run(["git", "archive", BEFORE], cwd=ROOT, capture_output=True, check=False)
+def checked_out(tree: Path, commit: str = BEFORE) -> dict[str, str]:
+    """Put an earlier commit there; returns the environment in which Ansible finds it."""
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
-        raise BenchError(f"commit {BEFORE} is not in this clone: fetch it, or name another one in BEFORE")
+        raise BenchError(f"commit {commit} is not in this clone: fetch it, or name another one in BEFORE")
     subprocess.run(["tar", "--extract", "--directory", tree], input=archive.stdout, check=True)
     link = tree / ".collections/ansible_collections/flotilla/cluster"
     link.parent.mkdir(parents=True)

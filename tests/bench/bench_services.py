@@ -1,11 +1,10 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What users of a service notice of an update, a changed password and the proxy: ``make bench-services``.
+"""What users of a service notice of an update and of a changed password: ``make bench-services``.
 
 Three hosts as playbooks/site.yml leaves them. A client asks one replica every 50 ms while it gets an image that takes
-20 s to pull. Ten replicas get another password, and another image tag beside it. Requests go to a container through the
-machine's proxy and to its own port, in turns. A service moves, and is asked for by its name.
+20 s to pull. Ten replicas get another password, and another image tag beside it.
 """
 
 from __future__ import annotations
@@ -15,7 +14,6 @@ import json
 import math
 import statistics
 import sys
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -75,43 +73,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
 http.server.ThreadingHTTPServer(("127.0.0.1", 5000), Handler).serve_forever()
 """
 
-# Milliseconds of requests to two places, in turns: each with a connection of its own.
-_LATENCY = r"""
-import socket, sys, time
-def ask(address, port):
-    begun = time.perf_counter()
-    with socket.create_connection((address, int(port))) as connection:
-        connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
-        while connection.recv(65536):
-            pass
-    return (time.perf_counter() - begun) * 1000
-direct, proxied = sys.argv[1].split(":"), sys.argv[2].split(":")
-for _ in range(int(sys.argv[3])):
-    print(ask(*direct), ask(*proxied))
-"""
-
-# When a place answers again that has stopped to, by the monotonic clock, which all hosts share.
-_BACK = r"""
-import sys, time, urllib.request
-end, was_away = time.monotonic() + 120, False
-while time.monotonic() < end:
-    try:
-        urllib.request.urlopen(f"http://{sys.argv[1]}/", timeout=0.2).read()
-        if was_away:
-            sys.exit(print(time.monotonic()))
-    except OSError:
-        was_away = True
-    time.sleep(0.02)
-sys.exit("it never went away, or never came back")
-"""
-
 #: What is measured: text, and the most that it may be. A ratio is to what is beside it.
 GOALS: dict[str, tuple[str, float]] = {
     "failed": (f"failed answers of one replica while its new image is pulled for {PULL} s", 0),
     "answers": ("answers meanwhile", math.inf),
     "secret": ("ten replicas with another password, beside another image tag", 2.0),
-    "proxy": ("a request through the machine's proxy, more than to the container's port, ms", 0.3),
-    "moved": ("a service that has moved answers by its name after it is up, s", 1.0),
 }
 
 
@@ -167,43 +133,6 @@ def passwords(lab: Lab, log: Path, tries: int) -> tuple[list[float], list[float]
     return secrets, tags
 
 
-def by_name(lab: Lab) -> str:
-    """Where containers reach the page."""
-    return lab.on(lab.hosts[0], "fleetctl cat bench-names.service").split("{ dst ")[1].split()[0] + ":8080"
-
-
-def moved(lab: Lab, log: Path, tries: int) -> list[float]:
-    """Seconds from when a service with a volume is up on another machine until it is reached by its name."""
-    page = service("page", volumes=["page:/data"], constraints={"sticky": False})
-    deploy(lab, log, page, service("user", uses=["page"]))
-
-    def place() -> str:
-        return lab.on(lab.hosts[0], "fleetctl list-units --no-legend --fields=unit,host | grep '^page@1'").split()[1]
-
-    seconds = []
-    for _ in range(tries):
-        before = place()
-        asker = next(name for name in lab.hosts if name != before)
-        with ThreadPoolExecutor() as pool:
-            back = pool.submit(lab.on, asker, f"python3 - {by_name(lab)}", stdin=_BACK, timeout=150)
-            lab.on(before, f"sleep 3 && fleetctl drain {before}", timeout=150)
-        up = int(lab.on(place(), "systemctl show -P ActiveEnterTimestampMonotonic page@1.service")) / 1e6
-        seconds.append(float(back.result()) - up)
-        lab.on(before, f"fleetctl undrain {before}")
-    return seconds
-
-
-def latency(lab: Lab, log: Path, requests: int) -> list[float]:
-    """How much longer each request takes through the proxy on the same machine, in milliseconds."""
-    deploy(lab, log, service("page"), service("user", uses=["page"]))
-    where = json.loads(lab.on(lab.hosts[0], "fleetctl list-announced --format=json"))
-    direct = next(str(one["address"]) for one in where if one["service"] == "page")
-    host = next(name for name in lab.hosts if lab.address(name) == direct.partition(":")[0])
-    told = lab.on(host, f"python3 - {direct} {by_name(lab)} {requests}", stdin=_LATENCY, timeout=300)
-    pairs = [list(map(float, line.split())) for line in told.splitlines()]
-    return [statistics.median(through for _direct, through in pairs) - statistics.median(d for d, _through in pairs)]
-
-
 def report(found: dict[str, list[float]], beside: dict[str, list[float]]) -> str:
     rows = [["what", "", "goal", ""]]
     for key, (text, goal) in GOALS.items():
@@ -224,8 +153,6 @@ def bench(options: argparse.Namespace) -> None:
         found = update(lab, log)
         progress.say(f"{found['failed'][0]} of {found['failed'][0] + found['answers'][0]} requests failed")
         found["secret"], tags = passwords(lab, log, options.tries)
-        found["proxy"] = latency(lab, log, options.requests)
-        found["moved"] = moved(lab, log, options.tries)
     path = write_results("services", {"found": found, "tags": tags})
     print(f"\n{report(found, {'secret': tags})}\n\nresults: {path}", flush=True)
 
@@ -234,11 +161,9 @@ def parse(arguments: list[str] | None = None) -> argparse.Namespace:
     """Options; bad ones end the program with one sentence."""
     parser = argparse.ArgumentParser(prog="bench_services.py", description="What users notice of services.")
     parser.add_argument("--tries", type=int, default=2, metavar="N", help="changed passwords and tags (%(default)s)")
-    parser.add_argument("--requests", type=int, default=500, metavar="N", help="requests for the proxy (%(default)s)")
     options = parser.parse_args(arguments)
-    for name, low, high in (("tries", 1, 20), ("requests", 10, 10_000)):
-        if not low <= getattr(options, name) <= high:
-            parser.error(f"--{name} {getattr(options, name)} is not possible: give {low} to {high}")
+    if not 1 <= options.tries <= 20:
+        parser.error(f"--tries {options.tries} is not possible: give 1 to 20")
     return options
 
 

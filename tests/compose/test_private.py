@@ -1,11 +1,10 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A database without ports on two machines: who reaches it, who hears that it is unhealthy; a third machine."""
+"""A database without ports on two machines: who hears that it is unhealthy; a third machine."""
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,7 +12,6 @@ import pytest
 from support import docker_compose
 from support.lab import Lab, unchanged, words
 from support.shared import shared
-from support.stranger import HOST4, HOST6, beside
 from support.wait import wait
 
 FILE = """
@@ -63,31 +61,19 @@ def deployed(lab: Lab) -> None:
         lab.play("compose.yml", compose=str(lab.folder))
 
 
-def database(lab: Lab) -> tuple[str, int]:
-    """Its host, and the port that docker has chosen."""
-    said = {host: lab.on(host, "docker port own-db-1 5432 2>/dev/null || :").split() for host in lab.hosts}
-    return next((host, int(places[0].rpartition(":")[2])) for host, places in said.items() if places)
+def database(lab: Lab) -> str:
+    (host,) = lab.active("own-db@1.service")
+    return host
 
 
-def test_only_the_cluster_reaches_it_until_the_firewall_is_switched_off(lab: Lab) -> None:
-    assert "can be reached by anyone who" not in words(lab.play("compose.yml", compose=str(lab.folder)))
-    host, port = database(lab)
-    outside = (lab.address(host), port)
-    with pytest.raises(ConnectionRefusedError):
-        socket.create_connection(outside, 5)
+def test_it_has_no_port_on_its_machine_and_its_name_answers_without_the_firewall(lab: Lab) -> None:
+    lab.play("compose.yml", compose=str(lab.folder))
+    assert lab.on(database(lab), "docker port own-db-1") == ""
     assert "nobody" in lab.get(8080, "/passwd")
-    web = "docker exec $(docker ps --quiet --filter name=own-web | head -1)"
-    assert [lab.on(one, f"{web} wget -q -O - db:5432") for one in lab.hosts] == ["rows\n"] * 2
-    by_name = lab.on(host, f"{web} grep -w db /etc/hosts").split()[0]
-    with beside(lambda command: lab.on(host, command)) as stranger:
-        places = [(HOST4, port), (HOST6, port), (by_name, 5432)]
-        assert [stranger.reaches(*place) for place in places] == [False] * 3
-
-        lab.play("site.yml", firewall_enabled=False, **EVEN)
-        assert [stranger.reaches(*place) for place in places] == [True] * 3
-    said = lab.play("compose.yml", compose=str(lab.folder), firewall_enabled=False)
-    assert unchanged(said)
-    assert "own-db can be reached by anyone who" in words(said)
+    lab.play("site.yml", firewall_enabled=False, **EVEN)
+    for replica in (1, 2):
+        (host,) = lab.active(f"own-web@{replica}.service")
+        assert lab.on(host, f"docker exec own-web-{replica} wget -q -O - db:5432") == "rows\n"
     lab.play("site.yml", **EVEN)
 
 
@@ -95,7 +81,7 @@ def test_only_the_cluster_reaches_it_until_the_firewall_is_switched_off(lab: Lab
 def test_a_password_in_a_health_check_is_in_no_unit(lab: Lab) -> None:
     for host in lab.hosts:
         assert not lab.on(host, "fleetctl cat own-db@1.service | cat - /run/fleet/units/* | grep canary || :")
-    assert "/tmp/canary" in lab.on(database(lab)[0], "docker inspect --format '{{.Config.Healthcheck}}' own-db-1")
+    assert "/tmp/canary" in lab.on(database(lab), "docker inspect --format '{{.Config.Healthcheck}}' own-db-1")
 
 
 OWN_NAME = """
@@ -104,7 +90,7 @@ services:
   store:
     image: flotilla/busybox:1
     # it listens at its own name, which httpd does not look up
-    command: [sh, -c, "exec httpd -f -p $$(grep -w store /etc/hosts | cut -f1):81 -h /data"]
+    command: [sh, -c, "exec httpd -f -p $$(nslookup -type=a store | awk '/^Address: /{print $$2}'):81 -h /data"]
     healthcheck: {test: [CMD, wget, -q, -O, /dev/null, "http://store:81/"], interval: 2s}
     ports: ["8081:81", "127.0.0.1::82"]
     volumes: ["old:/data"]
@@ -128,7 +114,7 @@ def test_a_service_finds_its_external_volume_and_itself(lab: Lab) -> None:
 
 @pytest.mark.usefixtures("deployed")
 def test_people_hear_of_a_container_that_stays_unhealthy(lab: Lab) -> None:
-    host, _port = database(lab)
+    host = database(lab)
 
     def is_told() -> bool:
         return "own-db@1.service is unhealthy" in lab.on(lab.hosts[0], "fleetctl notices || :")

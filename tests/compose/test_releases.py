@@ -8,14 +8,13 @@ from __future__ import annotations
 import json
 import os
 import re
-import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from support import docker_compose
-from support.lab import PROGRAMS, Lab, get
+from support import project_folder
+from support.lab import Lab, get
 from support.podman import PODMAN
 from support.shared import shared
 from support.wait import wait
@@ -36,38 +35,7 @@ def lab(folder: Path) -> Iterator[Lab]:
         yield made
 
 
-class Project:
-    """A folder with a compose file, and the command in it."""
-
-    def __init__(self, lab: Lab, folder: Path) -> None:
-        self.lab, self.folder = lab, folder
-
-    def write(self, files: Mapping[str, str | bytes]) -> None:
-        for name, content in files.items():
-            (self.folder / name).parent.mkdir(exist_ok=True)
-            (self.folder / name).write_bytes(content.encode() if isinstance(content, str) else content)
-
-    def flotilla(self, *words: str, fails: bool = False) -> str:
-        cluster = {"PATH": docker_compose.path(), "FLEETCTL_CLUSTER": str(self.lab.folder / "pki/fleetctl.conf")}
-        done = subprocess.run(
-            [PROGRAMS / "flotilla", "-p", "shop", *words],
-            cwd=self.folder,
-            env={**os.environ, **cluster},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=600,
-            check=False,
-        )
-        assert bool(done.returncode) == fails, done.stdout
-        return done.stdout
-
-    def up(self, *words: str, fails: bool = False, **services: Any) -> str:
-        if services:
-            self.write({"compose.yaml": json.dumps({"services": services})})
-        return self.flotilla("up", *(words or ["--monitor=0"]), fails=fails)
-
+class Project(project_folder.Project):
     def serves(self, text: str, path: str = "/") -> None:
         wait(f"the page to say {text!r}", 30, lambda: self.lab.get(PORT, path).strip() == text)
 

@@ -35,9 +35,8 @@ PLACES = {
     "fleet": ["run/fleet", "run/flotilla", "run/systemd/system", "var/lib/flotilla"],
     "docker": ["var/lib/docker"],
     "containerd": ["var/lib/containerd", "run/containerd"],
-    # the shop's proxy, and what keeps its configuration in step
-    "counter": ["run/flotilla-proxy-counter"],
-    "counter-follow": [],
+    "flotilla-network": ["run/flotilla-network"],
+    "flotilla-proxy": [],
 }
 """What each service writes, but for the journal, which has a bound of its own."""
 CRASHING = "[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStart=/bin/false\nRestart=always\nRestartSec=500ms\n"

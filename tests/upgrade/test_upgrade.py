@@ -11,14 +11,17 @@ from __future__ import annotations
 
 import os
 import secrets
+import subprocess
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 import yaml
 from support.collection import install
 from support.commands import ROOT, done
-from support.lab import Lab, get, unchanged
+from support.http_client import Client
+from support.lab import Lab, get, unchanged, words
 from support.wait import wait
 
 VERSION = yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
@@ -36,6 +39,8 @@ STARTS = (
     "systemctl show --property Id,InvocationID etcd.service docker.service containerd.service"
     f" $(fleetctl list-units --no-legend --fields unit | sort -u); {CONTAINERS}"
 )
+MOVED = ["plain.service", "store@1.service", "web@1.service", "web@2.service"]
+OUR_PROCESSES = "pgrep -af '^/usr/bin/python3.*(/usr/lib/flotilla/[c]ontainer|fleetctl ([a]nnounce|[f]ollow))' || :"
 FLEETD_VERSION = r"""
 import re, socket
 with socket.socket(socket.AF_UNIX) as api:
@@ -83,7 +88,7 @@ def fleet_versions(lab: Lab) -> set[str]:
     return {version for text in said.values() for version in text.split()}
 
 
-def test_an_upgrade_restarts_no_container_and_keeps_all_data(previous: Path, lab: Lab, tmp_path: Path) -> None:
+def test_an_upgrade_restarts_nothing_and_the_move_fails_no_request(previous: Path, lab: Lab, tmp_path: Path) -> None:
     installed = install(tmp_path / "collections", previous)
     lab.play("site.yml", tree=installed)
     lab.play(SHOP, tree=installed, version="one", password=PASSWORD)
@@ -105,16 +110,56 @@ def test_an_upgrade_restarts_no_container_and_keeps_all_data(previous: Path, lab
     wait_for_the_shop(lab, "one")
     assert lab.on_all(STARTS) == starts
     assert lab.fleetctl("list-units") == units
-    assert lab.on(lab.hosts[0], "flotilla -p shop history").split()[-1] == "adopted"
     assert lab.etcdctl("get --print-value-only /shop/stock").strip() == STOCK
 
-    # A new release may configure proxies differently, so only the second deployment has to change nothing.
-    containers = lab.on_all(CONTAINERS)
+    # Until the one explicit step, all runs on as it is.
+    assert "flotilla.cluster.network" in lab.play(SHOP, tree=installed, fails=True, version="two", password=PASSWORD)
+    said = words(lab.play("network.yml", tree=installed, fails=True))
+    for line in ("service store restarts: it is down until", "the connections of web to store close", "port 8093"):
+        assert line in said
+    assert lab.on_all(STARTS) == starts
+
+    move_to_the_network(lab, installed)
+    assert sorted(lab.fleetctl("list-units --no-legend --fields=unit").split()) == MOVED
+    (plain,) = lab.active("plain.service")  # where docker could not be restarted
+    assert [lab.on(host, OUR_PROCESSES) for host in lab.others(plain)] == ["", ""]
+    assert plain_container(lab.on_all(CONTAINERS)) == plain_container(starts)
+    assert unchanged(lab.play("network.yml", tree=installed))
+    assert unchanged(lab.play("site.yml", tree=installed))
+    lab.play("status.yml", tree=installed)
+
     lab.play(SHOP, tree=installed, version="one", password=PASSWORD)
     wait_for_the_shop(lab, "one")
-    assert lab.on_all(CONTAINERS) == containers
     assert unchanged(lab.play(SHOP, tree=installed, version="one", password=PASSWORD))
     lab.play(SHOP, tree=installed, version="two", password=PASSWORD)
     wait_for_the_shop(lab, "two")
-    lab.on(lab.hosts[0], "flotilla -p shop rollback 1")
+    lab.on(lab.hosts[0], "flotilla -p shop rollback")
     wait_for_the_shop(lab, "one")
+    # the way back, which a move that fails takes too
+    lab.on(lab.hosts[0], "flotilla -p shop rollback 1")
+    assert "front.service" in lab.fleetctl("list-units")
+    wait_for_the_shop(lab, "one")
+
+
+def plain_container(listed: dict[str, str]) -> list[str]:
+    return [line for text in listed.values() for line in text.splitlines() if line.startswith("/plain ")]
+
+
+def move_to_the_network(lab: Lab, installed: Path) -> None:
+    """Kill the playbook while it moves the application, and run it again. No request may fail meanwhile."""
+    command = lab.play_command("network.yml", tree=installed, network_confirm=True)
+    with ExitStack() as stack:
+        clients = [stack.enter_context(Client(address, 8093, pause=0.1, patience=10)) for address in lab.addresses]
+        with subprocess.Popen(
+            command, env={**os.environ, **lab.environment}, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL
+        ) as playing:
+            try:
+                history = "flotilla -p shop history"
+                before = len(lab.on(lab.hosts[1], history).splitlines())
+                wait("the move to begin", 300, lambda: len(lab.on(lab.hosts[1], history).splitlines()) > before)
+            finally:
+                playing.kill()
+        lab.play("network.yml", tree=installed, network_confirm=True)
+        wait_for_the_shop(lab, "one")
+        wait("the old containers to go", 60, lambda: ".old-" not in "".join(lab.on_all(CONTAINERS).values()))
+    assert [client.failures for client in clients] == [[], [], []]

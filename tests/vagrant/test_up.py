@@ -187,6 +187,14 @@ def test_three_machines_are_one_cluster(up: Up, record_property: pytest.RecordPr
     print(f"\n{up.seconds:.1f} s from vagrant up to three machines listed")
 
 
+def test_the_network_connects_them(up: Up, provider: Lxc | Libvirt) -> None:
+    """A virtual machine has Debian's kernel, and so its WireGuard. Other local hosts have wireguard-go."""
+    links = "for try in $(seq 60); do flotilla network >/tmp/links && break; sleep 3; done; cat /tmp/links"
+    seen = up.ssh("core-01", f"{links}; ip -details link show flotilla-mesh")
+    assert seen.count(" encrypted") == 6, seen
+    assert provider.name != "libvirt" or "wireguard" in seen.split(), seen
+
+
 def test_vagrants_own_key_is_gone(up: Up) -> None:
     keys = up.ssh("core-02", "cat ~/.ssh/authorized_keys")
     assert "ssh-rsa" in keys

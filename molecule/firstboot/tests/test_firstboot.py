@@ -85,3 +85,7 @@ def test_cloud_init_finds_nothing_wrong(joined: Host) -> None:
 def test_no_play_was_here(joined: Host) -> None:
     assert not joined.file("/root/.ansible").exists
     assert joined.run("journalctl -b --no-pager -q -t ansible").stdout == ""
+
+
+def test_each_reaches_the_others_through_the_network(joined: Host) -> None:
+    wait("six links", SECONDS, lambda: joined.check_output("flotilla network").count(" encrypted") == 6)

@@ -265,19 +265,14 @@ class TestProxy:
 
     def test_without_etcd_the_proxy_goes_on(self, lab: Lab) -> None:
         machine = lab.hosts[0]
-        config = "/run/flotilla-proxy-front/haproxy.cfg"
-        # another test may have just restarted one
-        wait("three replicas", 30, lambda: lab.on(machine, f"cat {config}").count("server site-") == 3)
-        before = lab.on(machine, f"cat {config}")
+        answers_everywhere(lab)  # another test may have just restarted one
         for member in lab.hosts[1:]:
             lab.on(member, "systemctl stop etcd")
         try:
             time.sleep(8)
-            assert lab.on(machine, f"cat {config}") == before
-            assert page(lab.address(machine), 8088).startswith("Replica ")
-            lab.on(machine, "systemctl restart front.service")
-            wait("an answer of a proxy that was started without etcd", 15, lambda: page(lab.address(machine), 8088))
-            assert lab.on(machine, f"cat {config}") == before
+            answers_everywhere(lab)
+            lab.on(machine, "systemctl restart flotilla-network flotilla-proxy")
+            answers_everywhere(lab)
         finally:
             for member in lab.hosts[1:]:
                 lab.on(member, "systemctl start etcd")

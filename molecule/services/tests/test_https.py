@@ -86,7 +86,7 @@ def serial(lab: Lab, machine: str) -> str:
 
 
 def main_processes(lab: Lab) -> list[str]:
-    return [lab.on(machine, "systemctl show -P MainPID entrance.service") for machine in lab.hosts]
+    return [lab.on(machine, "systemctl show -P MainPID flotilla-proxy.service") for machine in lab.hosts]
 
 
 def test_two_hosts_on_one_port_of_every_machine(lab: Lab, pebble: Authority) -> None:

@@ -124,7 +124,6 @@ def test_a_name_leads_to_where_the_service_is_now(lab: Lab, example: Shop) -> No
     try:
         wait("another machine", 30, lambda: lab.active("goods@1.service") not in ([], [place]))
         up = time.monotonic()
-        # a machine that is drained has no proxy
         other = lab.others(place)[0]
         wait("the shop", 10, lambda: page(lab.address(other), 8093, path=STOCK, seconds=2) == "The shop has apples")
         print(f"answers {time.monotonic() - up:.2f} s after the database was up")

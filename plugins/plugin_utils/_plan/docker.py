@@ -388,7 +388,7 @@ class Machine:
         program = self._render("container.j2", {**self.host.values, "root": CONTAINER_PROGRAM})
         drop_in = (
             f"{WRITTEN}[Unit]\n# However often it dies, it is needed.\nStartLimitIntervalSec=0\n\n[Service]\n"
-            # it writes the output of all replicas to the journal (findings/systemd-log-rate-limit-zero.sh)
+            # It writes the output of all replicas to the journal. systemd 252 takes an interval of 0 for "not set".
             f"LogRateLimitBurst={UNLIMITED_LINES}\n"
             # "-": a container that cannot be removed must not keep docker from starting
             f"ExecStartPost=-{LIBRARY}/docker-leftovers\n"

@@ -81,6 +81,13 @@ def docker_of(result: Record | None, rules: Record | None = None) -> dict[str, t
         said = {}
     if result.get("rc") == errno.ENOENT:  # of Ansible: there is no such program
         return {"problem": "not installed: run site.yml"}
+    if "store" in said:  # podman
+        counts = said["store"]["containerStore"]
+        return {
+            "version": f"(podman) {said['version']['Version']}",
+            "running": counts["running"],
+            "containers": counts["number"],
+        }
     if not said.get("ServerVersion"):
         return {"problem": str(result.get("stderr") or result.get("msg") or "no answer").strip().splitlines()[-1]}
     return {

@@ -74,7 +74,7 @@ fleet_python: distribution
 # Packages of the distribution. They are installed when missing.
 fleet_packages:
 
-# Packages with the programs that applications need: for proxies, names, certificates and backups.
+# Packages with the programs that applications need: for proxies, certificates and backups.
 fleet_service_packages: [haproxy, iproute2, lego, nftables, restic]
 
 # Seconds that fleet may take to start and to show this machine.

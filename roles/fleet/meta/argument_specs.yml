@@ -110,7 +110,7 @@ argument_specs:
         elements: str
       fleet_service_packages:
         description: >-
-          Packages with the programs that applications need: for proxies, names, certificates and backups. They are installed
+          Packages with the programs that applications need: for proxies, certificates and backups. They are installed
           on hosts with apt, so that a deployment needs no package manager. A deployment that needs a missing one is refused.
         type: list
         elements: str

@@ -28,8 +28,7 @@ argument_specs:
         default: {}
       service_proxies:
         description:
-          - Proxies, each an HAProxy that runs on all machines that match and balances requests across the replicas of announced
-            services.
+          - Ports and host names that the proxy of each machine that matches serves, with the announced services that they lead to.
         type: list
         elements: dict
         default: []

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-import os
+import json
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
@@ -76,7 +76,8 @@ def test_endpoints_are_those_that_can_have_connections() -> None:
     ("key", "unit", "is_taken"),
     [
         ("10.68.0.2", "", True),
-        ("host/1", "", True),
+        ("10.68.0.3", "", False),
+        ("host/1", "", False),
         ("10.68.0.2 } accept", "", False),
         ("8.8.8.8", "", False),
         ("10.68.0.2", "../etc", False),
@@ -85,14 +86,18 @@ def test_endpoints_are_those_that_can_have_connections() -> None:
 async def test_labels_that_an_image_has_brought(tmp_path: Path, key: str, unit: str, is_taken: bool) -> None:
     class OneContainer:
         async def inspect(self, _container: str) -> dict[str, Any]:
-            return inspected(labels={LEASE_LABEL: key, "flotilla.unit": unit})
+            attached = {"NetworkSettings": {"Networks": {"flotilla": {"IPAddress": "10.68.0.2"}}}}
+            return inspected(labels={LEASE_LABEL: key, "flotilla.unit": unit}, Running=True) | attached
 
     known = containers.Containers(SETTINGS, cast("Engine", OneContainer()), tmp_path, lambda: None, lambda: None)
     await known.look("id")
     assert list(known.leases) == ([key] if is_taken else [])
 
 
-def test_a_container_cannot_hold_up_the_service_with_a_named_pipe(tmp_path: Path) -> None:
-    os.mkfifo(tmp_path / "address")
-    with pytest.raises(ValueError, match="holds ''"):
-        containers._attribute(tmp_path / "address", containers._MAC)
+def test_the_bridge_port_is_the_other_end_of_the_containers_link() -> None:
+    links = [
+        {"ifname": "lo", "link_type": "loopback", "address": "00:00:00:00:00:00"},
+        {"ifname": "renamed", "link_index": 9, "link_type": "ether", "address": "02:42:0a:44:00:02"},
+    ]
+    assert containers.bridge_port(json.dumps(links), "10.68.0.2") == (9, "02:42:0a:44:00:02", "10.68.0.2")
+    assert containers.bridge_port(json.dumps(links[:1]), "10.68.0.2") is None

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
 import json
 
 from ...common.unit.records import UNLIMITED_LINES
@@ -80,7 +81,8 @@ def run_arguments(service: Service) -> list[str]:
     # an update waits for these as for published ones
     arguments += [f"--label=flotilla.announce={','.join(map(str, service.announce))}"] if service.announce else []
     # the cluster's resolver asks these servers
-    own = [word for word in service.arguments if mode != "bridge" or not word.startswith("--dns=")]
+    pairs = itertools.pairwise(["", *service.arguments])
+    own = [word for last, word in pairs if mode != "bridge" or "--dns" not in (last, word.partition("=")[0])]
     return [*arguments, *own, service.pinned_image or service.image, *service.command]
 
 
@@ -177,6 +179,8 @@ def _life(service: Service) -> list[tuple[str, str]]:
     restart = "no" if service.schedule else service.restart or ("no" if service.ends else "always")
     if restart == "no":
         good = [("SuccessExitStatus", "143")]
+    elif restart == "on-failure" and not service.ends:
+        good = []  # with RemainAfterExit systemd restarts after no successful end, despite RestartForceExitStatus
     else:
         good = [("SuccessExitStatus", "143 137"), ("RestartForceExitStatus", "137")]
     if service.ends:

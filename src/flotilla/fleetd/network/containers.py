@@ -9,7 +9,6 @@ import asyncio
 import json
 import logging
 import os
-import re
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -23,7 +22,7 @@ from ...common.unit import records
 from ..docker_api import is_podman
 from ..model import encode_record
 from . import checks, leases, rules
-from .engine import LEASE_LABEL, SERVICE_LABEL, Engine
+from .engine import LEASE_LABEL, SERVICE_LABEL, Engine, Json
 from .leases import Lease, Leases
 from .resolver import machine_settings
 from .system import run
@@ -33,23 +32,13 @@ log = logging.getLogger(__name__)
 #: Before the name of a unit, the named pipe at which its main process waits for the end of its container.
 WAITING = "/run/flotilla/waiting-"
 RETRY = 0.5
-_IN_NAMESPACE = "echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet && exec nft --file -"
-_INDEX, _MAC = re.compile(r"[1-9][0-9]{0,8}"), re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
+_IN_NAMESPACE = "ip -json link && echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet && exec nft --file -"
 
 
-def _attribute(path: Path, form: re.Pattern[str]) -> str:
-    """Read a file of a container's /sys. Raises OSError, ValueError.
-
-    After chroot the container may have anything there, such as a named pipe that nobody writes to.
-    """
-    file = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW)
-    try:
-        text = os.read(file, 32).decode("ascii").strip()
-    finally:
-        os.close(file)
-    if not form.fullmatch(text):
-        raise ValueError(f"{path} holds {text!r}")
-    return text
+def bridge_port(links: str, address: str) -> rules.BridgePort | None:
+    """Return the machine's end of a container's link, from what ``ip -json link`` prints in its namespace."""
+    outward = (link for link in json.loads(links) if "link_index" in link and link.get("link_type") == "ether")
+    return next((rules.BridgePort(link["link_index"], link["address"], address) for link in outward), None)
 
 
 def wake(unit: str) -> None:
@@ -90,7 +79,9 @@ class Containers:
         """Of the containers that run, by the keys of their leases."""
         self.is_known = asyncio.Event()
         """Set once the engine was asked for all containers, whether it has answered or not."""
-        self._started: asyncio.Queue[int] = asyncio.Queue()
+        self._started: asyncio.Queue[Lease] = asyncio.Queue()
+        self._attached: dict[str, int] = {}
+        """By the keys of leases, the processes whose namespaces were or will be entered."""
         self._looking = asyncio.Lock()
         # there is none after a reboot
         with suppress(OSError, ValueError):
@@ -107,8 +98,10 @@ class Containers:
             del self.leases[lease.key]
         if not lease.pid or (before and before.pid != lease.pid):
             self.ports.pop(lease.key, None)
-        if lease.pid and lease.has_address and lease.key not in self.ports:
-            self._attach(lease)
+            self._attached.pop(lease.key, None)
+        if lease.pid and lease.has_address and self._attached.get(lease.key) != lease.pid:
+            self._attached[lease.key] = lease.pid
+            self._started.put_nowait(lease)
         if lease.unit and not (lease.pid or lease.pending):
             wake(lease.unit)
         if lease != before:
@@ -123,26 +116,35 @@ class Containers:
         elif unit:
             path.unlink(missing_ok=True)
 
-    def _attach(self, lease: Lease) -> None:
-        interface = Path(f"/proc/{lease.pid}/root/sys/class/net/eth0")
-        # it has ended already, and its event follows
-        with suppress(OSError, ValueError):
-            index, mac = _attribute(interface / "iflink", _INDEX), _attribute(interface / "address", _MAC)
-            self.ports[lease.key] = rules.BridgePort(int(index), mac, lease.key)
-            self._started.put_nowait(lease.pid)
-            self._changed()
+    async def attach(self) -> None:
+        """Find the bridge port of each container that starts, and give it the rules for 127.0.0.11, for ever.
 
-    async def redirect_queries(self) -> None:
-        """Give each container that starts the rules for 127.0.0.11, for ever."""
+        The kernel is asked in its namespace: what it has at /sys is its own to choose.
+        """
         text = rules.container_ruleset(self._settings.resolver)
         while True:
-            pid = await self._started.get()
+            lease = await self._started.get()
+            if self._attached.get(lease.key) != lease.pid:
+                continue
             try:
-                if any(lease.pid == pid for lease in self.leases.values()):
-                    await run("nsenter", f"--net=/proc/{pid}/ns/net", "sh", "-c", _IN_NAMESPACE, text=text)
+                links = await run("nsenter", f"--net=/proc/{lease.pid}/ns/net", "sh", "-c", _IN_NAMESPACE, text=text)
             except OSError as error:
-                if os.path.exists(f"/proc/{pid}"):
-                    log.warning("the container with process %d cannot ask for names at 127.0.0.11: %s", pid, error)
+                if os.path.exists(f"/proc/{lease.pid}"):
+                    log.warning("cannot set up the namespace of %s's container: %s", lease.unit or lease.service, error)
+                    self._attached.pop(lease.key, None)  # for another try at its next event
+                continue
+            if self._attached.get(lease.key) == lease.pid and (port := bridge_port(links, lease.key)):
+                self.ports[lease.key] = port
+                self._changed()
+
+    def _is_genuine(self, new: Lease, known: Json) -> bool:
+        """Whether a container's labels are those of a lease. An image can bring any labels."""
+        if "/" in new.unit:
+            return False
+        if not (checks.is_address(new.key) and checks.is_within(new.key, self._settings.container_range)):
+            return new.key in self.leases
+        attached = ((known.get("NetworkSettings") or {}).get("Networks") or {}).get(ENGINE_NETWORK) or {}
+        return not known["State"].get("Running") or attached.get("IPAddress") == new.key
 
     async def look(self, container: str) -> Lease | None:
         """Take what the engine says of a container, by id or name, and return its lease. Raises OSError."""
@@ -156,9 +158,8 @@ class Containers:
             if (key := labels.get(LEASE_LABEL)) is None:
                 return None
             new = Lease(key, labels.get(SERVICE_LABEL, ""), labels.get("flotilla.unit", ""), time.monotonic())
-            is_address = checks.is_address(key) and checks.is_within(key, self._settings.container_range)
-            if "/" in new.unit or not (is_address or key.startswith(("host/", "none/"))):
-                return None  # an image can bring any labels
+            if not self._is_genuine(new, known):
+                return None
             held = self.leases.get(key, new)
             is_other = held.service != new.service or held.container not in ("", known["Id"])
             if is_other and (held.pid or held.pending) and not known["State"].get("Running"):

@@ -372,7 +372,7 @@ class NetworkDaemon:
         had = self._registry.peers(self._settings).get(self._machine, self._own).subnet
         self._own = Peer(self._own.name, had, self._own.address, self._own.port, await self._mesh.public_key())
         works = [job.run() for job in self._jobs if job not in self._local_jobs]
-        works += [self._registry.run(), self._containers.follow(), self._containers.redirect_queries()]
+        works += [self._registry.run(), self._containers.follow(), self._containers.attach()]
         works += [kernel.watch(self._repair), self._tick(), self._serve(sockets)]
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()

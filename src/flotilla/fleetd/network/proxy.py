@@ -106,6 +106,7 @@ class Proxy:
     def forget(self) -> None:
         """Have the next :meth:`apply` look at HAProxy, whether anything has changed or not."""
         self._applied = None
+        self._refused.clear()  # the reason may have passed
 
     def _refusal(self, application: str, route: Route) -> str:
         if error := _bind_error(route.address, route.port):

@@ -60,6 +60,7 @@ def main(words: list[str]) -> int:
     if words[0] == "--resume":
         return run.resume(*words[1:])
     if words[0] == "--stop":
+        run.Container(words[1]).note_stop(True)
         network.tell_leaving(words[1])
         os.execvp("docker", ["docker", "stop", f"--time={words[2]}", words[1]])
     if words[0] == "--once":
@@ -68,6 +69,7 @@ def main(words: list[str]) -> int:
         # systemd kills an update that takes too long: its container would have the volumes beside the next one
         run.Container(f"{words[1]}.new").remove()
         run.Container(words[1]).remove()
+        run.Container(words[1]).note_stop(False)
         if os.path.exists(JOINED_FILES):
             from .files import remove_unused_joined
 

@@ -276,6 +276,15 @@ class Container:
         except FileNotFoundError:
             return ""
 
+    def note_stop(self, is_stopping: bool) -> None:
+        """Note for :meth:`follow` whether the unit is being stopped."""
+        path = f"{STATE}/stopping-{self.name}"
+        if is_stopping:
+            os.makedirs(STATE, mode=0o755, exist_ok=True)
+            os.close(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600))
+        elif os.path.exists(path):
+            os.unlink(path)
+
     def updating(self) -> int:
         """Take the lock that is held while the container is replaced; returns a descriptor to close."""
         lock = os.open(f"{STATE}/update-{self.name}", os.O_CREAT | os.O_RDWR, 0o600)
@@ -283,7 +292,7 @@ class Container:
         return lock
 
     def follow(self, known: bytes, failures: Failures, early: Thread | None = None) -> int:
-        """Return the exit code when the container has ended and none has replaced it.
+        """Return the exit code when the container has ended and none has replaced it; 0 if the unit's stop killed it.
 
         Until then it copies the output, which the thread ``early`` may do already. Where nothing has to be copied, it
         does not return while the container runs: a shell waits, and calls :func:`resume`.
@@ -303,7 +312,8 @@ class Container:
                 since = 0.0
             state = state_of(known)
             if state["Status"] not in ("running", "restarting", "paused"):
-                return int(state["ExitCode"])
+                code = int(state["ExitCode"])
+                return 0 if code in STOPPED and os.path.exists(f"{STATE}/stopping-{self.name}") else code
             if pipe is None:
                 time.sleep(0.2)
             elif network.needs_no_process(known):
@@ -511,6 +521,7 @@ def main(name: str, ready: str, arguments: list[str]) -> int:
     failures = Failures(name, str(zlib.crc32("\0".join(arguments).encode(errors="surrogateescape"))))
     failures.rest()
     container = Container(name)
+    container.note_stop(False)
     code = 1
     if problem := container.start(arguments) or container.missing_check(ready):
         # who waits for the unit hears of it at once, and need not see it fail again and again

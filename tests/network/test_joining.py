@@ -1,0 +1,84 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Machines behind NAT and firewalls join the network, or the preflight says why not: ``make test-network``."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import yaml
+from support import peers
+from support.lab import Lab, unchanged, words
+from support.peers import Application, peer
+from support.wait import wait
+
+OUTER = "203.0.113.12"
+# As a router would do it for the second host: the others know it by its outer address alone.
+NAT = """table ip nat-test {{
+    chain out {{ type nat hook output priority -150; ip daddr {outer} dnat to {inner}; }}
+    chain in {{ type nat hook input priority 100; ip saddr {inner} iif != lo snat to {outer}; }}
+    chain direct {{ type filter hook output priority -250; ct state new ct original ip daddr {inner} {direct}; }}
+}}"""
+CLOSED = """table inet closed {
+    chain in { type filter hook input priority -50; iifname host0 tcp dport != 22 ct state new drop;
+        iifname host0 meta l4proto udp ct state new drop; }
+}"""
+
+
+def test_a_closed_port_is_refused_and_machines_behind_nat_join(tmp_path: Path) -> None:
+    # without users of etcd, revoke.yml itself has to remove what a machine has left there
+    variables = {"etcd_allow_even": True, "fleet_etcd_auth": False}
+    with Lab(tmp_path, "joining", "jo-", 3, packages="installed", variables=variables) as lab:
+        first, natted, closed = lab.hosts
+        inner = lab.address(natted)
+        for host in lab.hosts:
+            direct = "accept" if host == natted else "drop"
+            lab.on(host, "nft --file -", stdin=NAT.format(outer=OUTER, inner=inner, direct=direct))
+        lab.on(closed, "nft --file -", stdin=CLOSED)
+        inventory = lab.of_members(first, natted)
+        (tmp_path / "host_vars").mkdir()
+        outer = dict.fromkeys(("bootstrap_address", "etcd_address", "fleet_public_ip"), OUTER)
+        (tmp_path / f"host_vars/{natted}.yml").write_text(json.dumps(outer))
+
+        said = words(lab.play("site.yml", inventory=inventory, fails=True))
+        assert f"does not reach {closed} ({lab.address(closed)}, UDP port 51871)" in said
+        said = words(lab.play("site.yml", inventory=inventory, fails=True, network_incoming=False))
+        assert "it cannot meet" in said
+        said = words(lab.play("site.yml", inventory=inventory, fails=True, network_container_range="10.64.0.0/10"))
+        assert "network_container_range 10.64.0.0/10 overlaps the route to" in said
+        assert set(lab.on_all("ls /etc/flotilla /etc/fleet 2>/dev/null || :").values()) == {""}
+
+        (tmp_path / f"host_vars/{closed}.yml").write_text("network_incoming: false\n")
+        lab.play("site.yml", inventory=inventory)
+        assert unchanged(lab.play("site.yml", inventory=inventory))
+        peers.prepare(lab)
+        shop, names = Application(lab, tmp_path / "shop"), ["one", "two", "three"]
+        shop.deploy({name: peer(name) for name in names}, {name: number for number, name in enumerate(names, 1)})
+        for client in names:
+            assert shop.ask(client, *(f"{name}:7000" for name in names)) == names
+
+        # A revoked machine is out, though it still runs.
+        shop.flotilla("down")
+        lab.on(closed, "nft delete table inet closed")
+        key = lab.on(closed, "wg show flotilla-mesh public-key").strip()
+        assert key in lab.on(first, "wg show flotilla-mesh peers")
+        inventory.write_text(_without(inventory.read_text(), closed))
+        lab.play("revoke.yml", inventory=inventory)
+        for host in (first, natted):
+            wait("the peer to go", 30, lambda host=host: key not in lab.on(host, "wg show flotilla-mesh peers"))  # type: ignore[misc]
+
+        lab.play("reset.yml", inventory=inventory, reset_confirm="flotilla")
+        left = "ip -brief link; nft list tables; iptables-save; ip route show table all; ls /var/lib/flotilla /run"
+        assert "flotilla-" not in lab.on(first, left).replace("flotilla-hosts", "")
+        assert "flotilla" not in lab.on(first, "ip -brief link; iptables-save")
+
+
+def _without(inventory: str, host: str) -> str:
+    """Return the text of an inventory without a host."""
+
+    def pruned(value: object) -> object:
+        return {key: pruned(inner) for key, inner in value.items() if key != host} if isinstance(value, dict) else value
+
+    return json.dumps(pruned(yaml.safe_load(inventory)))

@@ -1,0 +1,50 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A folder with a compose file, and the command ``flotilla`` in it, for a cluster of local hosts."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from support import docker_compose
+from support.lab import PROGRAMS, Lab
+
+
+class Project:
+    """:arg name: of the application"""
+
+    def __init__(self, lab: Lab, folder: Path, name: str = "shop") -> None:
+        self.lab, self.folder, self.name = lab, folder, name
+        folder.mkdir(exist_ok=True)
+
+    def write(self, files: Mapping[str, str | bytes]) -> None:
+        for name, content in files.items():
+            (self.folder / name).parent.mkdir(exist_ok=True)
+            (self.folder / name).write_bytes(content.encode() if isinstance(content, str) else content)
+
+    def flotilla(self, *words: str, fails: bool = False) -> str:
+        cluster = {"PATH": docker_compose.path(), "FLEETCTL_CLUSTER": str(self.lab.folder / "pki/fleetctl.conf")}
+        done = subprocess.run(
+            [PROGRAMS / "flotilla", "-p", self.name, *words],
+            cwd=self.folder,
+            env={**os.environ, **cluster},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=600,
+            check=False,
+        )
+        assert bool(done.returncode) == fails, done.stdout
+        return done.stdout
+
+    def up(self, *words: str, fails: bool = False, **services: Any) -> str:
+        if services:
+            self.write({"compose.yaml": json.dumps({"services": services})})
+        return self.flotilla("up", *(words or ["--monitor=0"]), fails=fails)
