@@ -49,7 +49,7 @@
   tasks:
     - name: Remove their records where etcd has no users, with which site.yml removes them
       flotilla.cluster.fleet_etcd_users:
-        machines: "{{ groups[fleet_group | default('machines')] | map('extract', hostvars, ['__flotilla_look', 'host', 'facts', 'machine_id']) }}"
+        machines: "{{ groups[fleet_group | default('machines')] | map('extract', hostvars, ['__flotilla_look', 'host', 'machine_id']) }}"
         prefix: "{{ fleet_etcd_key_prefix | default(omit) }}"
       module_defaults:
         group/flotilla.cluster.etcd: "{{ __flotilla_plan.users.login }}"

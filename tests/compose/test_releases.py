@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support import project_folder
+from support import docker_compose, project_folder
 from support.lab import Lab, get
 from support.podman import PODMAN
 from support.shared import shared

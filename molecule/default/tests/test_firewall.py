@@ -13,7 +13,7 @@ from support.stranger import HOST4, HOST6, Stranger, beside
 from support.wait import wait
 
 IMAGE = "flotilla/busybox:1"
-# As a stored unit of version 2 starts a replica: 5432 is for the cluster, and 50001 is published in the kernel's range of ports.
+# As a unit of version 2 starts a replica: 5432 is for the cluster, and 50001 is published in the ephemeral range.
 START = (
     "systemd-run --quiet --collect --unit=private --service-type=notify --property=NotifyAccess=all"
     " /usr/lib/flotilla/container private started --publish=5432 --publish=50001:5432 --label=flotilla.service=private"
