@@ -366,13 +366,14 @@ def test_the_mtu_is_found_and_machines_may_be_far_apart(make: Make, lab: Lab) ->
 
     lab.on(first, "cat >/root/link.py", stdin=(ROOT / "tests/faults/link.py").read_text())
     lab.on(first, "systemd-run --quiet --collect --unit=far python3 /root/link.py 0 0.3")
+    late = "PREROUTING --table raw -p udp --dport 51871 -j NFQUEUE --queue-num 1 --queue-bypass"
     try:
-        with rule(lab, first, f"{TUNNELS} queue num 1 bypass"):
-            wait("a long way", 60, lambda: all(link["milliseconds"] >= 300 for link in links()))
-            assert shop.ask("web", "db:7000") == ["db"]
-            assert lab.on(first, f"python3 {PEER} ask tcp {'127.0.0.1:8080 ' * 5}").split() == ["db"] * 5
+        lab.on(first, f"iptables --insert {late}")
+        wait("a long way", 60, lambda: all(link["milliseconds"] >= 300 for link in links()))
+        assert shop.ask("web", "db:7000") == ["db"]
+        assert lab.on(first, f"python3 {PEER} ask tcp {'127.0.0.1:8080 ' * 5}").split() == ["db"] * 5
     finally:
-        lab.on(first, "systemctl stop far")
+        lab.on(first, f"systemctl stop far; iptables --delete {late}")
 
     with rule(lab, first, f"ip saddr {lab.address(lab.hosts[1])} {TUNNELS} drop"):
         wait("a link that is down", 60, lambda: not any(link["mtu"] for link in links()))

@@ -129,7 +129,7 @@ def needs_no_process(known: bytes) -> bool:
     labels = _labels(known)
     if "flotilla.lease" not in labels or json.loads(known)["HostConfig"]["LogConfig"]["Type"] != "journald":
         return False
-    return "OBJECT_SYSTEMD_UNIT" in labels or b'"ConmonPid"' in known
+    return "OBJECT_SYSTEMD_UNIT" in labels or b'"ConmonPidFile"' in known
 
 
 def open_pipe(known: bytes) -> int:
