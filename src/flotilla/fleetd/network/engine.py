@@ -44,7 +44,7 @@ class Engine:
                 asyncio.timeout(SECONDS),
                 self._session.request(method, f"http://docker{path}", json=body, params=query) as response,
             ):
-                text = await response.text()
+                text = (await response.read()).decode(errors="replace")  # text() would guess the encoding
         except (aiohttp.ClientError, TimeoutError) as error:
             raise OSError(f"the container engine does not answer: {str(error) or 'timed out'}") from None
         if response.status >= 400 and response.status != 404:
