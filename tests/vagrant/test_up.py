@@ -191,7 +191,7 @@ def test_the_network_connects_them(up: Up, provider: Lxc | Libvirt) -> None:
     """A virtual machine has Debian's kernel, and so its WireGuard. Other local hosts have wireguard-go."""
     links = "for try in $(seq 60); do flotilla network >/tmp/links && break; sleep 3; done; cat /tmp/links"
     seen = up.ssh("core-01", f"{links}; ip -details link show flotilla-mesh")
-    assert seen.count(" encrypted") == 6, seen
+    assert seen.split().count("encrypted") == 6, seen
     assert provider.name != "libvirt" or "wireguard" in seen.split(), seen
 
 

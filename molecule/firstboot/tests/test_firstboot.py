@@ -88,4 +88,4 @@ def test_no_play_was_here(joined: Host) -> None:
 
 
 def test_each_reaches_the_others_through_the_network(joined: Host) -> None:
-    wait("six links", SECONDS, lambda: joined.check_output("flotilla network").count(" encrypted") == 6)
+    wait("six links", SECONDS, lambda: joined.check_output("flotilla network").split().count("encrypted") == 6)
