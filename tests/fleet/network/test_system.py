@@ -74,3 +74,17 @@ async def test_programs() -> None:
     assert (await system.succeeds("true"), await system.succeeds("false")) == (True, False)
     with pytest.raises(system.CommandError, match="failed: two lines"):
         await system.run("sh", "-c", "printf 'two\nlines' >&2; false")
+
+
+async def test_after_a_burst_changes_keep_the_interval() -> None:
+    async def change() -> bool:
+        return True
+
+    job = system.Job("change", change, 60)
+    running = asyncio.create_task(job.run())
+    async with asyncio.timeout(30):
+        for _ in range(system.BURST + 1):
+            await job.done()
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(job.done(), 0.3)
+    running.cancel()

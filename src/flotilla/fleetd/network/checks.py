@@ -38,6 +38,7 @@ def is_address(text: str) -> bool:
     return "/" not in text and _is_network(text)
 
 
+@lru_cache(8192)
 def is_within(text: str, network: str) -> bool:
     """Whether a text is an IPv4 address or network in this one."""
     return ":" not in text and _is_network(text) and IPv4Network(text).subnet_of(IPv4Network(network))

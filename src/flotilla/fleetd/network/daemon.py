@@ -64,6 +64,8 @@ ETCD_SECONDS = 2.0
 JOIN_SECONDS = 60.0
 #: Seconds in which all machines turn away from a replica, before it is stopped.
 LINGER = 0.5
+#: Seconds between two records of this machine's containers while many change. Each one is work for all machines.
+PUBLISH_INTERVAL = 1.5
 _FIRST_PASSED_FD = 3
 
 
@@ -105,12 +107,12 @@ class NetworkDaemon:
         self._engine_subnet = ""
         self._certificate_groups: set[str] | None = None
         self._register = Job("join the cluster's network", self._do_register)
-        self._publish = Job("tell other machines of its containers", self._do_publish)
+        self._publish = Job("tell other machines of its containers", self._do_publish, PUBLISH_INTERVAL)
         self._tunnel = Job("set up the tunnels", self._do_tunnel)
         self._bridge = Job("make the network of its containers", self._do_bridge)
         self._probe = Job("probe the other machines", self._do_probe)
         self._prepare = Job("let the network's packets through", self._kernel.prepare)
-        self._rules = Job("load the network's rules", lambda: self._kernel.load(self.view(), self._ports()))
+        self._rules = Job("load the network's rules", lambda: self._kernel.load(self.view(), self._ports()), LINGER / 2)
         self._cleanup = Job("end stale connections", self._do_cleanup)
         self._certificates = Job("fetch certificates", self._do_certificates)
         self._routes = Job("run its proxy", self._do_routes)
@@ -203,10 +205,11 @@ class NetworkDaemon:
                 self._own = own
                 self._on_change()
 
-    async def _do_publish(self) -> None:
+    async def _do_publish(self) -> bool:
         self._announcer.set(announcer.queries(self.view()))
         if self._registry.is_current.is_set() and self._containers.is_known.is_set():
-            await self._registry.publish(Endpoints(self.view().endpoints[self._machine]))
+            return await self._registry.publish(Endpoints(self.view().endpoints[self._machine]))
+        return False
 
     async def _do_tunnel(self) -> None:
         if not (own := self._own).subnet:

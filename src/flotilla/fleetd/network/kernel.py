@@ -94,15 +94,17 @@ class Kernel:
             if not await succeeds("iptables", "--wait", "--check", *rule):
                 await run("iptables", "--wait", "--insert", *rule)
 
-    async def load(self, view: View, ports: Sequence[rules.BridgePort]) -> None:
-        """Load the rules unless they are loaded. Raises OSError."""
-        if (text := rules.ruleset(view, ports)) != self._loaded:
-            self._loaded = text  # before the call, so that damage during it is not forgotten
-            try:
-                await run("nft", "--file", "-", text=text)
-            except BaseException:
-                self.forget()
-                raise
+    async def load(self, view: View, ports: Sequence[rules.BridgePort]) -> bool:
+        """Load the rules unless they are loaded; returns whether it did. Raises OSError."""
+        if (text := rules.ruleset(view, ports)) == self._loaded:
+            return False
+        self._loaded = text  # before the call, so that damage during it is not forgotten
+        try:
+            await run("nft", "--file", "-", text=text)
+        except BaseException:
+            self.forget()
+            raise
+        return True
 
     async def drop_stale_connections(self, view: View) -> None:
         """A connection keeps the replica that its first packet got. Raises OSError.

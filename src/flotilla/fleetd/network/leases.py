@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from ipaddress import IPv4Network
 from typing import Any
 
@@ -66,9 +67,15 @@ class Leases:
     leases: tuple[Lease, ...] = ()
 
 
+@lru_cache(1)
+def _addresses(subnet: str) -> list[str]:
+    """The first one is the machine's."""
+    return [str(one) for one in IPv4Network(subnet).hosts()][1:]
+
+
 def free_address(leases: Mapping[str, Lease], subnet: str, unit: str, now: float) -> str:
     """Return the address for a new container of a unit ("" for none). Raises OSError if all are taken."""
-    addresses = [str(one) for one in IPv4Network(subnet).hosts()][1:]
+    addresses = _addresses(subnet)
     unused = [leases[one] for one in addresses if one in leases and not leases[one].container]
     if own := [lease for lease in unused if unit and lease.unit == unit]:
         return max(own, key=lambda lease: lease.since).key

@@ -227,14 +227,15 @@ class Registry:
     def _holds(self, key: str, record: object) -> bool:
         return key in self._kvs and self._kvs[key].value == encode_record(record).encode()
 
-    async def publish(self, endpoints: Endpoints) -> None:
-        """Store this machine's endpoints, unless etcd has them. Raises EtcdError."""
+    async def publish(self, endpoints: Endpoints) -> bool:
+        """Store this machine's endpoints, unless etcd has them; returns whether it did. Raises EtcdError."""
         key = self.keys.endpoints(self._machine)
-        if self._published != endpoints or (self._is_confirmed and not self._holds(key, endpoints)):
+        if is_due := self._published != endpoints or (self._is_confirmed and not self._holds(key, endpoints)):
             self._published = None
             await self._write(key, endpoints)
             self._published, self._is_confirmed = endpoints, False
         self._is_confirmed = self._is_confirmed or self._holds(key, endpoints)
+        return is_due
 
     async def register(self, settings: NetworkSettings, own: Peer) -> Peer:
         """Store this machine's peer with a subnet that no other machine has, and return it. Raises EtcdError, OSError.

@@ -15,6 +15,8 @@ log = logging.getLogger(__name__)
 
 COMMAND_SECONDS = 30.0
 RETRY_FIRST, RETRY_MOST = 0.2, 5.0
+#: So many changes in a row a job makes at once, before it keeps its interval.
+BURST = 8
 
 
 class CommandError(OSError):
@@ -55,10 +57,15 @@ class Job:
     :ivar error: why the last run failed, "" if it did not; a failed run is repeated
     """
 
-    def __init__(self, what: str, work: Callable[[], Awaitable[None]]) -> None:
-        """:param what: the work in words that follow "cannot" """
+    def __init__(self, what: str, work: Callable[[], Awaitable[bool | None]], interval: float = 0.0) -> None:
+        """:param what: the work in words that follow "cannot"
+        :param work: returns True if it has made a change for which ``interval`` holds
+        :param interval: seconds between such changes after a burst of them, as when many containers start
+        """
         self.error = ""
-        self._what, self._work = what, work
+        self._what, self._work, self._interval = what, work, interval
+        self._due = 0.0
+        """When the next change would be made if all had kept the interval."""
         self._wanted = asyncio.Event()
         self._next_done = asyncio.Event()
 
@@ -87,12 +94,14 @@ class Job:
             retry = asyncio.get_running_loop().call_later(delay, self.kick) if self.error else None
             delay = min(2 * delay, RETRY_MOST) if self.error else RETRY_FIRST
             # on a busy machine more changes come together
-            await asyncio.sleep(min(time.monotonic() - begun, 0.2))
+            now = time.monotonic()
+            await asyncio.sleep(max(min(now - begun, 0.2), self._due - BURST * self._interval - now))
 
     async def _attempt(self) -> None:
         before = self.error
         try:
-            await self._work()
+            if await self._work():
+                self._due = max(self._due, time.monotonic()) + self._interval
             self.error = ""
         except Exception as error:  # whatever it is, the other parts have to go on, and this one is tried again
             self.error = f"cannot {self._what}: {str(error) or type(error).__name__}"

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from ipaddress import IPv4Network, ip_address
 
 from ...common.network import (
     READY,
@@ -21,6 +20,7 @@ from ...common.network import (
     names_for,
 )
 from ..services import Announcement
+from .checks import is_within
 
 
 @dataclass(frozen=True)
@@ -50,13 +50,9 @@ class View:
     def services(self) -> dict[str, NetworkService]:
         return {service.name: service for network in self.applications.values() for service in network.services}
 
-    @cached_property
-    def container_range(self) -> IPv4Network:
-        return IPv4Network(self.settings.container_range)
-
     def is_container(self, address: str) -> bool:
         """Whether an address is a container's own, and not that of a machine."""
-        return ip_address(address) in self.container_range
+        return is_within(address, self.settings.container_range)
 
     @cached_property
     def local(self) -> dict[str, Endpoint]:
