@@ -545,8 +545,12 @@ releases:
       bugfixes:
         - service - a network that was gone for a second no longer closes connections
           through a proxy.
+        - service - a replica with ``restart=on-failure`` that was killed, as for
+          lack of memory, stayed down and was shown as active. Compose services without
+          ports and without ``restart`` were among these.
         - service - journald dropped the output of a container after a burst, as ``LogRateLimitIntervalSec=0``
           has no effect in a unit.
+        - status.yml failed for every machine with podman.
       major_changes:
         - network - the new role joins the machines by WireGuard. It is part of ``site.yml``,
           and on by default for new clusters.
@@ -554,6 +558,8 @@ releases:
           is guessed from a compose file any more, and no proxy, sidekick or supervisor
           runs for an application or a container.
       minor_changes:
+        - A drained machine goes on serving published ports, as its proxy is no unit
+          of fleet any more.
         - A machine behind 1:1 NAT can be given by its outer address.
         - fleet - units with the same ``Affinity=`` prefer one machine.
         - flotilla - ``flotilla network`` shows each pair of machines, and why a name
@@ -564,6 +570,7 @@ releases:
         any port, applications are kept apart, traffic between machines is encrypted,
         and one proxy on each machine serves all applications.
     fragments:
+      - network-fixes.yml
       - network.yml
     modules:
       - description: Move the applications of version 2 into the cluster's network.

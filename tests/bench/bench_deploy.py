@@ -181,10 +181,10 @@ def revive(lab: Lab, victim: str) -> None:
     lab.on(victim, "until docker info >/dev/null 2>&1; do sleep 0.2; done", timeout=60)
 
 
-def measure_floor(lab: Lab, copies: int) -> float:
-    """Seconds that docker itself takes for so many containers, two at a time on each host."""
+def measure_floor(lab: Lab, copies: int, options: str = "") -> float:
+    """Seconds that docker itself takes for so many containers with these options, two at a time on each host."""
     each = -(-copies // len(lab.hosts))
-    run = "docker run --detach flotilla-bench:1 /bin/busybox sleep 1000000"
+    run = f"docker run --detach {options} flotilla-bench:1 /bin/busybox sleep 1000000"
     begun = time.monotonic()
     lab.on_all(f"seq {each} | xargs --max-procs=2 --replace {run}", timeout=_WAIT)
     seconds = time.monotonic() - begun

@@ -40,6 +40,7 @@ GOALS = {
     "memory": (f"PSS that 5 applications of 3 services add to a machine, MiB; {BEFORE}", "at most 0.2"),
     "rows": (f"their rows of list-units; {BEFORE}", "15 rows"),
     "copies": (f"{COPIES} containers until running, first try, s; docker run", "at most 1.2"),
+    "floor": ("as many by docker run in a user-defined network, s; docker run", ""),
     "throughput": ("MB/s by name; by the container's address", "at least 0.95"),
     "name": ("from a service's being up elsewhere until its name answers, s", "at most 0.3 s"),
 }
@@ -85,7 +86,9 @@ def copies(lab: Lab, ours: Values, beside: Values) -> None:
     if bench_deploy.running(lab) != COPIES:
         raise BenchError(f"fewer than {COPIES} containers run, though the play says that all are up: see {LOG}")
     bench_deploy.deploy(lab, LOG, [])
-    beside["copies"].append(bench_deploy.measure_floor(lab, COPIES))
+    beside["copies"] = beside["floor"] = [bench_deploy.measure_floor(lab, COPIES)]
+    lab.on_all("docker network create floor")
+    ours["floor"].append(bench_deploy.measure_floor(lab, COPIES, "--network=floor"))
 
 
 def names(lab: Lab, ours: Values, beside: Values) -> None:
