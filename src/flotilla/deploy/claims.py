@@ -152,7 +152,8 @@ def network_mode(arguments: Iterable[str], is_guest: bool) -> str:
 def reads_socket(volumes: Iterable[str], arguments: Iterable[str]) -> bool:
     """Whether a container with these volumes and options of ``docker run`` has the engine's socket."""
     mounts = [*(("--volume", volume) for volume in volumes), *docker_options(arguments)]
-    return any(_mounted(name, value)[0] in _SOCKETS for name, value in mounts if name in ("--volume", "--mount"))
+    sources = {_mounted(name, value)[0] for name, value in mounts if name in ("--volume", "--mount")}
+    return not sources.isdisjoint({*_SOCKETS, "/run", "/var/run"})
 
 
 def _published(value: str) -> Iterator[Claim]:

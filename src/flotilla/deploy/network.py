@@ -222,3 +222,35 @@ def out_of_sight(deployment: Deployment, state: ClusterState) -> list[str]:
                     " not find it by the engine's socket: give that service its name as the address"
                 )
     return warnings
+
+
+def limits(deployment: Deployment, state: ClusterState) -> Iterator[str]:
+    """Yield warnings about what a service does on one docker host, and cannot do here."""
+    machines = {unit.name: {replica.machine for replica in unit.replicas} for unit in state.units}
+    for service in deployment.services:
+        for server in (one for one in _dns(service, "--dns") if ip_address(one).is_loopback):
+            yield f"service {service.name}: its DNS server {server} is not asked: give one outside of its container"
+        if not reads_socket(service.volumes, service.arguments) or service.ends:
+            continue
+        names = {one.name for network in state.other_networks.values() for one in _members(network, service)}
+        here = machines.get(service.unit("1"))
+        away = {
+            unit.service
+            for unit in state.other_units
+            if unit.service in names and machines[unit.name] - (here or set())
+        }
+        if service.is_global and service.ports and any(not one.is_global for one in deployment.services):
+            yield (
+                f"service {service.name} finds by the engine's socket only the containers of each machine: if it is a"
+                " proxy, run one replica of it"
+            )
+        elif away and not service.is_global:
+            yield (
+                f"service {service.name} finds by the engine's socket only the containers of its machine: deploy the"
+                f" applications of {', '.join(sorted(away))} again, which moves them there"
+            )
+
+
+def _members(network: ApplicationNetwork, service: Service) -> list[NetworkService]:
+    """Return the services of an application that are in one of this service's networks."""
+    return [one for one in network.services if one.networks.keys() & service.networks.keys()]

@@ -272,7 +272,7 @@ def plan_release(deployment: Deployment, known: Known, policy: Policy) -> Releas
     )
     unresolved, warnings = network.unresolved_backends(deployment, state)
     unreachable, unknown = network.unreachable_uses(deployment, state)
-    warnings += [*unknown, *network.out_of_sight(resolved, state)]
+    warnings += [*unknown, *network.out_of_sight(resolved, state), *network.limits(resolved, state)]
     return replace(
         plan,
         release=_with_certificates(replace(plan.release, monitor=monitor), deployment, state),

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from support.compose_files import Files, Plan
-from support.planning import after
+from support.planning import after, report
 
 from flotilla.common.network import names_for
 
@@ -209,3 +209,34 @@ def test_services_join_the_reader_of_another_application_unless_they_have_data(f
     with_data = files.read(f"services: {{{web}, {DATA}}}{EXTERNAL}{VOLUMES}", **after(edge.planned))
     assert placement(with_data) == {"a": "sticky", "b": "shop-a@1.service", "web": "shop-a@1.service"}
     assert "\nAffinity=edge\n" in content(with_data, "shop-a")
+
+
+def test_sites_do_not_take_the_port_of_another_service(files: Files) -> None:
+    services = "services: {web: {image: x, expose: [81]}, vpn: {image: x, ports: ['80:1194']}}"
+    plan = files.read(services + "\nx-flotilla: {web: {listen: [{host: a.example}]}}")
+    assert "services.vpn.ports: port 80 is taken by listen of service web" in plan.errors[0]
+
+
+def test_a_service_that_x_flotilla_makes_internal_publishes_no_port(files: Files) -> None:
+    assert sites(files, "ports: ['8080:80']", "internal: true").planned.network.routes == ()
+
+
+@pytest.mark.parametrize(
+    ("service", "warning"),
+    [
+        ("dns: [127.0.0.1, 192.0.2.53]", "its DNS server 127.0.0.1 is not asked"),
+        (f"{SOCKET}, ports: ['80:80'], deploy: {{mode: global}}", "only the containers of each machine"),
+    ],
+)
+def test_what_works_on_one_host_alone_is_told(files: Files, service: str, warning: str) -> None:
+    assert warning in str(files.read(f"services: {{a: {{image: x, {service}}}, b: {{image: x}}}}").warnings)
+
+
+def test_a_reader_of_the_socket_goes_to_a_volume_that_a_machine_has_already(files: Files) -> None:
+    proxy = f"proxy: {{image: x, {SOCKET}}}"
+    there = after(files.read(f"services: {{{proxy}}}").planned)
+    text = f"services: {{{proxy}, db: {{image: x, volumes: ['pg:/d']}}}}\nvolumes: {{pg: {{external: true}}}}"
+    reports = [report("core-01"), report("core-02", volumes=("pg",))]
+    units = {one["name"]: one["content"] for one in files.read(text, **there, reports=reports).planned.units}
+    assert f"\nDataOn={reports[1].machine}\n" in units["shop-db@1.service"]
+    assert "\nMachineOf=shop-db@1.service\n" in units["shop-proxy@1.service"]

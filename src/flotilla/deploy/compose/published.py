@@ -74,7 +74,7 @@ def proxies(
     :param ours: ports at which other proxies of the deployment listen in place of the first one
     :param others: ports that somebody else has, with where and who that is
     """
-    found, taken = [], set(ours)
+    found, served = [], dict[str, set[int]]()
     for name, own in sites.items():
         if own:
             draft = drafts[name]
@@ -85,8 +85,12 @@ def proxies(
             ]
             found.append({"name": project.named(f"{name}-sites"), "listen": listen, **own.settings})
             ports = (str(entry.get("port") or (443 if entry.get("tls") else 80)) for entry in listen)
-            taken |= {int(port) for port in ports if port.isdecimal()} | {80 for entry in listen if entry.get("tls")}
-    listen = _listen(drafts, taken, others, report)
+            served[name] = {int(port) for port in ports if port.isdecimal()} | {80 for one in listen if one.get("tls")}
+    by_sites = {port: f"by listen of service {name}" for name, ports in served.items() for port in ports}
+    for name, draft in drafts.items():
+        # a service's sites take the place of its own ports, and of no other's
+        _refuse(name, {one["port"] for one in draft["everywhere"]} - served.get(name, set()), by_sites, report)
+    listen = _listen(drafts, {*ours, *by_sites}, others, report)
     return [{"name": project.named("ports"), "listen": listen}, *found] if listen else found
 
 

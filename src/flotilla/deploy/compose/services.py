@@ -26,6 +26,9 @@ _NUMBERS = ("replicas", "parallel", "start_timeout", "stop_timeout", "monitor")
 #: A port or a span of them, and its protocol.
 _PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(\w+))?")
 
+_Group = tuple[str, set[str]]
+"""Services on one machine, after the one that chooses it."""
+
 
 @dataclasses.dataclass(frozen=True)
 class Known:
@@ -198,7 +201,7 @@ def _connect(
     """Fill in a draft's networks, the ports at which proxies reach it, and ``restart``."""
     service, image = project.model["services"][name], known.images.get(draft["image"]) or Image("")
     draft.update(networks.describe(name, project))
-    if draft.get("internal") and service.get("ports"):
+    if ours.get("internal", draft.get("internal")) and service.get("ports"):
         sentence = "not published, as with docker compose: all its networks are internal, so add one that is not"
         report.warn(f"services.{name}.ports", sentence)
         draft["arguments"] = [word for word in draft["arguments"] if not word.startswith("--publish=")]
@@ -268,6 +271,19 @@ def _sharing_groups(drafts: Model, data: t.Mapping[str, set[str]]) -> list[set[s
     return [members for members, _volumes in groups]
 
 
+def _placed(groups: list[_Group], data: t.Mapping[str, set[str]], settled: set[str], known: Known) -> list[_Group]:
+    """Return the groups that have to choose their machine themselves, as their data are somewhere already.
+
+    Data of a service that runs beside another one stay with that, as long as it alone chooses the machine.
+    """
+    volumes = {first: set[str]().union(*(data[name] for name in members)) for first, members in groups}
+    found = {*(known.volumes or ())} - {*known.mounted}
+    placed = [group for group in groups if volumes[group[0]] & found or (volumes[group[0]] and group[0] in settled)]
+    if len(placed) > 1 or any(first not in settled for first, _members in placed):
+        return [group for group in groups if group in placed or volumes[group[0]].intersection(known.mounted)]
+    return placed
+
+
 def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], known: Known, report: Report) -> None:
     """Keep services where their data are, and those on one machine that share data, a namespace or the engine's socket.
 
@@ -288,8 +304,9 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], known: Known, 
     joined = (network for draft in drafts.values() for network in draft.get("networks", ()))
     foreign = next(filter(None, map(known.networks.get, joined)), "")
     if has_reader or (foreign and movable):
+        settled = {name for name, one in outlines.items() if one.name in known.settled}
         # Who reads the socket sees one machine. But data that are somewhere already are never left behind for that.
-        placed = [group for group in groups if not rank(group[0])[0] and any(data[name] for name in group[1])]
+        placed = _placed(sorted(groups, key=lambda group: rank(group[0])), data, settled, known)
         members = movable.difference(*(others for _first, others in placed[1:]))
         groups = [(placed[0][0] if placed else min(members, key=rank), members), *placed[1:]]
         if foreign and not any(data[name] for name in members):
