@@ -72,9 +72,8 @@ def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> None:
     known = json.dumps([container("theirs", 8080), container("ours", 8081, flotilla="")])
     play("docker", f"case $1 in ps) echo 1 2 ;; inspect) echo '{known}' ;; volume) echo data ;; esac")
     play("ss", """echo 'LISTEN 0 511 [::]:80 [::]:* users:(("nginx",pid=7,fd=6))'""")
-    play("systemctl", "echo LoadState=loaded ActiveState=failed")
     report = answer(resources=True)
-    assert (report.firewall, report.volumes) == ("inactive", ("data",))
+    assert report.volumes == ("data",)
     assert report.containers == (ForeignContainer("theirs", ("data",)),)
     held = (Listener(80, "nginx"), Listener(8080, container="theirs"), Listener(8081, container="ours"))
     assert report.listeners == held

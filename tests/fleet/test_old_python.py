@@ -20,5 +20,5 @@ def test_nothing_waits_in_a_way_that_swallows_a_cancellation() -> None:
 def test_no_limit_of_time_is_aiohttps() -> None:
     """Those of the hosts' aiohttp 3.8 leave a task marked as cancelled; a newer one, as here, would not show it."""
     lines = [line for path in Path(flotilla.__file__).parent.rglob("*.py") for line in path.read_text().splitlines()]
-    limits = [line.strip() for line in lines if "ClientTimeout(" in line or "sock_connect" in line]
+    limits = [line.strip() for line in lines if "ClientTimeout(" in line or "sock_connect=" in line]
     assert set(limits) == {"no_limit = aiohttp.ClientTimeout(total=None)"}

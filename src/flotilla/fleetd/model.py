@@ -16,7 +16,7 @@ import logging
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
-from typing import Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 from ..common import codec
 from ..common.backups import BACKUP_FIELDS, BackupState
@@ -24,7 +24,9 @@ from ..common.unit.file import Requirements, requirements, serialize, unit_hash
 from ..common.unit.name import is_part, is_quadlet
 from ..common.unit.option import UnitOption
 from ..common.unit.quadlet import dependencies, implied_by, own_options, references
-from ..etcd import KV
+
+if TYPE_CHECKING:  # fleetctl loads this module, and has no aiohttp
+    from ..etcd import KV
 
 log = logging.getLogger(__name__)
 

@@ -59,7 +59,7 @@ def _is_private(view: View, question: dns.rrset.RRset) -> bool:
         address = ip_address(dns.reversename.to_address(question.name))
     except (dns.exception.DNSException, ValueError):
         return False
-    return address in view.container_range or address in IPv4Network(view.settings.service_range)
+    return view.is_container(str(address)) or address in IPv4Network(view.settings.service_range)
 
 
 def answer(view: View, source: str, query: dns.message.Message) -> dns.message.Message | Sequence[str]:
