@@ -270,9 +270,9 @@ class TestProxy:
             lab.on(member, "systemctl stop etcd")
         try:
             time.sleep(8)
-            answers_everywhere(lab)
+            assert len({page(lab.address(machine), 8088) for _ in range(9)}) == 3
             lab.on(machine, "systemctl restart flotilla-network flotilla-proxy")
-            answers_everywhere(lab)
+            wait("all replicas", 30, lambda: len({page(lab.address(machine), 8088) for _ in range(9)}) == 3)
         finally:
             for member in lab.hosts[1:]:
                 lab.on(member, "systemctl start etcd")
