@@ -140,7 +140,7 @@ def test_another_authority_is_asked_at_once(lab: Lab, pebble: Authority) -> None
     """The same one under another URL stands for it."""
     machine = lab.hosts[0]
     lab.play(EXAMPLES / "https.yml", **variables(replace(pebble, url=f"{pebble.url}?other")))
-    first_lines = "head -qn1 /run/fleet/files/https-tls/*"
+    first_lines = "head -qn1 /run/flotilla-network/certificates/https-tls/*"
     wait("new ones", 5, lambda: lab.on(machine, first_lines).count(f"{pebble.url}?other") == len(SITES))
     wait("both sites on all machines", 10, lambda: is_served(lab, lab.hosts, pebble.roots))
 
@@ -162,7 +162,7 @@ def test_a_deployment_that_fails_leaves_the_certificates(lab: Lab, pebble: Autho
     tls = own(tmp_path)
     failed = lab.play(broken, fails=True, **variables(pebble, tls=tls))
     assert " was rolled back: " in failed
-    assert "role service" not in lab.on(lab.hosts[0], "head -qn1 /run/fleet/files/https-tls/*")
+    assert "role service" not in lab.on(lab.hosts[0], "head -qn1 /run/flotilla-network/certificates/https-tls/*")
     wait("the files of the failed release to go", 30, lambda: lab.fleetctl("list-files") == files)
     wait("both sites on all machines", 10, lambda: is_served(lab, lab.hosts, pebble.roots))
 
@@ -183,7 +183,7 @@ def the_authority_takes_over_again_and_a_host_that_goes_takes_its_key_along(
     lab.play(fewer, **variables(pebble))
     for one in lab.hosts:
         wait("the authority's", 10, lambda one=one: curl(lab, one, "https://shop.example/", pebble.roots) == "Shop")
-        assert lab.on(one, "ls /run/fleet/files/https-tls").strip() == "shop.example.pem"
+        assert lab.on(one, "ls /run/flotilla-network/certificates/https-tls").strip() == "shop.example.pem"
     lab.play(EXAMPLES / "https.yml", **variables(pebble, gone=True))
     assert "https-tls" not in lab.fleetctl("list-files")
 
