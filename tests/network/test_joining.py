@@ -70,9 +70,8 @@ def test_a_closed_port_is_refused_and_machines_behind_nat_join(tmp_path: Path) -
             wait("the peer to go", 30, lambda host=host: key not in lab.on(host, "wg show flotilla-mesh peers"))  # type: ignore[misc]
 
         lab.play("reset.yml", inventory=inventory, reset_confirm="flotilla")
-        left = "ip -brief link; nft list tables; iptables-save; ip route show table all; ls /var/lib/flotilla /run"
-        assert "flotilla-" not in lab.on(first, left).replace("flotilla-hosts", "")
-        assert "flotilla" not in lab.on(first, "ip -brief link; iptables-save")
+        left = lab.on(first, "ip -brief link; nft list tables; iptables-save; ip route show table all; ls /var/lib")
+        assert "flotilla" not in left
 
 
 def _without(inventory: str, host: str) -> str:
