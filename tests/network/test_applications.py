@@ -32,7 +32,7 @@ TUNNELS = "udp dport 51871"
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
     with Lab(folder, "network", "nw-", 3, packages="installed") as made:
-        made.on(made.hosts[2], "apt-get purge --yes --quiet docker.io")
+        made.on(made.hosts[2], "apt-get purge --yes --quiet docker.io '?name(^docker-cli$)'")
         (folder / "host_vars").mkdir()
         (folder / f"host_vars/{made.hosts[2]}.yml").write_text(json.dumps(PODMAN))
         made.play("site.yml")
