@@ -186,7 +186,8 @@ def test_connections_go_to_healthy_replicas_and_a_crash_is_noticed(make: Make, l
 
 def test_a_capture_has_no_marker_unless_encryption_is_left_out(make: Make, lab: Lab) -> None:
     shop = make("shop")
-    shop.deploy({"db": peer("db", ports=["8080:7000"]), "web": peer("web")}, {"db": 3, "web": 1})
+    services = {"db": peer("db", ports=["8080:7000"]), "web": peer("web"), "agent": peer("agent", network_mode="host")}
+    shop.deploy(services, {"db": 3, "web": 1, "agent": 2}, ours={"web": {"uses": ["agent=shop-agent"]}})
     # ssh encrypts the word on its way to the host
     through_proxy = f"LINE=marker-7 python3 {PEER} ask tcp 127.0.0.1:8080"
 
@@ -197,6 +198,8 @@ def test_a_capture_has_no_marker_unless_encryption_is_left_out(make: Make, lab: 
                 "1048577",
             ]
             assert lab.on(lab.hosts[0], through_proxy) == "db\n"
+            for kind in ("tcp", "udp"):
+                assert shop.ask("web", "agent:7000", "agent:2379", kind=kind, LINE="marker-7") == ["agent", "-"]
         assert int(counts[1]) > 10
         return int(counts[0])
 

@@ -568,6 +568,18 @@ def test_a_new_version_without_a_check_listens_before_the_old_one_stops(docker: 
     assert len(docker.asked) == 10, "the last one is for the network"
 
 
+def test_in_the_network_a_new_version_has_to_listen_at_ports_that_are_not_published(docker: Docker) -> None:
+    def private(process: int, *places: str) -> dict[str, Any]:
+        found = listener(docker, process, *places)
+        config = {"Labels": {"flotilla.lease": "10.68.0.2"}}
+        return {**found, "Id": "a", "Config": config, "HostConfig": {"LogConfig": {"Type": "json-file"}}}
+
+    played_unit(docker, "db-1", "started", "image:2", seconds=2)
+    docker.looks(private(1, "00000000:1538", "00000000:A001"), private(2, "00000000:A002"))
+    assert docker.run("--update", "beside", "7")[0] == 1
+    assert str(docker.ready()).startswith("STATUS=the new version does not listen at 0.0.0.0:5432 as the old one did")
+
+
 def test_a_new_version_may_give_up_one_of_its_ports(engine: Engine) -> None:
     played_unit(engine, "web-1", "started", "image:2")
     engine.looks(listener(engine, 1, "00000000:0050"), listener(engine, 2, "00000000:0051"))

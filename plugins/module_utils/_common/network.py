@@ -74,7 +74,7 @@ class Peer:
 class Endpoint:
     """A container in the network.
 
-    :ivar address: its own, or that of its machine if it is in the machine's network
+    :ivar address: its own, or its machine's ``gateway`` if it has ``network_mode: host``
     :ivar unit: "" for a container of ``flotilla run``, which gets no connections for its service
     :ivar names: of this container alone: the one in the engine, and its host name
     :ivar state: joining (it does not run yet), starting, ready, unhealthy or stopping

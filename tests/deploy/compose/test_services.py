@@ -287,10 +287,11 @@ def test_a_port_that_somebody_has_already_is_refused() -> None:
     def published(port: int, **more: str) -> Service:
         return {"ports": [{"target": 80, "published": str(port), **more}]}
 
-    others = services.Known(published={81: "on c-01 by sshd"}, taken=[443])
+    others = services.Known(listening={81: "on c-01 by sshd"}, taken=[443])
     group = {"a": published(80), "b": published(81), "c": published(443), "d": published(443), "e": published(82)}
     problem = "c.yaml: services.b.ports: port 81 is taken on c-01 by sshd: free it, or publish another one"
     assert read(group, known=others).errors == [problem]
+    assert read({"b": published(81, mode="host")}, known=others).errors == [], "another machine may have it free"
     problem = "c.yaml: services.b.ports: port 80 is taken on all machines by service a: free it, or publish another one"
     assert read({"a": published(80), "b": published(80)}).errors == [problem]
     assert read({"b": published(80, mode="host"), "a": published(80)}).errors == [problem]

@@ -55,6 +55,7 @@ def test_a_container_reaches_its_networks_and_no_other_container_and_no_private_
     assert chain(view(etcd_hosts=("192.0.2.9",)), "from_container") == [
         "ip saddr != { 10.68.0.2, 10.68.0.3, 10.68.0.4 } drop",
         "ip daddr 10.67.0.0/16 goto refuse",
+        "ip daddr { 10.68.0.1, 10.68.1.1, 10.68.2.1 } tcp dport { 2379, 2380 } goto refuse",
         "ip saddr { 10.68.0.4 } ip daddr { 10.68.0.4, 10.68.1.2 } accept",
         "ip saddr { 10.68.0.3 } ip daddr { 10.68.0.3, 10.68.1.2 } accept",
         "ip saddr { 10.68.0.2 } ip daddr { 10.68.0.2, 10.68.1.2 } accept",
@@ -63,6 +64,16 @@ def test_a_container_reaches_its_networks_and_no_other_container_and_no_private_
         "ip daddr 10.68.0.0/14 goto refuse",
         "ip daddr { 192.0.2.1, 192.0.2.2, 192.0.2.3, 192.0.2.9 } tcp dport { 2379, 2380 } goto refuse",
     ]
+
+
+@pytest.mark.parametrize(("name", "gateway"), [("from_container", "10.68.1.1"), ("input", "10.68.0.1")])
+def test_an_internal_service_reaches_one_in_a_machines_network_but_no_private_port(name: str, gateway: str) -> None:
+    seen = view(DB, replica("api", gateway))
+    lines = chain(seen, name)
+    allowed = lines.index(f"ip saddr {{ 10.68.0.3 }} ip daddr {{ {', '.join(sorted([gateway, DB.address]))} }} accept")
+    private = next(number for number, line in enumerate(lines) if "tcp dport { 2379, 2380 }" in line)
+    assert private < allowed < lines.index("ip saddr { 10.68.0.3 } goto refuse")
+    assert list(seen.local) == [DB.address]
 
 
 @pytest.mark.parametrize("name", ["from_container", "input"])

@@ -65,8 +65,8 @@ class ComposeProject:
             images=images,
             settled=settled_services(state),
             taken={port for proxy in other_proxies for _address, port in proxy_spec.ports(proxy)},
-            published={port: ports.holder(found) for port, found in listeners.items()}
-            | ports.published_by_others(state),
+            published=ports.published_by_others(state),
+            listening={port: ports.holder(found) for port, found in listeners.items()},
             served={entry.service for proxy in other_proxies for entry in proxy.listen},
             mounted={name for held in all_claims(state.own_units) for name in (*held.volumes, *held.read_volumes)},
             volumes={name for report in reports or () for name in report.volumes} if is_complete else None,

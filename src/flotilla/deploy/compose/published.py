@@ -21,6 +21,13 @@ _SPAN = re.compile(r"--publish=(?:.*:)?([0-9]+)-([0-9]+):[0-9]+")
 _OF_PROXY = ("listen", "acme", "trusted_proxies")
 
 
+class Others(t.NamedTuple):
+    """Ports that somebody else has, each with where and who that is."""
+
+    on_all_machines: t.Mapping[int, str]
+    on_some_machine: t.Mapping[int, str]
+
+
 @dataclasses.dataclass(frozen=True)
 class Sites:
     """What x-flotilla says of a service's proxy.
@@ -66,13 +73,12 @@ def proxies(
     drafts: t.Mapping[str, Description],
     sites: t.Mapping[str, Sites | None],
     ours: t.Collection[int],
-    others: t.Mapping[int, str],
+    others: Others,
     report: Report,
 ) -> list[Description]:
     """Return the entries of ``service_proxies``: one for the ports of all services, and one for each one's sites.
 
     :param ours: ports at which other proxies of the deployment listen in place of the first one
-    :param others: ports that somebody else has, with where and who that is
     """
     found, served = [], dict[str, set[int]]()
     for name, own in sites.items():
@@ -95,23 +101,23 @@ def proxies(
 
 
 def _listen(
-    drafts: t.Mapping[str, Description], ours: t.Collection[int], others: t.Mapping[int, str], report: Report
+    drafts: t.Mapping[str, Description], ours: t.Collection[int], others: Others, report: Report
 ) -> list[Description]:
     """Return the entries of ``listen`` for the proxy that publishes the services' ports on each machine.
 
     :param drafts: descriptions by the names of services, whose ``everywhere`` has the ports
     :param ours: ports at which other proxies of the deployment listen in place of this one
-    :param others: ports that somebody else has, with where and who that is
     """
-    entries, owners = [], dict(others)
+    entries, owners = [], dict(others.on_all_machines)
     for name, draft in drafts.items():
         everywhere = draft.pop("everywhere")
         own = [entry for entry in everywhere if entry["port"] not in ours]
-        _refuse(name, {entry["port"] for entry in own}, owners, report)
+        _refuse(name, {entry["port"] for entry in own}, {**others.on_some_machine, **owners}, report)
         owners = {**dict.fromkeys((entry["port"] for entry in own), f"on all machines by service {name}"), **owners}
         for entry in own:
             announced = title(draft["name"], draft["announce"], entry.pop("target"))
             entries.append({"service": announced, "mode": "tcp", **entry})
+    # the preflight judges these against programs on machines, as it knows where they may run
     for name, draft in drafts.items():
         of_its_machine = {int(port) for _ip, port, protocol in outline(draft).host_ports if protocol == "tcp"}
         _refuse(name, of_its_machine, owners, report)

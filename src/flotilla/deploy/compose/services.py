@@ -37,7 +37,8 @@ class Known:
     :ivar images: those that machines have, by name
     :ivar settled: services that run already, and not where another one is
     :ivar taken: ports at which other proxies of the deployment listen, in place of its own
-    :ivar published: ports that somebody else has, with where and who that is
+    :ivar published: ports that other applications have on all machines, with who that is
+    :ivar listening: ports that a program has on some machine, with where and which that is
     :ivar served: names of the services for which other proxies of the deployment listen
     :ivar mounted: names of volumes that units have already
     :ivar volumes: those that machines have; None unless all of them have said so
@@ -48,6 +49,7 @@ class Known:
     settled: t.Collection[str] = ()
     taken: t.Collection[int] = ()
     published: t.Mapping[int, str] = dataclasses.field(default_factory=dict)
+    listening: t.Mapping[int, str] = dataclasses.field(default_factory=dict)
     served: t.Collection[str] = ()
     mounted: t.Collection[str] = ()
     volumes: t.Collection[str] | None = None
@@ -102,7 +104,8 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     for name, draft in drafts.items():
         _connect(name, project, draft, known, ours.get(name, {}), sites.get(name), report)
     _wait_for_guests(services, drafts)
-    proxies = published.proxies(project, drafts, sites, known.taken, known.published, report)
+    others = published.Others(known.published, known.listening)
+    proxies = published.proxies(project, drafts, sites, known.taken, others, report)
     _keep_together(drafts, {name: mount.data for name, mount in mounted.items()}, known, report)
     for name, draft in drafts.items():
         secret_arguments.hide(name, draft, project, source)

@@ -132,7 +132,8 @@ class NetworkDaemon:
         if self._is_stale:
             self._is_stale, old = False, self._known
             peers = {self._machine: self._own} if self._own.subnet else {}
-            endpoints = {self._machine: leases.endpoints(self._containers.leases.values(), self._settings.address)}
+            address = self._own.gateway if peers else self._settings.address
+            endpoints = {self._machine: leases.endpoints(self._containers.leases.values(), address)}
             own = View(
                 self._settings,
                 self._machine,

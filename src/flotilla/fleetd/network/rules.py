@@ -76,7 +76,7 @@ def _permissions(view: View) -> Iterator[str]:
         sources.setdefault(tuple(sorted(view.reachable(endpoint.service))), []).append(address)
     for services, addresses in sorted(sources.items()):
         found = (one.address for service in services for one in view.containers(service))
-        if targets := [address for address in found if view.is_container(address)]:
+        if targets := [address for address in found if view.is_container(address) or address in view.gateways]:
             yield f"ip saddr {_set(addresses)} ip daddr {_set(targets)} accept"
 
 
@@ -102,6 +102,8 @@ def _from_container(view: View) -> Iterator[str]:
     settings, hosts = view.settings, _hosts(view)
     yield from _strangers(view)
     yield f"ip daddr {settings.service_range} goto refuse"  # a service that has no replica
+    if settings.private_ports and view.gateways:
+        yield f"ip daddr {_set(view.gateways)} tcp dport {_set(settings.private_ports)} goto refuse"
     yield from _permissions(view)
     yield from _internal(view)
     # a port that the engine has published, by an address of the machine
@@ -116,7 +118,7 @@ def _forward(view: View) -> Iterator[str]:
     # The tunnel takes smaller packets than the bridge, and ICMP that says so is often lost.
     for side in ("iifname", "oifname"):
         yield f"{side} {_MESH} tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
-    yield f"ip daddr {settings.container_range} oifname != {_OURS} goto refuse"  # never in clear, without a tunnel
+    yield f"ip daddr {settings.container_range} oifname != {_OURS} goto no_tunnel"
     if not settings.encryption:  # other machines would take a container's packets for this one's
         yield from (f"{kind} daddr {_set(some)} udp dport {settings.port} drop" for kind, some in _hosts(view).items())
     yield f"iifname != {_OURS} oifname != {_OURS} accept"
@@ -141,10 +143,11 @@ def _input(view: View) -> Iterator[str]:
     yield f"iifname != {_BRIDGE} accept"
     yield from _strangers(view)
     yield f"ip daddr {settings.resolver} {_DNS} {RESOLVER_PORT} accept"
-    yield from _internal(view)
-    yield f"ip daddr {settings.service_range} goto refuse"
     if settings.private_ports:
         yield f"tcp dport {_set(settings.private_ports)} goto refuse"
+    yield from _permissions(view)  # for services in this machine's own network
+    yield from _internal(view)
+    yield f"ip daddr {settings.service_range} goto refuse"
 
 
 def _ports(ports: Sequence[BridgePort]) -> Iterator[str]:
@@ -165,6 +168,8 @@ def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
     containers, services, resolver = settings.container_range, settings.service_range, settings.resolver
     chains: dict[str, Iterable[str]] = {
         "refuse": ["meta l4proto tcp reject with tcp reset", "reject"],
+        # Nothing leaves in clear. Open connections wait, as the tunnel may only be restarting.
+        "no_tunnel": ["ct state established drop", "goto refuse"],
         "services": _services(view),
         "from_container": _from_container(view),
         "prerouting": [
@@ -179,7 +184,7 @@ def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
         ],
         "input": _input(view),
         "forward": _forward(view),
-        "leaving": [f'ip daddr {containers} oifname != {_OURS} oif != "lo" goto refuse'],
+        "leaving": [f'ip daddr {containers} oifname != {_OURS} oif != "lo" goto no_tunnel'],
     }
     return _table("inet", chains) + _table("bridge", {"ports": _ports(ports)})
 

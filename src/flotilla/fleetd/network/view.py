@@ -50,9 +50,14 @@ class View:
     def services(self) -> dict[str, NetworkService]:
         return {service.name: service for network in self.applications.values() for service in network.services}
 
+    @cached_property
+    def gateways(self) -> frozenset[str]:
+        """The machines' own addresses in the network, at which services with ``network_mode: host`` are reached."""
+        return frozenset(peer.gateway for peer in self.peers.values())
+
     def is_container(self, address: str) -> bool:
         """Whether an address is a container's own, and not that of a machine."""
-        return is_within(address, self.settings.container_range)
+        return is_within(address, self.settings.container_range) and address not in self.gateways
 
     @cached_property
     def local(self) -> dict[str, Endpoint]:

@@ -23,6 +23,8 @@ TOLD = 5
 OTHER_PORTS = 10.0
 # Seconds before systemd would kill this program, in which it takes back a new version that does not listen.
 SPARE = 10.0
+# From here on Linux chooses ports for programs that ask for any, and so another one at each start.
+FIRST_EPHEMERAL_PORT = 32768
 
 
 def own_unit() -> tuple[list[str], float]:
@@ -34,10 +36,14 @@ def own_unit() -> tuple[list[str], float]:
 
 
 def published(known: bytes) -> set[int]:
-    """Return the TCP ports of a container that are published on its machine, or that proxies send requests to."""
+    """Return the TCP ports at which others may call a container.
+
+    In the network that is every port that a program chooses itself. Else they are published, or announced to proxies.
+    """
     bindings = json.loads(known or "{}").get("HostConfig", {}).get("PortBindings") or {}
     labels = json.loads(known or "{}").get("Config", {}).get("Labels") or {}
     announced = {int(port) for port in labels.get("flotilla.announce", "").split(",") if port}
+    announced.update(range(1, FIRST_EPHEMERAL_PORT) if network.has_joined(known) else ())
     return announced | {int(port.removesuffix("/tcp")) for port in bindings if port.endswith("/tcp")}
 
 
