@@ -152,6 +152,10 @@ test-compose: venv apt-lists base ## ten well-known applications by their compos
 test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of the network, with docker and podman: about ten minutes
 	$(BIN)/pytest -v tests/network
 
+.PHONY: test-volumes
+test-volumes: venv base ## volumes that move under writes, are lost, copied and taken over, with docker and podman: about ten minutes
+	$(BIN)/pytest -v -rP tests/volumes
+
 .PHONY: test-quadlets
 test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets, and a folder of them on three hosts: about five minutes
 	$(BIN)/pytest -rP tests/quadlets

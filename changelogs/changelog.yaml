@@ -585,3 +585,62 @@ releases:
           name: network
           namespace: null
     release_date: '2026-12-27'
+  3.1.0:
+    changes:
+      breaking_changes:
+        - '``fleetctl drain`` and ``drain.yml`` move the volumes of the machine''s
+          units. Give ``--keep-volumes`` or ``drain_volumes=false`` before a reboot;
+          ``reboot.yml`` and the module ``fleet_machine`` move none by default.'
+        - service - ``--new-volumes`` no longer frees a service from a dead machine.
+          ``flotilla volume rm`` does.
+        - service - a deployment is refused if a service would get an empty volume
+          where it has had data, or for a project folder that cannot be copied, unless
+          ``--new-volumes`` is given; and if it names another application's volume
+          that is not declared as external.
+        - service - a single replica gets a volume for each ``VOLUME`` of its image,
+          which replaces its container once at the next deployment. As before, that
+          replacement loses what the old container has there.
+        - service, Quadlets - what has a volume or a writable folder waits for its
+          machine, instead of starting empty on another one. Set ``constraints.sticky``
+          to false, or ``Sticky=false``, where the data may be lost.
+      bugfixes:
+        - compose - a port with ``mode`` ``host`` is no longer refused because a program
+          has it on a machine where the service does not run.
+        - compose - a writable project folder is the same folder for all services
+          that mount it, or a folder inside it.
+        - fleetctl - a Quadlet that names another one by podman's name is no longer
+          started before that one.
+        - network - ``reset.yml`` no longer leaves the socket of the network service
+          behind.
+        - network - an ``internal`` service reaches a service with ``network_mode``
+          ``host`` that it ``uses``.
+        - network - open connections are no longer reset while a tunnel restarts.
+        - service - renaming a service, or giving it a volume of another one, no longer
+          starts it empty on another machine.
+        - service - the update of a service without published ports and health check
+          waits until the new version listens where the old one did.
+      major_changes:
+        - fleet - ``Data=`` in ``[X-Fleet]`` names a volume or folder that decides
+          where a unit runs. A unit does not start if that is gone.
+        - flotilla - ``up --adopt`` (``service_adopt``) takes an application over
+          from docker compose on one of the machines, with its data.
+        - flotilla - ``volume ls``, ``inspect``, ``move``, ``cp``, ``rm`` and ``restore``;
+          see ``docs/volumes.md``.
+      release_summary: The cluster has a record of each volume, runs services and
+        Quadlets where their data are, and moves volumes between machines. Run ``site.yml``
+        before the next deployment. Applications get their records when they are deployed
+        again.
+      security_fixes:
+        - network - traffic to a service with ``network_mode`` ``host`` goes through
+          the encrypted tunnels. The service has to listen at 0.0.0.0.
+    fragments:
+      - network-fixes.yml
+      - volumes.yml
+    modules:
+      - description: Move a volume of a cluster to another machine, or remove it.
+        name: volume
+        namespace: ''
+      - description: Read where the volumes of a cluster are.
+        name: volume_info
+        namespace: ''
+    release_date: '2026-12-27'

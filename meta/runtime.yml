@@ -21,6 +21,8 @@ action_groups:
     - fleet_unit
     - fleet_unit_info
     - network_move
+    - volume
+    - volume_info
 plugin_routing:
   modules:
     etcd_role:

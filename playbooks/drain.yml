@@ -2,7 +2,8 @@
 # Moves all units off machines and waits until they run elsewhere; none is placed there until undrain.yml.
 #   ansible-playbook -i INVENTORY flotilla.cluster.drain -e drain_hosts=core-02      (several with commas)
 # It fails if a unit is down afterwards, such as one that sticks to the machine. Stop such a unit first if that is intended.
-# drain_timeout: seconds that one machine may take (300).
+# Volumes move with their units, unless drain_volumes=false; writable folders of the machine do not.
+# drain_timeout: seconds that one machine may take (300). The cluster goes on with a longer copy: run this again to wait for it.
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml
   vars:
@@ -42,9 +43,10 @@
       ansible.builtin.include_tasks: tasks/unsaved_volumes.yml
       when: inventory_hostname in __drain.hosts
 
-    - name: Move the machine's units to other machines
+    - name: Move the machine's units and their volumes to other machines
       flotilla.cluster.fleet_machine:
         drained: true
+        move_volumes: "{{ drain_volumes | default(true) }}"
         timeout: "{{ drain_timeout | default(300) }}"
       # one after the other, so that units move once
       throttle: 1

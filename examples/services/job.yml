@@ -15,4 +15,5 @@
             image: flotilla/busybox:1
             schedule: "{{ at | default('*-*-* 03:30:00') }}"
             volumes: ["/var/lib/cleanup:/data"]
+            constraints: {sticky: false}  # it needs nothing of what it has written there
             command: [/bin/sh, -c, "date >>/data/runs"]

@@ -1,7 +1,7 @@
 ---
 # A service with data of its own: it stays on the machine where they are, and waits for that machine when it is lost.
 #   ansible-playbook -i INVENTORY examples/services/stateful.yml               deploy it (-e gone=true: remove it)
-# The volume stays when the service goes: docker volume rm counter.
+# The volume stays when the service goes: flotilla volume rm counter.
 - name: Deploy a service with a volume
   hosts: machines
   gather_facts: false
@@ -14,5 +14,5 @@
           - name: counter
             image: flotilla/busybox:1
             volumes: ["counter:/data"]
-            constraints: {sticky: true, single: true}
+            constraints: {single: true}
             command: [/bin/sh, -c, "trap 'exit 0' TERM; date >>/data/starts; while :; do sleep 60 & wait $!; done"]

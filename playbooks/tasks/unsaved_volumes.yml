@@ -11,7 +11,7 @@
 - name: unsaved_volumes | List the volumes
   ansible.builtin.debug:
     msg: >-
-      {{ inventory_hostname }} has the only copy of these volumes, which stay on it and do not move with their services:
+      {{ inventory_hostname }} has the only copy of these volumes:
       {{ __unsaved.stdout_lines | join(', ') }}
   when: __unsaved.stdout_lines | default([]) | length > 0
 

@@ -45,6 +45,7 @@ ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "rollback": {"type": "bool", "default": True},
     "allow_downtime": {"type": "bool", "default": False},
     "new_volumes": {"type": "bool", "default": False},
+    "adopt": {"type": "bool", "default": False},
     "build": {"type": "bool", "default": True},
     "unavailable": {"type": "str", "choices": ["fail", "report"], "default": "fail"},
     # the module fleet_request checks these
@@ -142,7 +143,7 @@ class ActionModule(ActionBase):
         )
         application, template = Application(sources), t.cast("t.Any", self._templar).template
         options = Options(
-            Policy(asked["timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"]),
+            Policy(asked["timeout"], asked["monitor"], asked["rollback"], asked["new_volumes"], asked["adopt"]),
             dry_run=bool(self._task.check_mode),
             wait=asked["wait"],
             pull=asked["pull"],

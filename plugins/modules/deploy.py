@@ -81,9 +81,18 @@ options:
     type: bool
     default: false
   new_volumes:
-    description: Whether new services may start with empty volumes while machines that may have their data are away.
+    description:
+      - Whether services may start with empty volumes although machines that may have their data are away, although
+        they have had data under another name, or although their folder on the controller cannot be copied.
     type: bool
     default: false
+  adopt:
+    description:
+      - Whether to take the application over from docker compose on one of the machines, with its data.
+      - It has no effect once the cluster runs the application.
+    type: bool
+    default: false
+    version_added: 3.1.0
   build:
     description:
       - Whether the images that the files describe with C(build) may be built. That happens on the task's host, if no

@@ -25,6 +25,14 @@ options:
       - Whether the machine is to have no unit, and get none.
       - If it is not given, that stays as it is.
     type: bool
+  move_volumes:
+    description:
+      - Whether a drain moves the volumes of the machine's units to other machines. Otherwise units with data stop, and
+        wait for the end of the drain, which is what a reboot needs.
+      - Writable folders of the machine never move by themselves; see M(flotilla.cluster.volume).
+    type: bool
+    default: false
+    version_added: 3.1.0
   metadata:
     description:
       - Metadata to set. An empty value removes a key; keys that are not named stay.
@@ -104,6 +112,7 @@ def main() -> None:
             **FLEET_ARGUMENTS,
             "machine": {"type": "str"},
             "drained": {"type": "bool"},
+            "move_volumes": {"type": "bool", "default": False},
             "metadata": {"type": "dict", "default": {}},
             "wait": {"type": "bool", "default": True},
             "allow_downtime": {"type": "bool", "default": False},

@@ -19,6 +19,7 @@ for _folder in (_HERE, _HERE.parents[1] / "src"):
 
 from ctl_runner import _interruptible, ctl, store  # noqa: E402, F401
 from fakes import TTL, FakeMachine  # noqa: E402
+from shop import shop  # noqa: E402, F401
 from support.etcd import EtcdProcess, running_etcd  # noqa: E402
 
 

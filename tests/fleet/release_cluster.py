@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import threading
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -19,8 +19,19 @@ from aiohttp import web
 from fakes import FakeMachine
 from support.wait import wait
 
+from flotilla import __version__
 from flotilla.common import codec
-from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
+from flotilla.common.machine_requests import (
+    CHECK,
+    DISCARD,
+    MARK,
+    RECEIVE,
+    Image,
+    MachineReport,
+    MachineRequest,
+    VolumeReport,
+    VolumeTask,
+)
 from flotilla.common.network import NO_REPORT, ApplicationNetwork, NetworkReport, Peer
 from flotilla.common.releases import Application
 from flotilla.etcd import op_put
@@ -30,11 +41,13 @@ from flotilla.fleetd.files import Cipher, FileStore
 from flotilla.fleetd.model import encode_record
 from flotilla.fleetd.releases import images, rollout
 from flotilla.fleetd.releases.store import ReleaseStore
-from flotilla.fleetd.remote_exec import Answer, Request, machine_request
+from flotilla.fleetd.remote_exec import Answer, Request, ask_machine, machine_request
 from flotilla.fleetd.systemd import ActiveState
+from flotilla.fleetd.volumes.upkeep import VolumeUpkeep
 
 T = TypeVar("T")
 SECONDS = 60
+Task = tuple[str, str, bool]
 
 
 class ReleaseCluster:
@@ -44,6 +57,9 @@ class ReleaseCluster:
     :ivar registry: what a pull brings
     :ivar built: the built images on each machine, by its letter
     :ivar volumes: those on each machine, by its letter
+    :ivar tasks: the work on volumes that machines were asked for, as letter, action and whether it is the last copy
+    :ivar failures: what machines say instead of doing such a task
+    :ivar held: tasks that do not end while they are in this set
     :ivar network: what each machine says of the network, by its letter
     """
 
@@ -53,6 +69,9 @@ class ReleaseCluster:
         self.images: dict[str, Image | None] = {}
         self.registry: dict[str, Image] = {}
         self.volumes: dict[str, set[str]] = {letter: set() for letter in "abc"}
+        self.tasks: list[Task] = []
+        self.failures: dict[Task, str] = {}
+        self.held: set[Task] = set()
         self.unhealthy: tuple[str, ...] = ()
         self.built: dict[str, set[str]] = {letter: set() for letter in "abc"}
         self.network = {
@@ -79,9 +98,11 @@ class ReleaseCluster:
     async def _boot(self, machine: FakeMachine) -> None:
         files = FileStore(machine.etcd, machine.keys, self._cipher)
         machine.agent.files.store = files
-        machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version="3.0.0")
+        machine.presence.machine = replace(machine.presence.machine, name=f"core-{machine.id[0]}", version=__version__)
         machine.engine.leader_jobs.append(rollout.Rollouts(machine.engine, ReleaseStore(files)).run)
         machine.engine.leader_jobs.append(images.ImageCopies(machine.engine, machine.etcd, machine.keys).run)
+        machine.engine.leader_jobs.append(VolumeUpkeep(machine.engine, machine.etcd, self._ask).run)
+        machine.agent.volumes.ask = lambda request: self._ask(machine.id, request)
         peer = Peer(f"core-{machine.id[0]}", self.network[machine.id[0]].subnet, "192.0.2.1", 51820)
         await machine.etcd.txn([], [op_put(machine.keys.peer(machine.id), encode_record(peer))])
         await machine.start()
@@ -125,10 +146,31 @@ class ReleaseCluster:
             volumes=tuple(sorted(self.volumes[letter])),
         )
 
+    async def _ask(self, machine: str, request: MachineRequest) -> MachineReport:
+        return await ask_machine(self.execute, machine, request)
+
+    async def _work_on(self, letter: str, tasks: Sequence[VolumeTask]) -> MachineReport:
+        here, reports = self.volumes[letter], []
+        for task in tasks:
+            self.tasks.append(kind := (letter, task.action, task.final))
+            while kind in self.held:  # noqa: ASYNC110 (tests change it from another thread)
+                await asyncio.sleep(0.02)
+            if kind in self.failures or (task.action == CHECK and task.name not in here):
+                return MachineReport(errors=(self.failures.get(kind, f"{task.name} is gone"),))
+            if task.action == MARK or (task.action == RECEIVE and task.final):
+                here.add(task.name)
+            elif task.action == DISCARD and task.generation:
+                here.discard(task.name)
+            reports.append(VolumeReport(task.name, task.name in here, task.name not in here, 2**20))
+        return MachineReport(volume_reports=tuple(reports))
+
     async def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]:
         """What the machines answer."""
         if request.what == "machine":
-            yield Answer(json.dumps(codec.encode(self._report(machine[0], machine_request(request)))), 0)
+            asked, letter = machine_request(request), machine[0]
+            tasks = asked.volume_tasks
+            report = await self._work_on(letter, tasks) if tasks else self._report(letter, asked)
+            yield Answer(json.dumps(codec.encode(report)), 0)
         else:
             yield Answer(self.journal if request.what == "journal" else "", 0)
 

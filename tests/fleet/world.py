@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 
 from flotilla.common.backups import BackupState
 from flotilla.common.unit.option import UnitOption
+from flotilla.common.volumes import Volume
 from flotilla.fleetd.engine.scheduler import plan
 from flotilla.fleetd.engine.snapshot import Change, Snapshot
 from flotilla.fleetd.model import Assignment, JobState, Machine, Target, Unit, UnitState
@@ -38,6 +39,7 @@ class World:
     moves: dict[str, str] = field(default_factory=dict)
     takeover_limit: int = 0
     backups: dict[str, BackupState] = field(default_factory=dict)
+    volumes: dict[tuple[str, str], Volume] = field(default_factory=dict)
     fails: set[str] = field(default_factory=set)
     """Units that do not come up with what they are assigned now."""
     written: dict[str, Unit] = field(default_factory=dict)
@@ -59,10 +61,18 @@ class World:
             dict(self.moves),
             self.takeover_limit,
             backups=dict(self.backups),
+            volumes=dict(self.volumes),
         )
 
     def step(self) -> tuple[Change, ...]:
+        """Carry out one plan, after those that only write records of volumes."""
         changes = plan(self.snapshot())
+        while any(change.volumes for change in changes):
+            for change in changes:
+                for volume in change.drop_volumes:
+                    del self.volumes[volume.key]
+                self.volumes |= {volume.key: volume for volume in change.volumes}
+            changes = plan(self.snapshot())
         for change in changes:
             if change.drop_target:
                 self.targets.pop(change.name, None)

@@ -16,6 +16,7 @@ from flotilla.common import codec, releases
 from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
 from flotilla.common.network import ApplicationNetwork
 from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit, Submission
+from flotilla.common.volumes import Volume
 from flotilla.deploy.application import Application, Sources
 from flotilla.deploy.apply import Options, apply
 from flotilla.deploy.errors import RefusedError
@@ -42,10 +43,18 @@ def release_of_version_2(name: str) -> Release:
 
 
 def stored_unit(unit: Unit) -> StoredUnit:
-    """A unit that is up, of a dictionary with ``name``, ``content`` and maybe ``state``."""
+    """A unit that is up, of a dictionary with ``name``, ``content`` and maybe ``state`` and ``machine``."""
     marks = {option.name: option.value for option in options_of(unit["content"]) if option.section == releases.SECTION}
     state = unit.get("state", "launched")
-    return StoredUnit(unit["name"], state, unit["content"], marks.get("Group", ""), marks.get("Service", ""), up=True)
+    return StoredUnit(
+        unit["name"],
+        state,
+        unit["content"],
+        marks.get("Group", ""),
+        marks.get("Service", ""),
+        up=True,
+        last_machine=unit.get("machine", ""),
+    )
 
 
 @dataclasses.dataclass
@@ -64,6 +73,7 @@ class StillCluster(Cluster):
     networks: Mapping[str, ApplicationNetwork] = dataclasses.field(default_factory=dict)
     outside: tuple[str, ...] = ()
     announced: tuple[str, ...] = ()
+    volumes: Sequence[Volume] = ()
     requests: list[MachineRequest] = dataclasses.field(default_factory=list)
     files: list[FileContent] = dataclasses.field(default_factory=list)
     labels: dict[str, Sequence[str]] = dataclasses.field(default_factory=dict)
@@ -75,7 +85,9 @@ class StillCluster(Cluster):
         )
         units = tuple(stored_unit(unit) for unit in self.units if unit.get("state") != "absent")
         history = releases.Application(application)
-        return ClusterState(history, self.current, units, machines, self.missing, self.announced, self.networks)
+        return ClusterState(
+            history, self.current, units, machines, self.missing, self.announced, self.networks, tuple(self.volumes)
+        )
 
     def network(self, application: str) -> tuple[ClusterState, Sequence[MachineReport]]:
         return self.state(application), self.reports

@@ -18,6 +18,7 @@ from .network import NO_REPORT, NetworkReport
 
 QUICK_SECONDS = 8
 SLOW_SECONDS = 1800
+COPY_SECONDS = 2 * 86400
 _SETTINGS = ("Cmd", "Entrypoint", "Env", "ExposedPorts", "Healthcheck", "StopSignal", "User", "Volumes", "WorkingDir")
 
 
@@ -58,6 +59,60 @@ class ImageDelivery:
     token: str = field(repr=False)
 
 
+INSPECT, MARK, CHECK, SERVE, RECEIVE = "inspect", "mark", "check", "serve", "receive"
+COPY, INSTALL, DISCARD, RESTORE = "copy", "install", "discard", "restore"
+
+
+@dataclass(frozen=True)
+class VolumeTask:
+    """What a machine is to do with a volume or folder. ``node/volume_tasks.py`` describes each ``action``.
+
+    :ivar generation: that of its record
+    :ivar token: of the move or the copy that the task is part of
+    :ivar peer: the other machine's address in the cluster's network
+    :ivar port: at which that machine serves the volume
+    :ivar final: whether this is the last copy of a move, made while nothing uses the volume
+    :ivar size: bytes that it has on the other machine
+    :ivar since: when, by that machine's clock, the first copy began, in seconds since the epoch
+    :ivar source: the volume or folder to copy on the machine itself; for a restore the time, in ISO 8601
+    :ivar units: that use it
+    :ivar backups: what the other machine has noted of their backups, by unit
+    """
+
+    action: str
+    name: str
+    generation: int = 0
+    token: str = ""
+    peer: str = ""
+    port: int = 0
+    password: str = field(default="", repr=False)
+    final: bool = False
+    size: int = 0
+    since: int = 0
+    source: str = ""
+    units: tuple[str, ...] = ()
+    backups: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class VolumeReport:
+    """The answer to a :class:`VolumeTask`, with the fields that the next task needs.
+
+    :ivar writers: names of the running containers that have mounted it writable
+    :ivar text: for a restore, which backup was chosen
+    """
+
+    name: str
+    exists: bool = False
+    empty: bool = True
+    size: int = 0
+    writers: tuple[str, ...] = ()
+    port: int = 0
+    since: int = 0
+    backups: Mapping[str, str] = field(default_factory=dict)
+    text: str = ""
+
+
 @dataclass(frozen=True)
 class MachineRequest:
     """What machines are to do and report.
@@ -74,6 +129,11 @@ class MachineRequest:
     :ivar probe_image: an image with ``nc``, with which to test that containers reach the resolver; "" for no test
     :ivar environment_of: an application whose replicas with outdated environment files are to be listed
     :ivar all_backups: whether to check the backups of replicas that are on other machines, too
+    :ivar folders: paths of which to tell whether they hold anything
+    :ivar stop_containers: names of containers to stop before ``volume_tasks``; no unit may have made them
+    :ivar start_containers: the same, to start
+    :ivar remove_containers: the same, to remove without their volumes
+    :ivar volume_tasks: done in their order, up to the first that fails
     """
 
     machines: tuple[str, ...] = ()
@@ -90,13 +150,23 @@ class MachineRequest:
     backups: tuple[BackupCheck, ...] = ()
     all_backups: bool = False
     remove_volumes: tuple[str, ...] = ()
+    folders: tuple[str, ...] = ()
+    stop_containers: tuple[str, ...] = ()
+    start_containers: tuple[str, ...] = ()
+    remove_containers: tuple[str, ...] = ()
+    volume_tasks: tuple[VolumeTask, ...] = ()
 
     @property
     def seconds(self) -> int:
         """How long a machine may take to answer."""
-        if self.pull or self.fetch or self.deliver or self.backups or self.remove_volumes:
+        actions = {task.action for task in self.volume_tasks}
+        if actions & {RECEIVE, COPY}:
+            return COPY_SECONDS
+        containers = self.stop_containers or self.start_containers or self.remove_containers
+        slow = (self.pull, self.fetch, self.deliver, self.backups, self.remove_volumes, containers)
+        if any(slow) or actions - {INSPECT, MARK, CHECK}:
             return SLOW_SECONDS
-        return 60 if self.resources or self.network or self.hosts or self.probe_image else QUICK_SECONDS
+        return 60 if any((self.resources, self.network, self.hosts, self.probe_image, actions)) else QUICK_SECONDS
 
 
 @dataclass(frozen=True)
@@ -147,10 +217,20 @@ class Listener:
 
 @dataclass(frozen=True)
 class ForeignContainer:
-    """A container that no unit has made, and the named volumes that it writes to now."""
+    """A container that no unit has made.
+
+    :ivar volumes: the named ones that it writes to now
+    :ivar project: the name of the project for which docker compose has made it, or ""
+    :ivar service: its name in that project
+    :ivar mounts: the volume or path at each of its folders
+    """
 
     name: str
     volumes: tuple[str, ...] = ()
+    project: str = ""
+    service: str = ""
+    running: bool = False
+    mounts: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -162,6 +242,7 @@ class MachineReport:
     :ivar images: those that it has, by the names asked for
     :ivar fetched_bytes: how many it has received for the images that it was to fetch
     :ivar unhealthy: units whose containers fail their health checks
+    :ivar volumes: names of all that it has, and those of the folders asked for that hold anything
     :ivar blocks_containers: whether a firewall drops what containers send to the machine
     :ivar outdated: units that were started before one of their environment files changed
     """
@@ -181,6 +262,12 @@ class MachineReport:
     blocks_containers: bool = False
     outdated: tuple[str, ...] = ()
     network: NetworkReport = NO_REPORT
+    volume_reports: tuple[VolumeReport, ...] = ()
+
+    @property
+    def failure(self) -> str:
+        """Why it has not done all that was asked, or ""."""
+        return "; ".join(self.errors) or self.unreachable
 
 
 @dataclass(frozen=True)

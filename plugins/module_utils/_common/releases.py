@@ -22,6 +22,7 @@ from dataclasses import dataclass, field
 from .codec import SHARED
 from .network import NO_NETWORK, ApplicationNetwork
 from .unit.records import BUILT
+from .volumes import Volume
 
 DEPLOYING, MONITORING, DEPLOYED = "deploying", "monitoring", "deployed"
 ROLLING_BACK, ROLLED_BACK, FAILED = "rolling-back", "rolled-back", "failed"
@@ -260,11 +261,15 @@ class Application:
 
 @dataclass(frozen=True)
 class Submission:
-    """A release with its line of history, and the :attr:`Application.base` that it was planned on."""
+    """A release with its line of history, and the :attr:`Application.base` that it was planned on.
+
+    :ivar volumes: records to make first, of data that are on machines already; one that exists only gets the owner
+    """
 
     release: Release
     status: ReleaseStatus
     base: tuple[int, ...]
+    volumes: tuple[Volume, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -290,6 +295,7 @@ class StoredUnit:
     :ivar up: whether it is in its desired state; this and what follows is told only of the application asked for,
         but for the machines of ``replicas``
     :ivar reason: why it has no machine, or what it waits for
+    :ivar last_machine: the id of the machine that it is on, or on which it has had data; told of all units
     """
 
     name: str
@@ -301,6 +307,7 @@ class StoredUnit:
     unplaced: bool = False
     reason: str = ""
     replicas: tuple[Replica, ...] = ()
+    last_machine: str = ""
 
 
 @dataclass(frozen=True)
@@ -323,6 +330,8 @@ class ClusterState:
     :ivar missing: names of machines that are away and expected back
     :ivar announced: names of the services that are announced now
     :ivar networks: the names and routes of all applications, by application
+    :ivar volumes: the records of all applications
+    :ivar hosts: the names of machines that are away, by id
     """
 
     application: Application
@@ -332,6 +341,8 @@ class ClusterState:
     missing: tuple[str, ...] = ()
     announced: tuple[str, ...] = ()
     networks: Mapping[str, ApplicationNetwork] = field(default_factory=dict)
+    volumes: tuple[Volume, ...] = ()
+    hosts: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def own_network(self) -> ApplicationNetwork:
@@ -351,7 +362,12 @@ class ClusterState:
 
     def machine_name(self, machine_id: str) -> str:
         """Return a machine's host name, or the beginning of its id if that is not known."""
-        return next((one.name for one in self.machines if one.id == machine_id and one.name), machine_id[:8])
+        present = (one.name for one in self.machines if one.id == machine_id and one.name)
+        return next(present, self.hosts.get(machine_id, machine_id[:8]))
+
+    def with_names(self, text: str) -> str:
+        """Return a sentence with host names in place of machine ids."""
+        return re.sub(r"\b[0-9a-f]{32}\b", lambda match: self.machine_name(match[0]), text)
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from contextlib import closing
 from dataclasses import dataclass
 
 from .._common.unit.events import Events
-from .._common.unit.records import KEPT, Machine
+from .._common.unit.records import KEPT, Machine, Unit
 from .._common.unit.relocation import Outcome, Relocation
 from .._http import check_seconds
 from .._http_errors import ClusterError, OptionError, printable
@@ -95,6 +95,12 @@ def own_id(path: str = MACHINE_ID) -> str:
     return machine
 
 
+def _has_data_left(units: t.Iterable[Unit], machine: Machine, move_volumes: bool) -> bool:
+    """Whether a drained machine has replicas whose final backup has failed, or volumes that have not moved."""
+    reasons = (KEPT, "sticks ") if move_volumes else (KEPT,)
+    return any(unit.machine_id == machine.id and unit.reason.startswith(reasons) for unit in units)
+
+
 def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.Any]:
     """The module's result."""
     check_seconds("timeout", params["timeout"])
@@ -117,11 +123,9 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
         if todo.metadata:
             client.patch_metadata(machine.id, todo.metadata)
         if todo.drain is not None:
-            client.set_drain(machine.id, todo.drain)
-        elif params["drained"] and any(
-            u.machine_id == machine.id and u.reason.startswith(KEPT) for u in client.units()
-        ):
-            client.set_drain(machine.id, True)  # has those replicas try their final backup again
+            client.set_drain(machine.id, todo.drain, params["move_volumes"])
+        elif params["drained"] and _has_data_left(client.units(), machine, params["move_volumes"]):
+            client.set_drain(machine.id, True, params["move_volumes"])  # for another try
             result["changed"] = True
         if relocation is not None:
             # what changes between the first look and the stream's beginning is seen by the next look, at once

@@ -53,6 +53,7 @@ ROLES = (
     "python3-requests",
     "python3-yaml",
     "restic",
+    "rsync",
     "wireguard-go",
     "wireguard-tools",
 )

@@ -95,7 +95,7 @@ def problems_of(
 # --- users of etcd ------------------------------------------------------------------------------------------------
 
 # The keys are those of docs/fleet-contract.md. Kinds that end with a slash stand for all keys below them.
-ENGINE = ("leader", "notices", "target/", "assign/", "move/")
+ENGINE = ("leader", "notices", "target/", "assign/", "move/", "volume/")
 API = (
     "unit/",
     "file/",
@@ -109,6 +109,7 @@ API = (
     "application/",
     "release/",
     "network/",
+    "volume/",
 )
 # with playbooks/reboot.yml: its lock, and which machines it has drained
 REBOOT = {"access": "readwrite", "key": "/flotilla/reboot/", "prefix": True}

@@ -75,7 +75,7 @@ fleet_python: distribution
 fleet_packages:
 
 # Packages with the programs that applications need: for proxies, certificates and backups.
-fleet_service_packages: [haproxy, iproute2, lego, nftables, restic]
+fleet_service_packages: [haproxy, iproute2, lego, nftables, restic, rsync]
 
 # Seconds that fleet may take to start and to show this machine.
 fleet_ready_timeout: 60

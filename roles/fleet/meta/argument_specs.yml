@@ -110,11 +110,11 @@ argument_specs:
         elements: str
       fleet_service_packages:
         description: >-
-          Packages with the programs that applications need: for proxies, certificates and backups. They are installed
+          Packages with the programs that applications need: for proxies, certificates, backups and moves of volumes. They are installed
           on hosts with apt, so that a deployment needs no package manager. A deployment that needs a missing one is refused.
         type: list
         elements: str
-        default: [haproxy, iproute2, lego, nftables, restic]
+        default: [haproxy, iproute2, lego, nftables, restic, rsync]
         version_added: 2.1.0
       fleet_ready_timeout:
         description: Seconds that fleet may take to start and to show this machine.

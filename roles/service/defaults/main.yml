@@ -11,9 +11,12 @@ service_compose_variables: {}
 # Whether images of these files may be built; false where a play does not reach all machines, as in a deployment from git.
 service_builds: true
 
-# Whether new or redeployed services may start with empty volumes while machines that may have their data
-# do not answer.
+# Whether services may start with empty volumes although machines that may have their data do not answer,
+# although they have had data under another name, or although their folder on the controller cannot be copied.
 service_new_volumes: false
+
+# Whether to take the application over from docker compose on one of the machines, with its data.
+service_adopt: false
 
 # Name of the deployment; with service_compose the default is the name that docker compose gives to it.
 service_group: ""

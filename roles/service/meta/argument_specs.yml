@@ -37,8 +37,12 @@ argument_specs:
         type: bool
         default: true
       service_new_volumes:
-        description: Whether new or redeployed services may start with empty volumes while machines that
-          may have their data do not answer.
+        description: Whether services may start with empty volumes although machines that may have their data do not answer,
+          although they have had data under another name, or although their folder on the controller cannot be copied.
+        type: bool
+        default: false
+      service_adopt:
+        description: Whether to take the application over from docker compose on one of the machines, with its data.
         type: bool
         default: false
       service_group:
@@ -197,7 +201,14 @@ argument_specs:
         elements: str
       volumes:
         description: >-
-          Volumes, as V(NAME:/PATH) or V(/HOST/PATH:/PATH:ro).
+          Volumes, as V(NAME:/PATH) or V(/HOST/PATH:/PATH:ro). The service runs where they are, with all others that use
+          them. A single replica also gets a volume for each C(VOLUME) of its image.
+        type: list
+        elements: str
+      external_volumes:
+        description: >-
+          Names of those of its volumes that belong to another deployment, or to none. They are never removed with this
+          one.
         type: list
         elements: str
       backup:
@@ -318,8 +329,9 @@ argument_specs:
             type: int
           sticky:
             description: >-
-              Whether a replica waits for its machine instead of moving, because its data is there. That is the default
-              with C(backup), unless it has C(restore).
+              Whether a replica waits for its machine instead of moving. That is the default for one with volumes,
+              unless its C(backup) has C(restore). With V(false) it starts elsewhere without its data when its machine
+              is lost or drained.
             type: bool
           single:
             description: >-

@@ -15,6 +15,7 @@
     rollback: "{{ service_rollback }}"
     allow_downtime: "{{ service_allow_downtime }}"
     new_volumes: "{{ service_new_volumes }}"
+    adopt: "{{ service_adopt }}"
     build: "{{ service_builds }}"
     unavailable: report  # the role asks other hosts then, and fails if none answers
   register: __service_result

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from urllib.parse import urlencode
 
 from ..common import codec
-from ..common.machine_requests import MachineReport, MachineReports, MachineRequest
+from ..common.machine_requests import SLOW_SECONDS, MachineReport, MachineReports, MachineRequest
 from ..common.releases import (
     Application,
     ApplicationList,
@@ -22,6 +22,7 @@ from ..common.releases import (
     Submission,
 )
 from ..common.unit.api import NOT_THERE, error_message
+from ..common.volumes import MovePlan, MoveRequest, Volume, VolumeList, VolumeStatus
 from .errors import CtlError, UnreachableError
 
 T = TypeVar("T")
@@ -103,7 +104,7 @@ class Cluster:
             if status == 503:
                 raise UnreachableError(f"fleetd cannot do this now: {message or 'it gave no reason'}")
             if status in NOT_THERE and not message:
-                raise CtlError("this cluster's fleet is older than 2.1, and knows no applications: run site.yml")
+                raise CtlError("this cluster's fleet is too old to know applications and their volumes: run site.yml")
             if status >= 300:
                 raise CtlError(message or f"fleetd answered {status} without a reason; its log may say why")
         return [body for _status, body in answers]
@@ -172,3 +173,21 @@ class Cluster:
         answer = self._send(Request("POST", f"/units/{unit}/restart?{query}", seconds=seconds))[0]
         if answer.get("code"):
             raise CtlError(f"unit {unit} did not come up after its restart: {str(answer.get('text')).strip()}")
+
+    def volumes(self) -> Sequence[VolumeStatus]:
+        return _decoded(VolumeList, self._send(Request("GET", "/volumes"))[0]).volumes
+
+    def record_volume(self, volume: Volume) -> None:
+        """Have the cluster know of data that were brought to a machine."""
+        self._send(Request("PUT", "/volumes", codec.encode(volume)))
+
+    def remove_volume(self, machine: str, name: str) -> None:
+        """Remove a volume and its record; of a folder, or on a machine that is away, the record alone."""
+        self._send(Request("DELETE", f"/volumes?{urlencode({'machine': machine, 'name': name})}", None, SLOW_SECONDS))
+
+    def move_volume(self, request: MoveRequest) -> MovePlan:
+        """Begin a move, which the cluster finishes or takes back by itself."""
+        return _decoded(MovePlan, self._send(Request("POST", "/volume-moves", codec.encode(request)))[0])
+
+    def cancel_move(self, machine: str, name: str) -> None:
+        self._send(Request("DELETE", f"/volume-moves?{urlencode({'machine': machine, 'name': name})}"))

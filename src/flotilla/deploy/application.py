@@ -15,6 +15,7 @@ from ..common.releases import ClusterState
 from .checkout import commit_of
 from .compose.install import ComposeError
 from .compose.project import ComposeProject, read_project
+from .data import with_image_volumes
 from .errors import RefusedError
 from .spec.deployment import Deployment, read_descriptions
 from .spec.proxy import Proxy
@@ -81,7 +82,8 @@ class Application:
             deployment, warnings = self._with_compose(self._project, deployment, state, images, reports)
         if errors := errors or validate(deployment, time.time()):
             raise RefusedError(errors)
-        return deployment, warnings
+        deployment, of_images = with_image_volumes(deployment, images)
+        return deployment, [*warnings, *of_images]
 
     def _with_compose(
         self,
@@ -116,5 +118,6 @@ class Application:
             [*others.proxies, *proxies],
             imported.builds,
             imported.external,
+            imported.uncopied,
         )
         return deployment, [*imported.warnings, *project.warnings]

@@ -9,6 +9,7 @@ transport of their :class:`~..client.applications.Cluster`.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -25,6 +26,7 @@ from .follow import Observer, await_network, check_unlocked, follow, local_autho
 from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
 from .render import backup, files
 from .spec.deployment import Build, Deployment
+from .takeover import Takeover, plan_takeover, taking_over
 
 #: How many machines fetch an image at a time, for each one that has it.
 COPIES_PER_SOURCE = 3
@@ -98,6 +100,7 @@ class _Run:
         self._outdated = [(unit, report.machine) for report in reports for unit in report.outdated]
         self._warnings: list[str] = []
         self._other_changes: list[str] = []
+        self._takeover: Takeover | None = None
 
     def run(self) -> Outcome:
         holder = self._state.application.lock_holder
@@ -245,8 +248,12 @@ class _Run:
         known = Known(state, {name: stored.name for name, stored in self._stored_files.items()}, pins)
         deployment, warnings = self._application.deployment(state, described)
         plan, errors = plan_release(deployment, known, options.policy), list[str]()
-        if request := preflight.request_for(deployment, plan.release, state, options.probe_image):
+        if request := preflight.request_for(deployment, plan, state, options.probe_image):
             reports = self._cluster.ask(request)
+            self._takeover = plan_takeover(deployment, state, reports, options.policy.adopt)
+            if self._takeover:
+                reports = self._takeover.after(reports)
+                self._other_changes += self._takeover.lines()
             deployment, warnings = self._application.deployment(state, described, reports)
             plan = plan_release(deployment, replace(known, reports=reports), options.policy)
             errors = preflight.errors(deployment, plan.release, state, reports)
@@ -294,8 +301,14 @@ class _Run:
         origin = ReleaseStatus(
             author=self._options.author or local_author(), commit=self._options.commit or self._application.commit()
         )
-        history, number = submit(self._cluster, state, plan, origin, new_files)
-        return follow(self._cluster, history, number, self._observer, self._options.wait)
+        if self._takeover:
+            self._observer.note(
+                f"Stopping docker compose's containers on {self._takeover.host}, and copying their data"
+            )
+        with taking_over(self._cluster, self._takeover) if self._takeover else contextlib.nullcontext():
+            history, number = submit(self._cluster, state, plan, origin, new_files)
+            # the old containers can come back only until they are removed
+            return follow(self._cluster, history, number, self._observer, self._options.wait or bool(self._takeover))
 
     def _check_backups(self, deployment: Deployment, new_files: Sequence[files.ClusterFile]) -> None:
         """Have machines open the repositories with settings that are new. Raises RefusedError."""

@@ -14,9 +14,10 @@ import dataclasses
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..common.unit.claim import Claim, collision
+from ..common.unit.records import REMOTE_TYPES
 
 #: The option of the section that says that it has claims.
 MARK = ("Claims", "1")
@@ -45,6 +46,7 @@ _FLAGS = frozenset(
     }
 )
 _SHORT_FLAGS = "diPqt"
+_MOUNTS = ("--volume", "--mount", "--subfolder")  # the last one is an option of the program "container"
 _LONG_NAMES = {"-p": "--publish", "-v": "--volume", "--net": "--network"}
 
 
@@ -132,12 +134,45 @@ def mount_fields(value: str) -> list[tuple[str, str]]:
 
 def _mounted(option: str, value: str) -> tuple[str, bool]:
     """Return the source of a mount, "" if it has none, and whether it is read-only."""
+    if option == "--subfolder":
+        source, _folder, _target, *mode = [*value.split(":"), "", ""][:5]
+        return source, "ro" in mode
     if option == "--volume":
         source, *rest = value.split(":")
         return source if rest else "", "ro" in "".join(rest[1:]).split(",")
     fields = dict(mount_fields(value))
     read_only = fields.get("readonly", fields.get("ro", "false")).lower() not in ("false", "0")
     return fields.get("source", fields.get("src", "")), read_only
+
+
+class Mount(NamedTuple):
+    """A volume or a path of the machine, and the folder at which a container sees it.
+
+    :ivar is_local: whether its data are on the machine's own disk, and not in memory or on a file server
+    """
+
+    source: str
+    target: str
+    read_only: bool
+    is_local: bool = True
+
+
+def mounts_of(volumes: Iterable[str], arguments: Iterable[str]) -> Iterator[Mount]:
+    """Yield the mounts of a container with these volumes and options of ``docker run``. A source may be ""."""
+    for option, value in (*(("--volume", volume) for volume in volumes), *docker_options(arguments)):
+        if option == "--mount":
+            pairs = mount_fields(value)
+            fields = dict(pairs)
+            is_remote = any(("volume-opt", f"type={kind}") in pairs for kind in (*REMOTE_TYPES, "tmpfs"))
+            is_local = not is_remote and fields.get("volume-driver", "local") == "local"
+            target = next((fields[name] for name in ("target", "destination", "dst") if name in fields), "")
+            source, read_only = _mounted(option, value)
+            yield Mount(source, target.rstrip("/"), read_only, is_local)
+        elif option in (*_MOUNTS, "--tmpfs"):
+            source, read_only = ("", False) if option == "--tmpfs" else _mounted(option, value)
+            parts = value.split(":")
+            target = parts[min(len(parts) - 1, {"--tmpfs": 0, "--volume": 1}.get(option, 2))]
+            yield Mount(source, target.rstrip("/"), read_only)
 
 
 def network_mode(arguments: Iterable[str], is_guest: bool) -> str:
@@ -151,8 +186,7 @@ def network_mode(arguments: Iterable[str], is_guest: bool) -> str:
 
 def reads_socket(volumes: Iterable[str], arguments: Iterable[str]) -> bool:
     """Whether a container with these volumes and options of ``docker run`` has the engine's socket."""
-    mounts = [*(("--volume", volume) for volume in volumes), *docker_options(arguments)]
-    sources = {_mounted(name, value)[0] for name, value in mounts if name in ("--volume", "--mount")}
+    sources = {mount.source for mount in mounts_of(volumes, arguments)}
     return not sources.isdisjoint({*_SOCKETS, "/run", "/var/run"})
 
 
@@ -168,7 +202,7 @@ def _published(value: str) -> Iterator[Claim]:
 def of_container(arguments: Iterable[str]) -> Claims:
     """Return the ports, volumes and network that the arguments of ``docker run`` take."""
     options = list(docker_options(arguments))
-    mounts = [_mounted(name, value) for name, value in options if name in ("--volume", "--mount")]
+    mounts = [_mounted(name, value) for name, value in options if name in _MOUNTS]
     mounts = [(source, read_only) for source, read_only in dict.fromkeys(mounts) if source]
     borrowed = [value.partition(":") for name, value in options if name == "--volumes-from"]
     return Claims(

@@ -67,7 +67,7 @@ def submit(
     status = replace(origin, token=os.urandom(8).hex(), changes=plan.changes)
     try:
         history = cluster.submit(
-            state.application.name, Submission(plan.release, status, state.application.base), files
+            state.application.name, Submission(plan.release, status, state.application.base, plan.volumes), files
         )
     except UnreachableError as error:
         raise UnreachableError(

@@ -39,6 +39,7 @@ class _Variables:
     service_monitor: int = key("", default=Policy.monitor)
     service_rollback: bool = key("", default=Policy.rollback)
     service_new_volumes: bool = key("", default=Policy.new_volumes)
+    service_adopt: bool = key("", default=Policy.adopt)
     service_builds: bool = key("", default=True)
     service_pull: str = key("", default="", choices=("", "missing", "always", "never"))
     service_allow_downtime: bool = key("", default=True)
@@ -78,7 +79,13 @@ def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Pa
         _VARIABLES_HINT,
     )
     options = Options(
-        Policy(given.service_timeout, given.service_monitor, given.service_rollback, given.service_new_volumes),
+        Policy(
+            given.service_timeout,
+            given.service_monitor,
+            given.service_rollback,
+            given.service_new_volumes,
+            given.service_adopt,
+        ),
         pull=given.service_pull,
         allow_downtime=given.service_allow_downtime,
         builder=(lambda build, _machine: run_build(build)) if given.service_builds else None,

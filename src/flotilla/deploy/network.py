@@ -214,7 +214,8 @@ def out_of_sight(deployment: Deployment, state: ClusterState) -> list[str]:
     own = [one.socket_unit for one in network_of(deployment, state).services if one.socket_unit]
     warnings = []
     for service in deployment.services:
-        here = machines.get(service.unit("1")) or {service.data_on} - {""}
+        recorded = {one.machine for one in state.volumes if one.name in service.data}
+        here = machines.get(service.unit("1")) or recorded
         for unit in [*own, *(unit for _application, unit in socket_readers(service.networks, state))]:
             if service.sticks and here and machines.get(unit) and here != machines[unit]:
                 warnings.append(

@@ -64,7 +64,7 @@ def described(state: ClusterState) -> Deployment:
     if deployment := Deployment.from_json(state.release.description):
         return deployment
     if not state.own_units:
-        hint = "deploy it first; volumes that a failed release has left can be removed with docker volume rm"
+        hint = "deploy it first; volumes that a failed release has left can be removed with 'flotilla volume rm'"
         raise RefusedError([f"{state.application.name} has no services on the cluster: {hint}"])
     raise RefusedError(
         [f"{state.application.name} was deployed before the cluster kept descriptions: deploy it once more"]
@@ -143,5 +143,13 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
         raise RefusedError(
             [f"{', '.join(silent)} did not answer, and may have volumes: try again then, or leave out -v"]
         )
-    found = {report.machine: sorted({*report.volumes} & {*state.release.volumes} - shared) for report in reports}
+    # also those of earlier releases, and records whose volume is gone
+    recorded = [one for one in state.volumes if one.application == state.application.name and "/" not in one.name]
+    found = {
+        report.machine: sorted(
+            ({*report.volumes} & {*state.release.volumes} | {v.name for v in recorded if v.machine == report.machine})
+            - shared
+        )
+        for report in reports
+    }
     return {machine: names for machine, names in found.items() if names}

@@ -17,11 +17,14 @@ from ..common.network import MOVE_OVER, ApplicationNetwork, Route
 from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
 from ..common.unit.file import runs_once, serialize
 from ..common.unit.option import UnitOption
-from . import network, ordering, ports, volumes
+from ..common.volumes import Volume
+from . import network, ordering, ports
+from .data import own_data
 from .render import files, proxy, replica, units
 from .spec.deployment import Deployment
 from .spec.service import Service
 from .stored import claims_of, command_of, does_the_same, has_joined, options_of, placement_of
+from .volumes import VolumePlanner
 
 # Fields of a service whose change is told by another word, or not at all.
 _SHOWN_AS = {
@@ -34,8 +37,9 @@ _SHOWN_AS = {
     "namespace_owner": "namespaces",
     "joined_by": "namespaces",
     "adopted": "",
-    "begins_anew": "",
-    "data_on": "",
+    "data": "",
+    "separate_data": "",
+    "may_leave_data": "",
 }
 
 
@@ -46,13 +50,15 @@ class Policy:
     :ivar timeout: seconds that may pass until the next replica is up, unless a service needs more
     :ivar monitor: seconds for which new replicas are watched, unless their service says otherwise
     :ivar rollback: whether a release that fails is rolled back
-    :ivar new_volumes: whether services may begin without data while machines that may have them are away
+    :ivar new_volumes: whether services may begin without data that they have had, or that absent machines may have
+    :ivar adopt: whether to take the application over from docker compose on one of the machines
     """
 
     timeout: int = 300
     monitor: int = 30
     rollback: bool = True
     new_volumes: bool = False
+    adopt: bool = False
 
 
 @dataclass(frozen=True)
@@ -72,12 +78,18 @@ class Known:
 
 @dataclass(frozen=True)
 class ReleasePlan:
-    """A release with what it changes, and why it must not be submitted if there are ``errors``."""
+    """A release with what it changes, and why it must not be submitted if there are ``errors``.
+
+    :ivar volumes: records to make with it
+    :ivar unknown_data: volumes and folders that it needs, and of which the cluster has no record
+    """
 
     release: Release = field(default_factory=Release)
     changes: tuple[Change, ...] = ()
     errors: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    volumes: tuple[Volume, ...] = ()
+    unknown_data: tuple[str, ...] = ()
 
 
 def differs(unit: ReleaseUnit, stored: StoredUnit | None) -> bool:
@@ -193,7 +205,7 @@ def _with_image(service: Service, known: Known, application: str) -> Service:
     """Return the service with its pinned image. A migration that version 2 has run as it is now is adopted."""
     pin = known.pins.get(service.image) or ImagePin(service.image)
     pinned = replace(service, pinned_image="" if "@" in service.image else pin.pinned)
-    before = volumes.stored_content(service, {unit.name: unit.content for unit in known.state.own_units})
+    before = next((unit.content for unit in known.state.own_units if unit.name == service.unit("1")), "")
     if not (service.once and before) or has_joined(before):
         return pinned
     previous = next((one for one in known.state.release.images if one.reference == service.image), None)
@@ -239,9 +251,7 @@ def _with_certificates(release: Release, deployment: Deployment, state: ClusterS
 def plan_release(deployment: Deployment, known: Known, policy: Policy) -> ReleasePlan:
     """Plan the release of a deployment that :func:`.validation.validate` has accepted."""
     state, name = known.state, deployment.name
-    services, errors = volumes.pin_to_data(
-        network.with_affinities(deployment, state), state, known.reports, policy.new_volumes
-    )
+    services = network.with_affinities(deployment, state)
     resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), known.versions)
     resolved = replace(resolved, services=[_with_image(service, known, name) for service in resolved.services])
     machine = next((one.address for one in state.machines if one.address and not one.draining), "")
@@ -273,11 +283,21 @@ def plan_release(deployment: Deployment, known: Known, policy: Policy) -> Releas
     unresolved, warnings = network.unresolved_backends(deployment, state)
     unreachable, unknown = network.unreachable_uses(deployment, state)
     warnings += [*unknown, *network.out_of_sight(resolved, state), *network.limits(resolved, state)]
+    planner = VolumePlanner(resolved, state, known.reports, policy.new_volumes)
+    unknown_data, volumes = planner.unknown(), planner.plan()
     return replace(
         plan,
         release=_with_certificates(replace(plan.release, monitor=monitor), deployment, state),
-        errors=(*plan.errors, *errors, *unresolved, *unreachable, *ports.clashes_with_others(deployment, state)),
-        warnings=(*volumes.unprotected(services, {unit.name: unit.content for unit in state.own_units}), *warnings),
+        errors=(
+            *plan.errors,
+            *volumes.errors,
+            *unresolved,
+            *unreachable,
+            *ports.clashes_with_others(deployment, state),
+        ),
+        warnings=(*volumes.warnings, *warnings),
+        volumes=tuple(volumes.records),
+        unknown_data=tuple(unknown_data),
     )
 
 
@@ -289,7 +309,8 @@ def _own_volumes(deployment: Deployment) -> set[str]:
         names_of_volumes |= {
             name.replace("%i", str(number)) for name in (*held.volumes, *held.read_volumes) for number in numbers
         }
-    return {name for name in names_of_volumes if "/" not in name}.difference(deployment.external_volumes)
+    external = {*deployment.external_volumes, *(name for one in deployment.services for name in one.external_volumes)}
+    return {name for name in names_of_volumes if "/" not in name} - external
 
 
 def plan_removal(state: ClusterState, policy: Policy) -> ReleasePlan:
@@ -312,7 +333,17 @@ def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
     )
     described = Deployment.from_json(target.description)
     clashes = ports.clashes_with_others(described, state) if described else []
-    return replace(plan, errors=(*plan.errors, *clashes))
+    return replace(plan, errors=(*plan.errors, *clashes, *_data_errors(described, state)))
+
+
+def _data_errors(target: Deployment | None, state: ClusterState) -> list[str]:
+    """Return why the services of an earlier release would not find their data."""
+    if target and any(service.data for service in target.services):
+        return VolumePlanner(target, state, None, new_volumes=False).plan().errors
+    has_data = target is None or any(map(own_data, target.services))
+    moved = [one.name for one in state.volumes if one.application == state.application.name and one.previous]
+    hint = "deploy that version from its files"
+    return [f"{moved[0]} has moved, and that release is too old to follow it: {hint}"] if has_data and moved else []
 
 
 def is_in_network(state: ClusterState) -> bool:

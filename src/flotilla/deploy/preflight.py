@@ -11,8 +11,9 @@ from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.network import BRIDGE, RESOLVER_PORT
 from ..common.releases import ClusterState, Release
 from ..common.unit.name import expand
+from ..common.volumes import is_folder
 from . import ports
-from .plan import https_hosts
+from .plan import ReleasePlan, https_hosts
 from .spec import proxy
 from .spec.deployment import Deployment
 from .stored import claims_of
@@ -24,13 +25,13 @@ def _new_sites(deployment: Deployment, state: ClusterState) -> list[str]:
 
 
 def request_for(
-    deployment: Deployment, release: Release, state: ClusterState, probe_image: str
+    deployment: Deployment, plan: ReleasePlan, state: ClusterState, probe_image: str
 ) -> MachineRequest | None:
     """Return what to ask machines before this release; None if it claims nothing that the application has not.
 
     :param probe_image: an image with ``nc`` that machines have, to test that containers reach the resolver
     """
-    stored = {unit.name: claims_of(unit.content) for unit in state.own_units}
+    release, stored = plan.release, {unit.name: claims_of(unit.content) for unit in state.own_units}
     wanted = {unit.name: claims_of(unit.content) for unit in release.units if unit.state != "absent"}
     sites = _new_sites(deployment, state)
     grown = (
@@ -40,9 +41,12 @@ def request_for(
         for name, held in wanted.items()
     )
     new_ports = {route.port for route in release.network.routes} - {route.port for route in release.undo_network.routes}
-    if not (sites or new_ports or any(grown)):
+    if not (sites or new_ports or any(grown) or (plan.unknown_data and plan.changes)):
         return None
-    return MachineRequest(resources=True, hosts=tuple(sites), probe_image="" if stored else probe_image)
+    folders = tuple(filter(is_folder, plan.unknown_data))
+    return MachineRequest(
+        resources=True, hosts=tuple(sites), probe_image="" if stored else probe_image, folders=folders
+    )
 
 
 def _packages(deployment: Deployment) -> set[str]:
@@ -70,7 +74,7 @@ def _of_machine(report: MachineReport, packages: set[str], needed: set[str]) -> 
             yield (
                 f"{report.name} has the container {container.name}, which the cluster did not make, and services need"
                 f" its name or volume ({', '.join(taken)}): choose other names, or stop and remove it first;"
-                ' "docker compose down" does so for a project of docker compose, and keeps volumes that have names'
+                " if it is this application under docker compose, take it over with --adopt (service_adopt)"
             )
     if report.blocks_containers:
         yield (

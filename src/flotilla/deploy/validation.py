@@ -14,8 +14,10 @@ from collections import Counter
 from ..common.network import RESOLVER_PORT
 from ..common.releases import APPLICATION_NAME
 from ..common.reserved_ports import NAMES_PORT, REPLICA_PORTS
+from ..common.volumes import VOLUME_NAME
 from . import network
 from . import ports as _ports
+from .data import own_data
 from .render import backup as _backup
 from .render import command_line as _command_line
 from .render import files as _files
@@ -216,6 +218,11 @@ def errors_of(service: Service) -> list[str]:
     errors += _port_errors(service) + _announce_errors(service) + _schedule_errors(service)
     errors += _file_errors(service) + _order.once_errors(service) + _backup.errors(service)
     errors += _environment_errors(service) + _text_errors(service)
+    errors += [
+        f"volumes holds {json.dumps(name)}: give the name of a volume, or an absolute path, in one line"
+        for name in own_data(service)
+        if not VOLUME_NAME.fullmatch(re.sub("%[A-Za-z]", "x", name)) or name.endswith("\\")
+    ]
     if service.is_global:
         errors += [
             f"global and constraints.{key} are mutually exclusive: {_ON_EACH}"

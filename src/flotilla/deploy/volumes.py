@@ -1,96 +1,224 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Sends a new service to the machine that has its data already, as from docker compose. Pure.
 
-Once a service has run, fleet itself remembers where.
+"""Compares the data that a deployment needs with the cluster's records and with what machines have. Pure.
+
+The leader places units by the records. This makes records of data that it does not know yet, and refuses what would
+start a service without the data that it has had.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 
 from ..common.machine_requests import MachineReport
-from ..common.releases import ClusterState
-from .claims import docker_options, mount_fields
+from ..common.network import allowed_values
+from ..common.releases import ClusterState, StoredUnit
+from ..common.unit.name import expand
+from ..common.unit.records import BUILT
+from ..common.volumes import Home, Volume, VolumeIndex, is_folder, overlaps
+from . import data
+from .spec.deployment import Deployment
 from .spec.service import Service
-from .stored import placement_of
+from .stored import claims_of, placement_of
 
-_REMOTE = (("volume-opt", "type=nfs"), ("volume-opt", "type=nfs4"), ("volume-opt", "type=cifs"))
-
-
-def local_volumes(services: Iterable[Service]) -> set[str]:
-    """Return the names of the services' volumes that lie on a machine's disk; folders of machines are left out."""
-    names = set[str]()
-    for service in services:
-        names.update(volume.partition(":")[0].replace("%i", "1") for volume in service.volumes)
-        # a volume with options of its driver stands among the arguments
-        for fields in (mount_fields(value) for name, value in docker_options(service.arguments) if name == "--mount"):
-            if ("volume-driver", "local") in fields and not any(field in fields for field in _REMOTE):
-                names.add(dict(fields).get("source", "/"))
-    return {name for name in names if "/" not in name}
+NEW_VOLUMES = "begin without those data (--new-volumes, service_new_volumes)"
 
 
-def stored_content(service: Service, stored: Mapping[str, str]) -> str:
-    """Return the content of the service's first unit among these contents by name; "" if it is new."""
-    return stored.get(f"{service.name}@1.service") or stored.get(f"{service.name}.service", "")
+@dataclass
+class VolumePlan:
+    """:ivar records: those to make before the release, and those that get this application as their owner"""
+
+    records: list[Volume] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
 
-def unprotected(services: Iterable[Service], stored: Mapping[str, str]) -> list[str]:
-    """Return warnings about new services whose data would stay behind when they move."""
-    return [
-        f"service {service.name} leaves its data ({', '.join(sorted(volumes))}) behind when its machine is lost: set"
-        " constraints.sticky to true to have it wait there, to false if they may go, or backup to have them restored"
-        for service in services
-        if not (service.backup or service.is_global or stored_content(service, stored))
-        and service.constraints.sticky is None
-        and not (service.constraints.machine_id or service.constraints.machine_of)
-        and (volumes := local_volumes([service]))
-    ]
+def _units(service: Service) -> list[str]:
+    count = 1 if service.alone or service.replicas is None else service.replicas
+    return [service.unit(str(number)) for number in range(1, count + 1)]
 
 
-def _deciding_volumes(service: Service, services: Iterable[Service]) -> set[str]:
-    """Return the volumes that decide where the only replica of a service goes, with those of what runs beside it."""
-    constraints = service.constraints
-    if constraints.sticky is False or service.is_global or (service.replicas or 1) > 1:
-        return set()
-    if constraints.machine_id or constraints.machine_of:
-        return set()
-    return local_volumes([service, *(one for one in services if one.constraints.machine_of == service.unit("1"))])
+def _mounted_by(unit: StoredUnit) -> list[str]:
+    held = claims_of(unit.content)
+    return [expand(name, unit.name).rstrip("/") for name in (*held.volumes, *held.read_volumes)]
 
 
-def _machine_with(volumes: set[str], reports: Sequence[MachineReport], missing: Iterable[str]) -> tuple[str, str]:
-    """Return the id of the machine that has the volumes, or "", and why that cannot be known, or ""."""
-    having = [report for report in reports if not volumes.isdisjoint(report.volumes)]
-    silent = sorted([*missing, *(report.name for report in reports if report.unreachable)])
-    if len(having) > 1:
-        hint = "remove volumes that you do not need with docker volume rm, or set constraints.machine_id"
-        return "", f"has data on several machines already, {' and '.join(one.name for one in having)}: {hint}"
-    if silent and not having:
-        hint = "deploy when all machines are there, or begin without data (--new-volumes, service_new_volumes)"
-        return "", f"may have data ({', '.join(sorted(volumes))}) on {', '.join(silent)}, which did not answer: {hint}"
-    return having[0].machine if having else "", ""
+def _repository(image: str) -> str:
+    name = image.partition("@")[0]
+    return name if "/" in name.rpartition(":")[2] or ":" not in name else name.rpartition(":")[0]
 
 
-def pin_to_data(
-    services: Sequence[Service], state: ClusterState, reports: Sequence[MachineReport] | None, new_volumes: bool
-) -> tuple[list[Service], list[str]]:
-    """Return the services with the machines that have their data, and errors where that is not clear.
+class VolumePlanner:
+    """Plans for a deployment whose services have their ``data``.
 
-    :param reports: with the machines' volumes; None before they were asked
-    :param new_volumes: whether services may begin without data where it is not clear who has them
+    :param reports: what machines have said of their volumes and folders; None before they were asked
+    :param new_volumes: whether a person has allowed services to begin without data
     """
-    stored = {unit.name: unit.content for unit in state.own_units}
-    placed, errors = [], []
-    for service in services:
-        volumes, machine, error = _deciding_volumes(service, services), "", ""
-        if volumes and (before := stored_content(service, stored)):
-            machine = placement_of(service.unit("1"), before).data_on
-        elif volumes and reports is not None:
-            machine, error = _machine_with(volumes, reports, state.missing)
-        if error and service.sticks and not new_volumes:
-            errors.append(f"service {service.name} {error}")
-        # without begins_anew, fleet would wait for the machine where it ran before
-        placed.append(replace(service, data_on=machine, begins_anew=bool(error and new_volumes)))
-    return placed, errors
+
+    def __init__(
+        self, deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport] | None, new_volumes: bool
+    ) -> None:
+        self._deployment, self._state, self._reports, self._new_volumes = deployment, state, reports, new_volumes
+        self._stored = {unit.name: unit for unit in state.own_units}
+        self._plan = VolumePlan()
+        self._external = {*deployment.external_volumes, *(n for s in deployment.services for n in s.external_volumes)}
+        self._needed = {
+            expand(name, unit): service
+            for service in deployment.services
+            for unit in _units(service)
+            for name in service.data
+        }
+        # Units that were stored before there were records have their data where they run.
+        self._earlier = [
+            self._record(name, unit.last_machine)
+            for unit in state.own_units
+            if unit.last_machine and not placement_of(unit.name, unit.content).data
+            for name in _mounted_by(unit)
+        ]
+        known = {one.key for one in state.volumes}
+        self._add(one for one in self._earlier if one.key not in known and self._is_needed(one.name))
+
+    def _is_needed(self, name: str) -> bool:
+        return any(overlaps(name, needed) for needed in self._needed)
+
+    def _record(self, name: str, machine: str) -> Volume:
+        return Volume(name, machine, "" if name in self._external else self._deployment.name)
+
+    def _add(self, volumes: Iterable[Volume]) -> None:
+        """Plan these records, and count them as known from now on."""
+        planned = {one.key: one for one in (*self._plan.records, *volumes)}
+        self._plan.records = list(planned.values())
+        self._index = VolumeIndex(({one.key: one for one in self._state.volumes} | planned).values())
+
+    def unknown(self) -> list[str]:
+        """Return the volumes and folders of which the cluster has no record, and which machines may have."""
+        return sorted(name for name in self._needed if not self._index.named(name))
+
+    def plan(self) -> VolumePlan:
+        for name in self.unknown() if self._reports is not None else ():
+            self._find(name, self._needed[name], self._reports or ())
+        new = set(self.unknown())
+        for service in self._deployment.services:
+            for unit in _units(service) if service.data else ():
+                self._place(service, unit)
+        self._check_owners()
+        if self._reports is not None and not self._new_volumes:
+            self._plan.errors += self._replaced(new)
+            self._plan.errors += [text for name, text in self._deployment.uncopied.items() if name in new]
+        errors, warnings = (map(self._state.with_names, some) for some in (self._plan.errors, self._plan.warnings))
+        return VolumePlan(self._plan.records, list(dict.fromkeys(errors)), list(dict.fromkeys(warnings)))
+
+    def _find(self, name: str, service: Service, reports: Sequence[MachineReport]) -> None:
+        """Make records of data that machines have under a name."""
+        pin = service.constraints.machine_id
+        having = [one.machine for one in reports if name in one.volumes]
+        silent = sorted([*self._state.missing, *(one.name for one in reports if one.unreachable)])
+        if is_folder(name) and len(having) == len(reports) > 1 and not pin:
+            hint = "mount it read-only, or choose the machine with constraints.machine_id"
+            self._plan.warnings.append(f"all machines have files in {name}, and {service.name} takes any: {hint}")
+        elif having:
+            self._add(self._record(name, machine) for machine in having)
+        elif silent and not (self._new_volumes or service.may_leave_data or self._is_present(pin)):
+            self._plan.errors.append(
+                f"service {service.name} may have data ({name}) on {', '.join(silent)}, which did not answer: deploy"
+                f" when all machines are there, or {NEW_VOLUMES}"
+            )
+
+    def _is_present(self, pin: str) -> str:
+        """Return the id of the machine that a service asks for, if it is there; else ""."""
+        return next((one.id for one in self._state.machines if pin and one.id.startswith(pin)), "")
+
+    def _place(self, service: Service, unit: str) -> None:
+        names, pin = [expand(name, unit) for name in service.data], service.constraints.machine_id
+        own = self._stored[unit].last_machine if unit in self._stored else ""
+        home = self._index.locate(names, own, pin, self._deployment.name, service.separate_data)
+        if service.may_leave_data:
+            return
+        if home.error:
+            self._plan.errors.append(f"service {service.name} {home.error}")
+        elif pin:
+            self._pin(service, names)
+        elif home.machine:
+            self._check_machine(service, unit, home)
+
+    def _pin(self, service: Service, names: Sequence[str]) -> None:
+        """Have new data on the machine that a service asks for, whichever unit of its group comes first."""
+        pin = service.constraints.machine_id
+        others = [one.constraints.machine_id for one in self._deployment.services if one.name != service.name]
+        for name in names:
+            found = self._index.named(name)
+            if any(one.machine.startswith(pin) for one in found):
+                continue
+            ours = (one for one in found if one.application == self._deployment.name or name in self._external)
+            if left := [one for one in ours if not any(other and one.machine.startswith(other) for other in others)]:
+                self._plan.errors.append(
+                    f"service {service.name} asks for machine {pin}, and {name} is on machine {left[0].machine}: first"
+                    f" move it there with 'flotilla volume move {name}'"
+                )
+            elif machine := self._is_present(pin):
+                self._add([self._record(name, machine)])
+
+    def _check_machine(self, service: Service, unit: str, home: Home) -> None:
+        machine = next((one for one in self._state.machines if one.id == home.machine), None)
+        name = home.volumes[0].name
+        said = f"service {service.name} has {name} on machine {home.machine}, which"
+        wanted = allowed_values(text for text in service.constraints.metadata if not text.startswith(BUILT))
+        lacking = [key for key, values in wanted.items() if machine and machine.metadata.get(key) not in values]
+        is_there = unit in self._stored and self._stored[unit].last_machine == home.machine
+        if moving := [one.name for one in home.volumes if one.target]:
+            self._plan.errors.append(f"{moving[0]} is moving to another machine: deploy when it has arrived")
+        elif machine is None and not is_there:
+            hint = f"bring that machine back, or give its data up with 'flotilla volume rm {name}'"
+            self._plan.errors.append(f"{said} is not present: {hint}")
+        elif machine and machine.draining and not is_there:
+            self._plan.errors.append(f"{said} is being drained: end that, or run 'flotilla volume move {name}'")
+        elif lacking:
+            text = f"{said} lacks the metadata {lacking[0]} that it asks for: run 'flotilla volume move {name}'"
+            (self._plan.warnings if is_there else self._plan.errors).append(text)
+
+    def _check_owners(self) -> None:
+        """Refuse another application's volume, unless it is declared as that; take over one whose owner has gone."""
+        existing = {unit.application for unit in self._state.other_units}
+        mounted = {name for unit in self._state.own_units for name in _mounted_by(unit)}
+        for name, service in self._needed.items():
+            found = [] if is_folder(name) or name in self._external else self._index.named(name)
+            if any(one.application == self._deployment.name for one in found):
+                continue
+            owners = sorted(existing.intersection(one.application for one in found))
+            if owners and name not in mounted:
+                self._plan.errors.append(
+                    f"service {service.name} names the volume {name}, which belongs to the application {owners[0]}:"
+                    " give it another name, or declare it as external (external: true, external_volumes) to share it"
+                )
+            elif not owners and len(found) == 1:
+                self._add([replace(found[0], application=self._deployment.name)])
+
+    def _replaced(self, new: set[str]) -> Iterator[str]:
+        """Yield an error for each new volume at a folder where a service, or one of its image, has had data so far."""
+        before = Deployment.from_json(self._state.release.description) or Deployment("")
+        filled = {one.name for one in (*self._earlier, *(one for one in self._state.volumes if one.used))}
+        for service in self._deployment.services:
+            same = before.service(service.name)
+            renamed = [
+                one
+                for one in before.services
+                if not self._deployment.service(one.name) and _repository(one.image) == _repository(service.image)
+            ]
+            had = {
+                mount.target: name
+                for old in ([same] if same else renamed)
+                for mount in data.local_mounts(old)
+                if (name := expand(mount.source, old.unit("1"))) in filled and not self._is_needed(name)
+                if not (mount.read_only or old.may_leave_data)
+            }
+            for mount in data.local_mounts(service):
+                if mount.target in had and (name := expand(mount.source, service.unit("1"))) in new:
+                    old_name = had[mount.target]
+                    yield (
+                        f"service {service.name} would start with an empty {name} at {mount.target}, and leave its data"
+                        f" in {old_name}: keep that name, or stop it and run 'flotilla volume cp {old_name}: {name}:',"
+                        f" or {NEW_VOLUMES}"
+                    )

@@ -54,6 +54,7 @@ from .services import LEASE_SECONDS, ServiceRegistry
 from .state_files import StateFiles
 from .systemd import ActiveState, Ended, Systemd, SystemdError
 from .upgrade_turn import give_turn, prepare
+from .volumes.upkeep import VolumeUpkeep
 
 log = logging.getLogger("flotilla.fleetd.daemon")
 
@@ -232,6 +233,9 @@ class Daemon:
         self.files = FileStore(self.registry.etcd, keys, Cipher())
         self.engine.leader_jobs.append(Rollouts(self.engine, ReleaseStore(self.files)).run)
         self.engine.leader_jobs.append(ImageCopies(self.engine, self.registry.etcd, keys).run)
+        self.engine.leader_jobs.append(VolumeUpkeep(self.engine, self.registry.etcd, self.registry.ask).run)
+        self.executor = Executor(self.etcd, keys, self.machine.id, self.agent.local.services)
+        self.executor.before_restart = self.agent.volumes.refusal
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
         self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
         login = Path(config.state_directory).parent / "motd"
@@ -292,7 +296,7 @@ class Daemon:
             watch_replicas(lambda warnings: self.presence.tell_warnings(warnings, "replicas")),
             self.notifier.follow(),
             self.notifier.run(),
-            Executor(self.etcd, self.keys, self.machine.id, self.agent.local.services).run(),
+            self.executor.run(),
             self.agent.quadlets.follow(self.presence.tell_podman),
             self._rebooter().run(),
         ]

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from ..common.config import DEFAULT_PREFIX
 
-OF_MACHINES = ("assign", "state", "metadata")  # kinds of keys that name a machine and then something of it
+OF_MACHINES = ("assign", "state", "metadata", "volume")  # kinds of keys that name a machine and then something of it
 
 
 @dataclass(frozen=True)
@@ -52,6 +52,9 @@ class Keys:
 
     def backup(self, name: str = "") -> str:
         return f"{self.prefix}backup/{name}"
+
+    def volume(self, machine: str, name: str = "") -> str:
+        return f"{self.prefix}volume/{machine}/{name}"
 
     def request(self, machine: str, number: str = "") -> str:
         return f"{self.prefix}ask/{machine}/{number}"

@@ -14,16 +14,18 @@ import hashlib
 import json
 import logging
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 from ..common import codec
 from ..common.backups import BACKUP_FIELDS, BackupState
+from ..common.releases import SECTION
 from ..common.unit.file import Requirements, requirements, serialize, unit_hash
-from ..common.unit.name import is_part, is_quadlet
+from ..common.unit.name import expand, is_part, is_quadlet
 from ..common.unit.option import UnitOption
 from ..common.unit.quadlet import dependencies, implied_by, own_options, references
+from ..common.volumes import Volume, covers
 
 if TYPE_CHECKING:  # fleetctl loads this module, and has no aiohttp
     from ..etcd import KV
@@ -81,9 +83,23 @@ class Unit:
         joined = [name for name in named if not is_part(name)] if is_quadlet(self.name) else []
         return dependencies(self.name, self.options).union(joined)
 
+    @cached_property
+    def application(self) -> str:
+        """The name of the application that it belongs to, or ""."""
+        return self.mark("Group")
+
+    def mark(self, name: str) -> str:
+        """Return a value of the section that deployments write, or ""."""
+        return next((one.value for one in self.options if one.name == name and one.section == SECTION), "")
+
     @property
     def is_global(self) -> bool:
         return self.needs.is_global
+
+    def writes(self, volume: str) -> bool:
+        """Whether it belongs to an application, and its container writes to a volume or folder."""
+        written = (one.value for one in self.options if one.name == "Volume" and one.section == SECTION)
+        return any(covers(expand(name, self.name), volume) for name in written)
 
     @property
     def has_final_backup(self) -> bool:
@@ -129,8 +145,8 @@ class Target:
     A reason beside a machine says what the unit waits for there. ``done`` is the revision of the unit that has run to
     completion (Type=oneshot), which is not run again; 0: none. ``leaves`` is the machine that was told to let go a unit
     that must not run twice (OnPartition=stop), until it has stopped it; ``data`` is where a unit that sticks keeps its
-    data, for when it comes again. The record outlives the unit for both. ``volumes`` names those data of a Quadlet,
-    such as "volume db" and "path /srv/db", so that a unit of another name finds them.
+    data, for when it comes again. The record outlives the unit for both. ``volumes`` is what version 3.0 noted of a
+    Quadlet's data, such as "volume db" and "path /srv/db"; the engine makes records of them, and then clears it.
     """
 
     machine: str = ""
@@ -143,6 +159,11 @@ class Target:
     kept: int = 0
     """While the unit is kept from leaving because its data are not saved: the revision of its :class:`BackupState`."""
     volumes: tuple[str, ...] = ()
+
+    @property
+    def last_machine(self) -> str:
+        """Where it has had data, else where it is, or ""."""
+        return self.data or self.machine
 
 
 @dataclass(frozen=True)
@@ -321,6 +342,15 @@ def decode_target(key: str, text: bytes | str) -> Target:
     if not isinstance(volumes, list) or not all(isinstance(text, str) for text in volumes):
         raise RecordError(f"field volumes of etcd key {key} is not a list of strings")
     return Target(**texts, done=done, volumes=tuple(volumes), kept=int(_number(key, record, "kept")))
+
+
+def decode_volume(key: str, machine: str, name: str, text: bytes | str) -> Volume:
+    """A damaged record still says by its key where the data are, which is what keeps units with them."""
+    try:
+        return replace(decode_record(Volume, key, text), machine=machine, name=name)
+    except RecordError as exc:
+        log.warning("%s: the volume counts as used", exc)
+        return Volume(name, machine, used=True)
 
 
 def encode_backup(state: BackupState) -> str:

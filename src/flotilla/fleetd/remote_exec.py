@@ -17,7 +17,7 @@ import logging
 import math
 import secrets
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing, suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Any
@@ -96,6 +96,11 @@ def machine_request(request: Request) -> MachineRequest:
         raise RequestError(f"not a request for a machine: {exc}") from None
 
 
+def _machine_input(request: Request, files: Mapping[str, str]) -> bytes:
+    """Return the input of ``fleetctl machine-request``."""
+    return json.dumps({"request": json.loads(request.body), "files": files}).encode()
+
+
 def command(request: Request, service: str = "") -> list[str]:
     """The program to run; raises :class:`RequestError` for anything but the few allowed ones.
 
@@ -164,6 +169,8 @@ class Executor:
     ) -> None:
         """``services`` gives what systemd calls the units that are here."""
         self._services = services
+        self.before_restart: Callable[[str], Awaitable[str]] | None = None
+        """Returns why the unit with this name must not be restarted, or ""."""
         self.etcd = client
         self.keys = keys
         self.machine_id = machine_id
@@ -232,7 +239,16 @@ class Executor:
             return self._usage()
         if request.what == "machine":
             return self._machine(request)
-        return run(request, self._services().get(request.unit) or service_of(request.unit))  # parts are not among them
+        return self._of_unit(request)
+
+    async def _of_unit(self, request: Request) -> AsyncGenerator[Answer, None]:
+        if request.what == "restart" and self.before_restart and (why := await self.before_restart(request.unit)):
+            yield Answer(f"{why}\n", 1)
+            return
+        service = self._services().get(request.unit) or service_of(request.unit)  # parts are not among them
+        async with aclosing(run(request, service)) as answers:
+            async for answer in answers:
+                yield answer
 
     async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
         """Run ``fleetctl machine-request``. Its input is the request, and the decrypted files that it names."""
@@ -248,8 +264,7 @@ class Executor:
             yield Answer(f"{exc}\n", 2)
             return
         texts = {file.name: file.content.decode("utf-8", "replace") for file in files}
-        data = json.dumps({"request": json.loads(request.body), "files": texts}).encode()
-        async with aclosing(run(request, data=data)) as answers:
+        async with aclosing(run(request, data=_machine_input(request, texts))) as answers:
             async for answer in answers:
                 yield answer
 
@@ -338,6 +353,15 @@ async def ask_machine(
         return codec.decode(MachineReport, json.loads(text))
     except (e.EtcdError, TimeoutError, ValueError) as error:
         return MachineReport(unreachable=str(error) or "it did not answer")
+
+
+async def ask_this_machine(wanted: MachineRequest) -> MachineReport:
+    """Return this machine's report on a request that names no files. It needs no etcd."""
+
+    def run_here(_machine_id: str, request: Request) -> AsyncIterator[Answer]:
+        return run(request, data=_machine_input(request, {}))
+
+    return await ask_machine(run_here, "", wanted)
 
 
 async def _answers(client: e.Etcd, prefix: str, revision: int, machine_id: str) -> AsyncIterator[Answer]:

@@ -24,9 +24,10 @@ from typing import Any
 from ..client.errors import CtlError
 from ..client.session import Session, out
 from ..common import codec
-from ..common.machine_requests import ForeignContainer, Listener, MachineReport, MachineRequest
+from ..common.machine_requests import ForeignContainer, Listener, MachineReport, MachineRequest, VolumeReport
 from .images import images, pull
 from .programs import output, reason, run
+from .storage import Storage
 
 #: Programs that proxies and backups need, by the Debian packages that have them.
 PROGRAMS = {"haproxy": "haproxy", "lego": "lego", "restic": "restic"}
@@ -56,7 +57,16 @@ def _foreign(containers: Sequence[Mapping[str, Any]]) -> Iterator[ForeignContain
         if not any(label.startswith("flotilla") for label in known["Config"].get("Labels") or ()):
             mounts = known["Mounts"] if known["State"]["Running"] else []
             written = sorted(mount["Name"] for mount in mounts if mount.get("RW") and mount.get("Name"))
-            yield ForeignContainer(known["Name"].lstrip("/"), tuple(written))
+            labels = known["Config"].get("Labels") or {}
+            is_service = labels.get("com.docker.compose.oneoff") != "True"
+            yield ForeignContainer(
+                known["Name"].lstrip("/"),
+                tuple(written),
+                labels.get("com.docker.compose.project", ""),
+                labels.get("com.docker.compose.service", "") if is_service else "",
+                bool(known["State"]["Running"]),
+                {mount["Destination"]: mount.get("Name") or mount["Source"] for mount in known["Mounts"]},
+            )
 
 
 def _inspect(ids: Sequence[str]) -> list[dict[str, Any]]:
@@ -64,12 +74,15 @@ def _inspect(ids: Sequence[str]) -> list[dict[str, Any]]:
     return list(json.loads(run("docker", "inspect", "--type=container", *ids).stdout or "[]")) if ids else []
 
 
-def _with_resources(report: MachineReport) -> MachineReport:
+def _with_resources(report: MachineReport, folders: Sequence[str]) -> MachineReport:
     containers = _inspect(output("docker", "ps", "--all", "--quiet").split())
     return replace(
         report,
         missing_programs=tuple(package for package, program in PROGRAMS.items() if not shutil.which(program)),
-        volumes=tuple(sorted(output("docker", "volume", "ls", "--quiet").split())),
+        volumes=(
+            *sorted(output("docker", "volume", "ls", "--quiet").split()),
+            *(path for path in folders if not Storage(path).is_empty()),
+        ),
         listeners=_listeners(containers),
         containers=tuple(_foreign(containers)),
     )
@@ -128,6 +141,24 @@ def _remove_volume(name: str) -> Iterator[str]:
         yield f"cannot remove the volume {name}: {reason(done)}"
 
 
+def _control(verb: str, names: Sequence[str]) -> Iterator[str]:
+    """Stop, start or remove containers that no unit has made."""
+    foreign = [one.name for one in _foreign(_inspect(names))]
+    if foreign and (done := run("docker", verb, "--", *foreign)).returncode:
+        yield f"cannot {verb} {', '.join(foreign)}: {reason(done)}"
+
+
+def _work_on_volumes(session: Session, request: MachineRequest) -> tuple[list[VolumeReport], list[str]]:
+    """Return the reports of the request's tasks, and errors."""
+    errors = [*_control("stop", request.stop_containers), *_control("rm", request.remove_containers)]
+    reports: list[VolumeReport] = []
+    if request.volume_tasks and not errors:
+        from .volume_tasks import carry_out  # it loads much that other requests do not need
+
+        reports, errors = carry_out(session, request.volume_tasks)
+    return reports, [*errors, *_control("start", request.start_containers)]
+
+
 def _unhealthy_units() -> tuple[str, ...]:
     ids = output("docker", "ps", "--quiet", "--filter=health=unhealthy", "--filter=label=flotilla.unit").split()
     # the container that an update has replaced may still be there, under another name
@@ -155,8 +186,10 @@ def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) 
     errors += [error for name in request.pull for error in pull(name)]
     errors += [error for name in request.remove_volumes for error in _remove_volume(name)]
     errors += _backup_errors(session, request, files) if request.backups else ()
+    volume_reports, volume_errors = _work_on_volumes(session, request)
     report = MachineReport(
-        errors=tuple(errors),
+        errors=(*errors, *volume_errors),
+        volume_reports=tuple(volume_reports),
         images=images(request.images),
         fetched_bytes=received,
         unhealthy=_unhealthy_units() if request.health else (),
@@ -164,7 +197,7 @@ def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) 
         blocks_containers=bool(request.probe_image) and _blocks_containers(request.probe_image),
         outdated=tuple(outdated_units(request.environment_of)) if request.environment_of else (),
     )
-    return _with_resources(report) if request.resources else report
+    return _with_resources(report, request.folders) if request.resources else report
 
 
 def machine_request(session: Session, _arguments: list[str]) -> int:

@@ -93,9 +93,13 @@ class FleetApi:
             operations.append({**operation, "path": f"/{machine}/metadata/{key}"})
         self._only_ours("PATCH", "/machines", "change metadata", operations)
 
-    def set_drain(self, machine: str, draining: bool) -> None:
-        """Moves all units off a machine and places none there, or ends that."""
-        self._only_ours("POST" if draining else "DELETE", f"/machines/{path_part(machine)}/drain", "drain machines")
+    def set_drain(self, machine: str, draining: bool, move_volumes: bool = False) -> None:
+        """Moves all units off a machine and places none there, or ends that.
+
+        :param move_volumes: whether the volumes of those units go to other machines, as far as they can
+        """
+        path = f"/machines/{path_part(machine)}/drain{'?volumes=move' if draining and move_volumes else ''}"
+        self._only_ours("POST" if draining else "DELETE", path, "drain machines")
 
     def files(self) -> list[str]:
         """Names of the files that units may have, each with its version."""

@@ -284,6 +284,9 @@ class Requirements:
     sticky: bool = False  # placed once and never moved
     start_first: bool = False  # where it goes to it is up before it stops where it was
     returns: bool = False  # it has data: when it comes again it goes where it ran before, if that is there
+    data: tuple[str, ...] = ()  # volumes and folders: it runs where the cluster's records have them
+    separate_data: bool = False  # each unit of its group has its own under these names, on its own machine
+    may_leave_data: bool = False  # it starts without them when their machine is lost or drained
     data_on: str = ""  # id of the machine that had its data before the cluster
     begins_anew: bool = False  # it sticks, but does not look for the machine where it ran before it was taken back
     on_partition: str = "run"  # or "stop": at most one copy, whatever it costs
@@ -311,12 +314,17 @@ _AFFINITY = "Affinity"
 _MOST = "MaxPerMachine"
 _STICKY = "Sticky"
 _ANEW = "anew"
-_DATA = "DataOn"
+_DATA_ON = "DataOn"
+_DATA = "Data"
+_SEPARATE = "SeparateData"
 _START_FIRST = "StartFirst"
 _PARTITION = "OnPartition"
 _ROLLING = "RollingUpdate"
 _UPDATE = "UpdateBy"
-_OURS = (_MEMORY, _CPU, _SPREAD, _AFFINITY, _MOST, _STICKY, _DATA, _START_FIRST, _PARTITION, _ROLLING, _UPDATE)
+_OURS = (
+    *(_MEMORY, _CPU, _SPREAD, _AFFINITY, _MOST, _STICKY, _DATA_ON, _DATA, _SEPARATE),
+    *(_START_FIRST, _PARTITION, _ROLLING, _UPDATE),
+)
 _KNOWN = frozenset(_MACHINE_ID + _METADATA + _PEERS + _CONFLICTS + _REPLACES + _GLOBAL + _OURS)
 _TRUE = ("true", "yes", "1", "on", "t")
 _FALSE = ("false", "no", "0", "off", "f")
@@ -352,6 +360,7 @@ _READERS: dict[str, tuple[Callable[[str], object], str]] = {
     _MOST: (_count, "a whole number"),
     _ROLLING: (_count, "a whole number"),
     _STICKY: (_choice(*_TRUE, *_FALSE, _ANEW), f"true, false and {_ANEW}"),
+    _SEPARATE: (_choice(*_TRUE, *_FALSE), "true and false"),
     _START_FIRST: (_choice(*_TRUE, *_FALSE), "true and false"),
     _PARTITION: (_choice("run", "stop"), "run and stop"),
     _UPDATE: (_choice("restart", "reload"), "restart and reload"),
@@ -435,7 +444,10 @@ def _requirements(values: dict[str, list[str]]) -> Requirements:
         max_per_machine=cast("int", _read(values, _MOST) or 0),
         sticky=_read(values, _STICKY) in (*_TRUE, _ANEW),
         begins_anew=_read(values, _STICKY) == _ANEW,
-        data_on=_last(values, _DATA),
+        data=tuple(filter(None, (name.rstrip("/") for name in _merged(values, (_DATA,))))),
+        separate_data=_read(values, _SEPARATE) in _TRUE,
+        may_leave_data=_read(values, _STICKY) in _FALSE,
+        data_on=_last(values, _DATA_ON),
         start_first=_read(values, _START_FIRST) in _TRUE,
         on_partition=cast("str", _read(values, _PARTITION) or "run"),
         rolling=cast("int", _read(values, _ROLLING) or 0),
@@ -489,6 +501,7 @@ def check_requirements(options: Iterable[UnitOption]) -> None:
         "Conflicts": bool(needs.conflicts),
         "Replaces": bool(needs.replaces),
         "Sticky": needs.sticky,
+        "Data": bool(needs.data),
         "StartFirst": needs.start_first,
         "OnPartition=stop": needs.on_partition == "stop",
     }
@@ -506,5 +519,6 @@ _EXCLUSIVE = (
     ("Global", "Replaces"),
     ("Conflicts", "Replaces"),
     ("Sticky", "Global"),  # which never moves
+    ("Data", "Global"),
     ("StartFirst", "OnPartition=stop"),  # which never runs twice
 )

@@ -22,6 +22,8 @@ HAS_RUN = "has run to completion"
 """The reason that fleet gives for a unit which it does not start again."""
 KEPT = "stays on machine "
 """Beginning of the reason for a replica that should leave its machine, and has data there that are in no backup."""
+MOVING = "waits until its volumes have moved"
+"""Beginning of the reason for a unit that is stopped for the last copy of its volumes."""
 CANNOT = "cannot "
 """How the reason begins that fleet gives for content which it will not bring to a machine."""
 BUILT = "built-image."
@@ -36,6 +38,8 @@ FILES = "/run/fleet/files"
 """Where units find passwords and other files that fleet keeps for them."""
 FILE_MAX = 500_000
 """Bytes that one of these may have; etcd takes no more than 1.5 MB at a time."""
+REMOTE_TYPES = ("nfs", "nfs4", "cifs")
+"""Types of file systems whose volumes all machines have."""
 SYSTEM_FOLDERS = (
     # people keep applications and their data in these
     r"(?!/usr/(local|src)/(?!(bin|etc|include|lib|lib64|sbin|share)(/|$)).|/var/lib/docker/volumes/.)"

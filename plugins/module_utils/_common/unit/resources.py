@@ -33,7 +33,7 @@ from .quadlet import (
     values_of,
     with_parts,
 )
-from .records import FILES, SYSTEM_FOLDERS
+from .records import FILES, REMOTE_TYPES, SYSTEM_FOLDERS
 
 _FLAGS = {
     "IP": "ip",
@@ -168,6 +168,12 @@ def _made_of(name: str, options: Options) -> Resource | None:
     return Resource(kind, renamed[-1] if renamed else podman_name(name, options))
 
 
+def _is_remote(volume: Iterable[UnitOption]) -> bool:
+    """Whether the options are those of a .volume whose data are not on its machine's disk."""
+    last = {option.name: option.value for option in volume if option.section == "Volume"}
+    return last.get("Driver", "local") != "local" or last.get("Type") in (*REMOTE_TYPES, "tmpfs")
+
+
 @lru_cache(4096)  # each plan of fleet's engine asks for that of all units
 def usage_of(name: str, options: Options) -> Usage:
     """What a container, pod or kube uses.
@@ -189,7 +195,7 @@ def usage_of(name: str, options: Options) -> Usage:
     for source, writes in (_mount(flag, value) for flag, value in arguments):
         if resource := _storage(source):
             shared.add(resource)
-            if writes or resource.kind == "volume":
+            if (writes or resource.kind == "volume") and not _is_remote(contents.get(meant(name, source), ())):
                 data.add(resource)
     claims = [claim for flag, value in arguments if (claim := _claim(flag, value))]
     if made := _made_of(name, own):
@@ -198,6 +204,11 @@ def usage_of(name: str, options: Options) -> Usage:
     return Usage(
         frozenset(map(by_podman_name, shared)), frozenset(map(by_podman_name, data)), tuple(claims), tuple(secrets)
     )
+
+
+def data_of(name: str, options: Options) -> tuple[str, ...]:
+    """Names of the volumes and paths in which a Quadlet keeps data; none for any other unit."""
+    return tuple(sorted(one.name for one in usage_of(name, options).data)) if is_quadlet(name) else ()
 
 
 @lru_cache(4096)
@@ -231,6 +242,26 @@ def bundle(
     """
     implied = [providers[resource] for resource in _required(name, contents[name]) if resource in providers]
     return with_parts(name, contents[name], contents.get, implied)
+
+
+def providers_first(contents: Mapping[str, Options]) -> list[str]:
+    """The names of units in their order, but each Quadlet after those that make what it names by podman's name.
+
+    Stored before them, it would start without knowing that it has to wait.
+    """
+    quadlets = {name: options for name, options in contents.items() if is_quadlet(name)}
+    providers, ordered, seen = providers_of(quadlets), [], set()
+
+    def add(name: str) -> None:
+        if name not in seen:
+            seen.add(name)
+            for resource in _required(name, quadlets[name]) if name in quadlets else ():
+                add(providers.get(resource, name))
+            ordered.append(name)
+
+    for name in contents:
+        add(name)
+    return ordered
 
 
 def kube_marks(yaml: str) -> list[UnitOption]:

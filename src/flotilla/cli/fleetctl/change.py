@@ -42,7 +42,7 @@ from ...common.unit.option import UnitOption
 from ...common.unit.progress import DONE, ENDED, FAILED, Goal
 from ...common.unit.quadlet import dependencies, implied_by, quadlet_options, references, service_of, triggered
 from ...common.unit.records import Unit
-from ...common.unit.resources import bundle, providers_of, quadlet_warnings, usage_of
+from ...common.unit.resources import bundle, providers_first, providers_of, quadlet_warnings, usage_of
 from .names import can_be_created, listed, resolve, similar
 from .quadlet_files import upload
 
@@ -381,7 +381,8 @@ def _raise_to(session: Session, arguments: list[str], level: str, verb: str) -> 
     plans = _plans(session, arguments, level)
     _make_way(session, arguments, plans)
     waiting, digests = _started_by_others(plans, arguments), _digests(session, plans)
-    for plan in plans:
+    order = providers_first({plan.name: tuple(plan.options) for plan in plans})
+    for plan in sorted(plans, key=lambda one: order.index(one.name)):
         if not _runs(plan.name):
             _store(session, plan)
             continue

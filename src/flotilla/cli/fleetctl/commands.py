@@ -165,7 +165,7 @@ COMMANDS = {
         ".machines:drain",
         "take all units off machines and place none there, until undrain",
         "MACHINE...",
-        _BLOCK,
+        (*_BLOCK, Flag("keep-volumes", False, "move no volume, as for a reboot: units with data stop and wait")),
         example="fleetctl drain f2d1",
         completes="machine",
     ),
@@ -405,6 +405,7 @@ COMMANDS = {
     ),
     "verify": Command(".change:verify", "", "UNIT", _SSH),
     "version": Command("", "print the version", example="fleetctl version"),
+    "volume-archive": Command("...node.volume_tasks:volume_archive", ""),
     "volumes": Command(
         "...node.volumes:volumes",
         "list or prune a replica's backups on its machine; release its unsaved data, or forget its lost backups",

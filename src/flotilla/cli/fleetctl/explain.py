@@ -43,7 +43,9 @@ def _needs(unit: Unit) -> Iterator[str]:
         yield f"a machine may have {needs.max_per_machine} of its replicas"
     if needs.spread_by:
         yield f"its replicas are spread by {needs.spread_by}"
-    if needs.sticky:
+    if needs.data:
+        yield f"it runs where {_joined(needs.data, 'and')} {'are' if needs.data[1:] else 'is'}"
+    elif needs.sticky:
         yield "it stays with its first machine"
 
 

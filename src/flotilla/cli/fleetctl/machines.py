@@ -48,7 +48,7 @@ def _name_volumes(session: Session, machine: str) -> None:
     try:
         if volumes := session.client.unsaved(machine):
             legend = session.machine_legend(machine)
-            err(f"WARNING: {legend} has the only copy of these volumes, which do not move: {', '.join(volumes)}")
+            err(f"WARNING: {legend} has the only copy of these volumes: {', '.join(volumes)}")
     except CtlError as exc:
         err(f"WARNING: volumes without a backup may stay behind: {session.with_names(str(exc))}")
 
@@ -65,7 +65,7 @@ def drain(session: Session, arguments: list[str]) -> int:
         _name_volumes(session, machine)
     relocation = Relocation(session.client, _after(session, machines, draining=True))
     for machine in machines:
-        session.client.set_drain(machine, True)
+        session.client.set_drain(machine, True, move_volumes=not session.options.on("keep-volumes"))
     if session.options.on("no-block"):
         for machine in machines:
             out(f"Triggered drain of machine {session.machine_legend(machine)}")

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from ...client.errors import CtlError, UsageError
 from ...client.session import Session, err
-from ...fleetd.engine.host import bytes_text
+from ...common.volumes import size_text
 from ...fleetd.usage import MACHINE
 from .table import Column, Columns, fields_of, plain, to_text
 from .watch import watch
@@ -88,7 +88,7 @@ def top(session: Session, arguments: list[str]) -> int:
             lambda use, _full: "-" if use.cpu is None else f"{use.cpu:.1f} %",
             lambda use: None if use.cpu is None else round(use.cpu, 1),
         ),
-        "memory": Column(lambda use, _full: bytes_text(use.memory) if use.memory else "-", lambda use: use.memory),
+        "memory": Column(lambda use, _full: size_text(use.memory) if use.memory else "-", lambda use: use.memory),
         "host": plain(lambda use: session.host(use.machine)),
     }
     fields = fields_of(session.options, columns)

@@ -94,7 +94,10 @@ def _add_up(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--no-rollback", action="store_true", help="leave a release that fails as it is")
     parser.add_argument(
-        "--new-volumes", action="store_true", help="begin without data if machines that may have them are away"
+        "--new-volumes", action="store_true", help="begin with empty volumes where data may be elsewhere"
+    )
+    parser.add_argument(
+        "--adopt", action="store_true", help="take it over, with its data, from docker compose on one of the machines"
     )
     parser.add_argument(
         "--allow-downtime", action="store_true", help="succeed although a replica still waits for its machine"
@@ -113,6 +116,46 @@ def _add_command(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("service", metavar="SERVICE")
     parser.add_argument("command", nargs=argparse.REMAINDER, metavar="COMMAND")
+
+
+def _add_volume(parent: argparse.ArgumentParser) -> None:
+    verbs = parent.add_subparsers(title="commands", metavar="COMMAND", dest="volume_verb", required=True)
+
+    def verb(name: str, text: str, example: str, module: str = "volumes") -> argparse.ArgumentParser:
+        own = verbs.add_parser(
+            name,
+            help=text,
+            description=f"{text[0].upper()}{text[1:]}.",
+            epilog=f"example:\n  flotilla volume {example}",
+        )
+        own.set_defaults(target=f"{module}:{name}_command")
+        _add_common(own)
+        if name != "ls":
+            own.add_argument("--machine", default="", help="its machine, if several have a volume of that name")
+        if name in ("rm", "restore"):
+            own.add_argument("-y", "--yes", action="store_true", help="do not ask")
+        return own
+
+    _add_format(verb("ls", "list volumes, with what would be lost with their machines", "ls"))
+    verb("inspect", "print what is known of volumes, as JSON", "inspect shop_data").add_argument(
+        "names", nargs="+", metavar="VOLUME"
+    )
+    move = verb("move", "move a volume and its services to another machine", "move shop_data node-2")
+    move.add_argument("name", metavar="VOLUME")
+    move.add_argument("to", nargs="?", default="", metavar="MACHINE", help="default: the one with the fewest units")
+    move.add_argument("--dry-run", action="store_true", help="show what would move and stop, and change nothing")
+    move.add_argument("--cancel", action="store_true", help="end its move; it stays where it is")
+    cp = verb("cp", "copy a folder into a new volume, or a volume out, over ssh", "cp ./data shop_data:", "volume_copy")
+    cp.add_argument("source", metavar="SOURCE", help="a folder, or VOLUME: with a colon")
+    cp.add_argument("destination", metavar="DESTINATION", help="the same; it must be empty")
+    verb("rm", "remove volumes with their data, after asking", "rm shop_data").add_argument(
+        "names", nargs="+", metavar="VOLUME"
+    )
+    restore = verb(
+        "restore", "restore a volume from its service's backups", "restore shop_data --time=2026-12-20T10:00"
+    )
+    restore.add_argument("name", metavar="VOLUME")
+    restore.add_argument("--time", default="", help="take the newest backup until then (default: the newest)")
 
 
 def parser() -> Parser:
@@ -166,6 +209,7 @@ def parser() -> Parser:
         "name", nargs="?", metavar="NAME", help="only this one; the exit status tells whether it answers"
     )
     _add_format(network)
+    _add_volume(verb("volume", "volumes", "list, move, copy, remove and restore volumes", "volume ls"))
     logs = verb("logs", "replicas", "print what services have written, in order of time", "logs -f --tail=20 web", True)
     logs.add_argument("-f", "--follow", action="store_true", help="go on printing what is added")
     logs.add_argument("-n", "--tail", default="100", metavar="N", help="lines of each replica, or all (100)")

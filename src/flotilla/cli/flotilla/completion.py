@@ -45,7 +45,13 @@ def candidates(words: list[str]) -> list[str]:
     # argparse has no public way to its actions
     verbs = next(action.choices for action in main._actions if isinstance(action, argparse._SubParsersAction))
     verb = next((word for word in before if word in verbs), "")
-    actions = [action for action in (verbs[verb] if verb else main)._actions if action.help != argparse.SUPPRESS]
+    own = verbs[verb] if verb else main
+    if verb == "volume":
+        inner = next(action.choices for action in own._actions if isinstance(action, argparse._SubParsersAction))
+        if not (known := [word for word in before if word in inner]) and not last.startswith("-"):
+            return [word for word in inner if word.startswith(last)]
+        own = inner[known[0]] if known else own
+    actions = [action for action in own._actions if action.help != argparse.SUPPRESS]
     flag = next((one for one in actions if before and before[-1] in one.option_strings and one.nargs != 0), None)
     if flag:
         found = _from_cluster(before, verb) if flag.dest == "project_name" else list(flag.choices or ())

@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
+import sys
 import threading
 from collections.abc import Iterator, Sequence
 from functools import cached_property
@@ -41,6 +42,11 @@ class Context:
         self.files: list[str] = [*given.get("files", ()), *given.get("more_files", ())]
         self.as_json = given.get("format") == "json"
         self._name: str = given.get("project_name", "")
+
+    @property
+    def given_name(self) -> str:
+        """The name of the application if -p gives one, else ""; no file is read for it."""
+        return self.name if self._name else ""
 
     def close(self) -> None:
         self.session.close()
@@ -125,3 +131,15 @@ class Context:
 def short_name(application: str, service: str) -> str:
     """Return a service's name as its compose file has it."""
     return service.removeprefix(f"{application.lower()}-")
+
+
+def confirm(context: Context, question: str) -> None:
+    """Ask, unless --yes is given. Raises CtlError unless the answer is yes."""
+    if context.arguments.yes:
+        return
+    if not sys.stdin.isatty():
+        raise CtlError("Nothing was changed: there is no terminal to ask at. Give --yes to go on.")
+    sys.stderr.write(f"{question} [y/N] ")
+    sys.stderr.flush()
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise CtlError("Nothing was changed.")

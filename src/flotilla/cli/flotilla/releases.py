@@ -24,7 +24,7 @@ from ...deploy.plan import Policy
 from ...deploy.spec.deployment import Build
 from ...deploy.stored import claims_of
 from ..fleetctl.table import to_json
-from .context import Context
+from .context import Context, confirm
 from .progress import Messages, Progress
 
 
@@ -95,6 +95,7 @@ def up_command(context: Context) -> int:
         monitor=default.monitor if given.monitor is None else given.monitor,
         rollback=not given.no_rollback,
         new_volumes=given.new_volumes,
+        adopt=given.adopt,
     )
     options = Options(
         policy,
@@ -114,14 +115,8 @@ def _confirm(context: Context, volumes: dict[str, list[str]]) -> None:
     err("These volumes are removed with all their data:")
     for machine, names in volumes.items():
         err(f"  {context.state.machine_name(machine)}: {', '.join(names)}")
-    if context.arguments.yes or context.arguments.dry_run:
-        return
-    if not sys.stdin.isatty():
-        raise CtlError("Nothing was changed: there is no terminal to ask at. Give --yes to remove them.")
-    sys.stderr.write(f"Remove {context.name} and these volumes? [y/N] ")
-    sys.stderr.flush()
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise CtlError("Nothing was changed.")
+    if not context.arguments.dry_run:
+        confirm(context, f"Remove {context.name} and these volumes?")
 
 
 def down_command(context: Context) -> int:
@@ -132,15 +127,16 @@ def down_command(context: Context) -> int:
     _release(context, lambda observer: operations.remove(context.cluster, state, _options(context), observer))
     if context.arguments.dry_run:
         return 0
-    reports = context.cluster.ask(
-        *(MachineRequest((machine,), remove_volumes=tuple(names)) for machine, names in volumes.items())
-    )
-    errors = [f"{one.name}: {error}" for one in reports for error in (*one.errors, one.unreachable) if error]
-    errors += [
-        f"{state.machine_name(machine)} has gone" for machine in volumes.keys() - {one.machine for one in reports}
-    ]
+    errors = []
+    for machine, name in ((machine, name) for machine, names in volumes.items() for name in names):
+        try:
+            context.cluster.remove_volume(machine, name)
+        except CtlError as error:
+            errors.append(str(error))
     if errors:
-        raise CtlError(f"{context.name} is removed, but volumes are left; use docker volume rm: {'; '.join(errors)}")
+        raise CtlError(
+            f"{context.name} is removed, but volumes are left; use 'flotilla volume rm': {'; '.join(errors)}"
+        )
     if not context.as_json:
         kept = "; its volumes stay" if state.release.volumes and not context.arguments.volumes else ""
         out(

@@ -116,7 +116,7 @@ def _long_running(context: Context, services: Collection[str], state: str) -> li
     return [unit for unit in units if unit.state == state and not runs_once(options_of(unit.content))]
 
 
-def _quietly(work: Callable[[], int]) -> int:
+def quietly(work: Callable[[], int]) -> int:
     """Call code of fleetctl without its line for each unit; its errors go to standard error."""
     with contextlib.redirect_stdout(io.StringIO()):
         return work()
@@ -125,7 +125,7 @@ def _quietly(work: Callable[[], int]) -> int:
 def _start(context: Context, units: Sequence[StoredUnit]) -> int:
     """Launch units, and return 0 once they are up and all machines lead to them."""
     goals = [_launch(context, unit.name) for unit in units]
-    if status := _quietly(lambda: change.finish(context.session, goals, "start")):
+    if status := quietly(lambda: change.finish(context.session, goals, "start")):
         return status
     await_network(context.cluster, context.name)
     return 0
@@ -147,7 +147,7 @@ def restart_command(context: Context) -> int:
     if status := _start(context, stopped):
         return status
     for unit in chosen:
-        if status := _quietly(partial(restart.restart, context.session, [unit.name])):
+        if status := quietly(partial(restart.restart, context.session, [unit.name])):
             return status
         # before the next replica stops
         await_network(context.cluster, context.name)
@@ -159,7 +159,7 @@ def restart_command(context: Context) -> int:
 def stop_command(context: Context) -> int:
     context.set_flags(COMMANDS["stop"].flags)
     units = _long_running(context, _with_guests(context, context.arguments.services), "launched")
-    status = _quietly(lambda: change.stop(context.session, [unit.name for unit in units])) if units else 0
+    status = quietly(lambda: change.stop(context.session, [unit.name for unit in units])) if units else 0
     _tell(context, () if status else units, "is stopped")
     return status
 

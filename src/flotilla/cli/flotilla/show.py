@@ -21,7 +21,7 @@ from .context import Context, short_name
 _STATES = {UP: "running", STARTING: "starting", LOOPING: "restarting", FAILED: "failed", REFUSED: "failed"}
 
 
-def _print(context: Context, records: Sequence[Mapping[str, object]], rows: Sequence[Sequence[object]]) -> None:
+def print_records(context: Context, records: Sequence[Mapping[str, object]], rows: Sequence[Sequence[object]]) -> None:
     """Print records as JSON, or else the rows, of which the first has the headings."""
     sys.stdout.write(
         to_json(records) if context.as_json else render([[str(cell or "-") for cell in row] for row in rows])
@@ -64,7 +64,7 @@ def ps_command(context: Context) -> int:
         "image",
         *(["reason"] if any(one["reason"] for one in records) else []),
     ]
-    _print(
+    print_records(
         context, records, [[name.upper() for name in columns], *([one[name] for name in columns] for one in records)]
     )
     return 0
@@ -91,7 +91,7 @@ def ls_command(context: Context) -> int:
         [one.name, f"{one.up}/{one.launched}", one.latest.number, one.latest.state, _when(one.latest)]
         for one in summaries
     ]
-    _print(context, records, [["NAME", "UNITS UP", "RELEASE", "STATE", "CREATED"], *rows])
+    print_records(context, records, [["NAME", "UNITS UP", "RELEASE", "STATE", "CREATED"], *rows])
     return 0
 
 
@@ -115,7 +115,7 @@ def history_command(context: Context) -> int:
         ]
         for one in history.releases
     ]
-    _print(context, records, [["RELEASE", "STATE", "CREATED", "BY", "COMMIT", "CHANGES"], *rows])
+    print_records(context, records, [["RELEASE", "STATE", "CREATED", "BY", "COMMIT", "CHANGES"], *rows])
     if (latest := history.latest) and latest.message and not context.as_json:
         out("\n  ".join([f"\nRelease {latest.number}: {latest.message}{latest.migrations_note}", *latest.logs]))
     return 0

@@ -12,8 +12,10 @@ import os
 import re
 import typing as t
 
-from ...common.unit.records import SYSTEM_FOLDERS
+from ...common.unit.records import REMOTE_TYPES, SYSTEM_FOLDERS
+from ...common.volumes import covers
 from .. import validation
+from ..data import SCRATCH, word_of
 from ..render.files import JOINED_MAX
 from . import options
 from .report import Model, Project, Report
@@ -25,8 +27,6 @@ _FOLDER_BYTES_MAX = 50_000_000
 # binary files that programs read and do not write; any other one in a writable folder may be a database
 _ASSETS = re.compile(r"(?i).*\.(avif|bmp|eot|gif|ico|jar|jpe?g|mo|mp[34]|ogg|otf|pdf|png|ttf|wasm|web[mp]|woff2?)")
 _DRIVE = re.compile(r"([A-Za-z]):(/.*)")
-# folders whose content programs make again
-_SCRATCH = re.compile(r"(/var)?/(run|log)(/.*)?|.*/\.?(tmp|temp|cache|node_modules|venv|next|__pycache__)(/.*)?")
 # what makes git keep an empty folder; PostgreSQL refuses to begin in one that has a file
 _PLACEHOLDERS = (".gitkeep", ".keep", ".gitignore")
 
@@ -41,6 +41,7 @@ class Mounts:
 
     :ivar data: volumes and folders of its machine in which it keeps data
     :ivar origins: names of its volumes, each with what it stands for
+    :ivar uncopied: for each volume whose folder has files that cannot be brought to it, the error that says so
     """
 
     volumes: list[str] = dataclasses.field(default_factory=list)
@@ -48,17 +49,13 @@ class Mounts:
     files: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     data: set[str] = dataclasses.field(default_factory=set)
     origins: list[tuple[str, str]] = dataclasses.field(default_factory=list)
+    uncopied: dict[str, str] = dataclasses.field(default_factory=dict)
 
     def keep(self, volume: str, target: str, origin: str) -> None:
         """Mount a volume that the file does not declare; ``origin`` is what it stands for, for errors."""
         self.volumes.append(f"{volume}:{target}")
         self.data.add(volume)
         self.origins.append((volume, origin))
-
-
-def _word(path: str) -> str:
-    """A path as part of a volume's name."""
-    return re.sub("[^A-Za-z0-9]+", "-", path).strip("-") or "folder"
 
 
 def _text(path: str) -> str:
@@ -153,8 +150,47 @@ def _tell_not_copied(source: str, path: str, names: list[str], place: str, proje
         report.warn(place, f"{sentence}: if the service cannot write there, change the volume's owner on its machine")
 
 
+def _volume_of(source: str, project: Project) -> str:
+    return f"{project.model['name']}_{word_of(source)}"
+
+
+def _holder(source: str, project: Project) -> str:
+    """Return the outermost folder that a service writes to, and that is or holds this one; "" if there is none.
+
+    A folder that has got a volume of its own, before the one around it was mounted, keeps that.
+    """
+    path = project.path(source)
+    written = [
+        str(mount["source"])
+        for service in project.model["services"].values()
+        for mount in service.get("volumes") or []
+        if mount["type"] == "bind" and mount.get("source") and not mount.get("read_only")
+        if not mount["source"].startswith("/") and covers(project.path(mount["source"]), path)
+    ]
+    if os.path.isfile(path) or not written:
+        return ""
+    written.sort(key=lambda one: (len(project.path(one)), one))
+    return next((one for one in reversed(written) if _volume_of(one, project) in project.volumes), written[0])
+
+
 def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Report) -> None:
-    """A path beside the compose file, which is on the controller."""
+    """A path beside the compose file, which is on the controller. One folder is one folder for all services."""
+    source, target, read_only = str(mount["source"]), str(mount["target"]), bool(mount.get("read_only"))
+    holder = _holder(source, project)
+    below = os.path.relpath(project.path(source), project.path(holder)) if holder else "."
+    if not holder or (below == "." and not read_only):
+        _own_folder(mount, _volume_of(holder or source, project), place, project, mounts, report)
+        return
+    volume, mode = _volume_of(holder, project), ":ro" * read_only
+    mounts.data.add(volume)
+    if below == ".":
+        mounts.volumes.append(f"{volume}:{target}{mode}")
+    else:
+        mounts.arguments.append(f"--subfolder={volume}:{below}:{target}{mode}")
+
+
+def _own_folder(mount: Model, volume: str, place: str, project: Project, mounts: Mounts, report: Report) -> None:
+    """Files that are brought to the machine, and for a writable folder the volume that holds them."""
     source, target, read_only = str(mount["source"]), str(mount["target"]), bool(mount.get("read_only"))
     path, unfit = project.path(source), ""
     try:
@@ -175,13 +211,13 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
             report.warn(place, f"{source} is mounted read-only: add :ro if that is intended")
         mounts.files += files
         return
-    volume = f"{project.model['name']}_{_word(source)}"
     mounts.keep(volume, target, path)
     files = [file for file in files if os.path.relpath(file["path"], target) not in _PLACEHOLDERS]
     mounts.files += [{**file, "writable": True} for file in files]
     _tell_not_copied(source, path, [os.path.relpath(file["path"], target) for file in files], place, project, report)
     if unfit:
-        report.warn(place, f"{source} is not copied, so the service starts with an empty volume {volume}: {unfit}")
+        hint = f"bring it with 'flotilla volume cp {source} {volume}:', or start empty with --new-volumes"
+        mounts.uncopied[volume] = report.sentence(place, f"{source} is not copied to its volume ({unfit}): {hint}")
     elif files:
         report.warn(
             place,
@@ -193,20 +229,15 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
 def _nameless(target: str, name: str, project: Project, mounts: Mounts, report: Report) -> None:
     """A volume without a name. docker compose hands it on to the next container, and here it goes with its own."""
     service, place = project.model["services"][name], f"services.{name}.volumes"
-    if _SCRATCH.fullmatch(target):
+    if SCRATCH.fullmatch(target):
         mounts.arguments.append(f"--volume={target}")
     elif (service.get("scale") or (service.get("deploy") or {}).get("replicas") or 1) > 1:
         # with a name, replicas on one machine would write to the same
         mounts.arguments.append(f"--volume={target}")
         report.warn(place, f"data in {target} is lost when a container is replaced: name the volume to keep it")
     else:
-        volume = f"{project.model['name']}_{name}_{_word(target)}"
+        volume = f"{project.model['name']}_{name}_{word_of(target)}"
         mounts.keep(volume, target, f"{target} of service {name}")
-        report.warn(
-            place,
-            f"{target} is stored in the volume {volume}, which starts without docker compose's data and pins the"
-            " service to one machine: name the volume yourself, or remove it if it holds no data",
-        )
 
 
 def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report: Report) -> None:
@@ -237,7 +268,7 @@ def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report
         mounts.arguments.append(f"--mount={options.fields(*texts)}")
     else:
         mounts.volumes.append(":".join([name, target, *([",".join(flags)] if flags else [])]))
-    is_local = driver in (None, "local") and (driver_opts or {}).get("type") not in ("nfs", "nfs4", "cifs")
+    is_local = driver in (None, "local") and (driver_opts or {}).get("type") not in REMOTE_TYPES
     if is_local:
         mounts.data.add(name)
 

@@ -68,7 +68,8 @@ class ComposeProject:
             published=ports.published_by_others(state),
             listening={port: ports.holder(found) for port, found in listeners.items()},
             served={entry.service for proxy in other_proxies for entry in proxy.listen},
-            mounted={name for held in all_claims(state.own_units) for name in (*held.volumes, *held.read_volumes)},
+            mounted={name for held in all_claims(state.own_units) for name in (*held.volumes, *held.read_volumes)}
+            | {one.name for one in state.volumes if one.application == state.application.name},
             volumes={name for report in reports or () for name in report.volumes} if is_complete else None,
             networks={
                 name: service.socket_unit

@@ -37,6 +37,7 @@ class Project:
     :ivar variables: environment variables, for configs and secrets that are made of them
     :ivar filled: commands with the values of their variables, by how they are written
     :ivar digests: hashes of build contexts by service, filled as they are needed: a context may be large
+    :ivar volumes: names of those that the application has on the cluster already
     """
 
     model: Model
@@ -44,6 +45,7 @@ class Project:
     variables: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
     filled: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
     digests: dict[str, str] = dataclasses.field(default_factory=dict)
+    volumes: t.Collection[str] = ()
 
     def path(self, text: str) -> str:
         """Return the absolute path for one that is relative to the project's folder."""
@@ -72,7 +74,11 @@ class Report:
         if not any(known.endswith(f"{key}: {text}") for known in self.warnings):
             self._note(self.warnings, path, text)
 
+    def sentence(self, path: str, text: str) -> str:
+        """Return a text about the key at this path, with the file that has it."""
+        return f"{self.source.file_of(path)}: {path}: {text}"
+
     def _note(self, errors: list[str], path: str, text: str) -> None:
-        sentence = f"{self.source.file_of(path)}: {path}: {text}"
+        sentence = self.sentence(path, text)
         if sentence not in errors:
             errors.append(sentence)

@@ -26,9 +26,6 @@ _NUMBERS = ("replicas", "parallel", "start_timeout", "stop_timeout", "monitor")
 #: A port or a span of them, and its protocol.
 _PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(\w+))?")
 
-_Group = tuple[str, set[str]]
-"""Services on one machine, after the one that chooses it."""
-
 
 @dataclasses.dataclass(frozen=True)
 class Known:
@@ -40,7 +37,7 @@ class Known:
     :ivar published: ports that other applications have on all machines, with who that is
     :ivar listening: ports that a program has on some machine, with where and which that is
     :ivar served: names of the services for which other proxies of the deployment listen
-    :ivar mounted: names of volumes that units have already
+    :ivar mounted: names of volumes that units have already, or that the application has a record of
     :ivar volumes: those that machines have; None unless all of them have said so
     :ivar networks: those of other applications, each with a unit in it that reads the engine's socket, or ""
     """
@@ -63,12 +60,14 @@ class Imported:
     :ivar services: as ``service_list`` takes them
     :ivar proxies: as ``service_proxies`` takes them
     :ivar external: names of the volumes that somebody else has made
+    :ivar uncopied: for each volume whose folder has files that cannot be brought to it, the error that says so
     """
 
     services: list[Description]
     proxies: list[Description]
     builds: list[Build]
     external: list[str]
+    uncopied: dict[str, str]
     errors: list[str]
     warnings: list[str]
 
@@ -76,7 +75,7 @@ class Imported:
 def read(project: Project, source: Source, known: Known) -> Imported:
     """Return the services, proxies and builds of a project, with its errors and warnings."""
     report = Report(source)
-    project = dataclasses.replace(project, model=jobs.with_services(project.model, report))
+    project = dataclasses.replace(project, model=jobs.with_services(project.model, report), volumes=known.mounted)
     services = project.model["services"]
     _judge(project, report)
     networks.judge(project, known.networks, report)
@@ -115,7 +114,6 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     _add_ours(ours, drafts)
     for name, draft in drafts.items():
         _tell_split_data(name, draft, mounted[name].data, report)
-    _let_move(drafts)
     _keep_to_images(drafts, {build.name: build.key for build in built.values()})
     described = [
         {
@@ -126,7 +124,8 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         for draft in drafts.values()
     ]
     external = sorted(mounts.external(project.model, used).values())
-    return Imported(described, proxies, list(built.values()), external, report.errors, report.warnings)
+    uncopied = {volume: error for mount in mounted.values() for volume, error in mount.uncopied.items()}
+    return Imported(described, proxies, list(built.values()), external, uncopied, report.errors, report.warnings)
 
 
 def _share_built(services: Model, drafts: Model) -> None:
@@ -220,8 +219,6 @@ def _connect(
     targets |= {*ports} if asked and not (targets and asked == {0}) else set()
     targets |= sites.targets(f"{OURS}.{name}", ports, report) if sites else set()
     draft["announce"] = sorted(targets | asked - {0})
-    if not container.outline(draft).ends:
-        _tell_lost_data(name, service, image.volumes, report)
     # A port at 127.0.0.1 is often for an interface that is off by default. An update waits if the old version listens.
     if not asked and not sites and all(entry.get("address") for entry in draft["everywhere"]) and not draft["ports"]:
         draft["wait_for_ports"] = [port for port in draft["wait_for_ports"] if port not in targets]
@@ -238,16 +235,6 @@ def _wait_for_guests(services: Model, drafts: Model) -> None:
         if guests := [other for other in running if other != name and _network_owner(other, services) == name]:
             listened, drafts[name]["wait_for_ports"] = drafts[name]["wait_for_ports"], []
             drafts[guests[0]]["wait_for_ports"] = listened if len(guests) == 1 else []
-
-
-def _tell_lost_data(name: str, service: Model, folders: t.Iterable[str], report: Report) -> None:
-    """Warn of data for which docker makes a volume without a name, which docker compose takes along."""
-    mounted = {str(mount["target"]).rstrip("/") for mount in service.get("volumes") or []}
-    mounted |= {text.partition(":")[0].rstrip("/") for text in service.get("tmpfs") or []}
-    for folder in folders:
-        if folder.rstrip("/") not in mounted:
-            sentence = f"the image's data in {folder} is lost when a container is replaced: mount a volume there"
-            report.warn(f"services.{name}.volumes", sentence)
 
 
 def _tell_split_data(name: str, draft: Model, data: t.Collection[str], report: Report) -> None:
@@ -274,21 +261,8 @@ def _sharing_groups(drafts: Model, data: t.Mapping[str, set[str]]) -> list[set[s
     return [members for members, _volumes in groups]
 
 
-def _placed(groups: list[_Group], data: t.Mapping[str, set[str]], settled: set[str], known: Known) -> list[_Group]:
-    """Return the groups that have to choose their machine themselves, as their data are somewhere already.
-
-    Data of a service that runs beside another one stay with that, as long as it alone chooses the machine.
-    """
-    volumes = {first: set[str]().union(*(data[name] for name in members)) for first, members in groups}
-    found = {*(known.volumes or ())} - {*known.mounted}
-    placed = [group for group in groups if volumes[group[0]] & found or (volumes[group[0]] and group[0] in settled)]
-    if len(placed) > 1 or any(first not in settled for first, _members in placed):
-        return [group for group in groups if group in placed or volumes[group[0]].intersection(known.mounted)]
-    return placed
-
-
 def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], known: Known, report: Report) -> None:
-    """Keep services where their data are, and those on one machine that share data, a namespace or the engine's socket.
+    """Keep those services on one machine that share data, a namespace or the engine's socket.
 
     Of these one chooses the machine: the one that did so before, or that is started first.
     """
@@ -307,16 +281,11 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], known: Known, 
     joined = (network for draft in drafts.values() for network in draft.get("networks", ()))
     foreign = next(filter(None, map(known.networks.get, joined)), "")
     if has_reader or (foreign and movable):
-        settled = {name for name, one in outlines.items() if one.name in known.settled}
-        # Who reads the socket sees one machine. But data that are somewhere already are never left behind for that.
-        placed = _placed(sorted(groups, key=lambda group: rank(group[0])), data, settled, known)
-        members = movable.difference(*(others for _first, others in placed[1:]))
-        groups = [(placed[0][0] if placed else min(members, key=rank), members), *placed[1:]]
-        if foreign and not any(data[name] for name in members):
+        # who reads the socket sees one machine
+        groups = [(min(movable, key=rank), movable)]
+        if foreign and not any(data[name] for name in movable):
             drafts[groups[0][0]]["constraints"]["machine_of"] = foreign
     for first, members in groups:
-        if any(data[name] for name in members):
-            drafts[first]["constraints"]["sticky"] = True
         for name in members - {first}:
             drafts[name]["constraints"]["machine_of"] = outlines[first].unit("1")
     for name, draft in drafts.items():
@@ -352,15 +321,6 @@ def _add_ours(ours: Model, drafts: Model) -> None:
                 drafts[name][key] = (
                     [*current, *value] if isinstance(current, list) and isinstance(value, list) else value
                 )
-
-
-def _let_move(drafts: Model) -> None:
-    """What restores its data elsewhere is tied to no machine."""
-    for draft in drafts.values():
-        backup, constraints = draft.get("backup"), draft["constraints"]
-        # what has another type is refused later
-        if isinstance(backup, dict) and backup.get("restore") and isinstance(constraints, dict):
-            constraints.pop("sticky", None)
 
 
 def _keep_to_images(drafts: Model, key_of: t.Mapping[str, str]) -> None:

@@ -134,10 +134,18 @@ def _metadata(service: Service) -> list[tuple[str, str]]:
 
 def _moves(service: Service) -> list[tuple[str, str]]:
     """A replica is up on its new machine before the old one stops it, unless it writes to a volume."""
-    if service.ends or service.constraints.single or service.namespaces or service.joined_by:
+    if service.ends or service.constraints.single or service.namespaces or service.joined_by or service.data:
         return []
     held = claims_of(service)
     return [] if held.has_data or held.host_network else [("StartFirst", "true")]
+
+
+def _data(service: Service) -> list[tuple[str, str]]:
+    if not service.data:
+        return [("Sticky", "true")] if service.sticks else []
+    options = [("Data", name) for name in service.data]
+    options += [("SeparateData", "true")] if service.separate_data else []
+    return [*options, ("Sticky", "false")] if service.may_leave_data else options
 
 
 def _fleet(service: Service) -> list[tuple[str, str]]:
@@ -158,9 +166,7 @@ def _fleet(service: Service) -> list[tuple[str, str]]:
         options += [("SpreadBy", constraints.spread_by)] if constraints.spread_by else []
         options += [("Affinity", service.affinity)] if service.affinity and (service.replicas or 1) == 1 else []
         options += [("MaxPerMachine", str(constraints.max_per_machine))] if constraints.max_per_machine else []
-        if service.sticks:
-            options.append(("Sticky", "anew" if service.begins_anew else "true"))
-        options += [("DataOn", service.data_on)] if service.data_on else []
+        options += _data(service)
         options += [("OnPartition", "stop")] if constraints.single else []
         options += _moves(service)
     options += [("MemoryReservation", resources.memory.upper().rstrip("B"))] if resources.memory else []

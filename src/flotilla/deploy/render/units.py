@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from ...common.releases import ReleaseUnit
 from ...common.unit.records import FILES
 from ..claims import Claims
+from ..data import with_data
 from ..spec import namespaces, order
 from ..spec.deployment import Deployment
 from ..spec.service import PlacedFile, Service
@@ -47,7 +48,7 @@ def service_units(service: Service, application: str) -> list[ReleaseUnit]:
 
 
 def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
-    """Return the deployment with the files and the namespaces of each service.
+    """Return the deployment with the files, the namespaces and the data of each service.
 
     :param versions: the name of each file in the cluster with its version, by its name without
     """
@@ -71,7 +72,7 @@ def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
             backup_file=path(settings.name) if settings else "",
         )
 
-    return dataclasses.replace(deployment, services=[resolved(service) for service in deployment.services])
+    return dataclasses.replace(deployment, services=with_data([resolved(one) for one in deployment.services]))
 
 
 def _proxy_units(application: str, owner: str, units: Mapping[str, Sections], held: Claims) -> list[ReleaseUnit]:

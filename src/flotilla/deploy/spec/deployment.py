@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from ...common import codec
@@ -43,6 +43,7 @@ class Deployment:
     """The services and proxies of an application.
 
     :ivar external_volumes: names of volumes that somebody else has made, and that are never removed
+    :ivar uncopied: for each volume that stands for a folder with files which cannot be brought to it, the error
     """
 
     name: str
@@ -50,6 +51,7 @@ class Deployment:
     proxies: Sequence[Proxy] = ()
     builds: Sequence[Build] = ()
     external_volumes: Sequence[str] = ()
+    uncopied: Mapping[str, str] = field(default_factory=dict)
 
     def service(self, name: str) -> Service | None:
         return next((service for service in self.services if service.name == name), None)
@@ -72,7 +74,8 @@ class Deployment:
             )
             for one in self.proxies
         ]
-        return json.dumps(codec.encode(replace(self, services=services, proxies=proxies, builds=())), sort_keys=True)
+        record = codec.encode(replace(self, services=services, proxies=proxies, builds=()))
+        return json.dumps({key: value for key, value in record.items() if key != "uncopied"}, sort_keys=True)
 
     @classmethod
     def from_json(cls, text: str) -> Deployment | None:

@@ -118,8 +118,9 @@ class Constraints:
     spread_by: str = key("Key of the machines' metadata over whose values replicas are spread.", default="")
     max_per_machine: int = key("Maximum number of replicas per machine.", default=0)
     sticky: bool | None = key(
-        "Whether a replica waits for its machine instead of moving, because its data is there. That is the default"
-        " with C(backup), unless it has C(restore).",
+        "Whether a replica waits for its machine instead of moving. That is the default for one with volumes, unless"
+        " its C(backup) has C(restore). With V(false) it starts elsewhere without its data when its machine is lost or"
+        " drained.",
         default=None,
     )
     single: bool = key(
@@ -209,7 +210,16 @@ class Service:
         " of their files changed are restarted, one after the other.",
         default=(),
     )
-    volumes: Sequence[str] = key("Volumes, as V(NAME:/PATH) or V(/HOST/PATH:/PATH:ro).", default=())
+    volumes: Sequence[str] = key(
+        "Volumes, as V(NAME:/PATH) or V(/HOST/PATH:/PATH:ro). The service runs where they are, with all others that use"
+        " them. A single replica also gets a volume for each C(VOLUME) of its image.",
+        default=(),
+    )
+    external_volumes: Sequence[str] = key(
+        "Names of those of its volumes that belong to another deployment, or to none. They are never removed with this"
+        " one.",
+        default=(),
+    )
     backup: Backup | None = key(
         "Where, when and how its volumes are backed up with restic. Each replica has a repository of its own below"
         " C(target), which is created if missing.",
@@ -286,10 +296,12 @@ class Service:
     """Units with the same word prefer one machine."""
     backup_file: str = ""
     """The path at which machines have the settings of its backup."""
-    data_on: str = ""
-    """The id of the machine that has its data."""
-    begins_anew: bool = False
-    """Whether it may begin without the data that it had."""
+    data: Sequence[str] = ()
+    """The volumes and folders that decide its machine: its own, and those of the services that it has to be beside."""
+    separate_data: bool = False
+    """Whether each replica has its own of these, on its own machine."""
+    may_leave_data: bool = False
+    """Whether it starts without them when their machine is lost or drained."""
     pinned_image: str = ""
     """The digest or id that its containers run; "" if they run ``image`` by its name."""
     adopted: bool = False
@@ -350,7 +362,9 @@ class Service:
 
     @property
     def sticks(self) -> bool:
-        """Whether a replica stays with its data."""
+        """Whether a replica waits for its machine."""
+        if self.data:
+            return not self.may_leave_data
         if self.constraints.sticky is not None:
             return self.constraints.sticky
         return bool(self.backup and not self.backup.restore and not self.is_global)

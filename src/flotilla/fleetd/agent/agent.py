@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Collection, Coroutine
+from collections.abc import Coroutine, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -22,8 +22,8 @@ from typing import Any
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
 from ...common.unit.file import parse_unit, requirements, runs_once, serialize
-from ...common.unit.option import UnitOption
-from ...common.unit.quadlet import pod_of, service_of, triggered
+from ...common.unit.name import is_quadlet
+from ...common.unit.quadlet import pod_of
 from ..files import Cipher, FileError, FileStore
 from ..keys import Keys
 from ..model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState, digest_of
@@ -36,7 +36,9 @@ from .files import UnitFiles
 from .installer import Installer
 from .local import GivenUp, Local, LocalUnits, Step, Way, next_step, way_to
 from .quadlets import Quadlets
+from .starts import awaits, why_not_started
 from .states import AT_REST, NotUpError, Overtaken, Publisher, UnitStates
+from .volumes import VolumeGuard
 
 log = logging.getLogger(__name__)
 
@@ -49,19 +51,6 @@ HALT_MOST = 300.0
 TOLD_IN = 0.1  # seconds in which systemd signals a change after a start; without a signal it is asked
 OWN_UNITS, PACKAGED_UNITS = Path("/etc/systemd/system"), Path("/lib/systemd/system")  # count before and after fleet's
 UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
-
-
-def why_not_started(name: str, ended: Ended, options: Collection[UnitOption]) -> str:
-    """For people: why systemd gave up a start before it ran anything of the unit."""
-    if ended.result == "failed":
-        service = triggered(name, options)
-        return f"systemd has not loaded {service}, which it starts: load that on the same machine (MachineOf=)"
-    if ended.result == "dependency":
-        return f"{ended.culprit or 'a unit'}, which it needs, did not start"
-    if ended.result == "assert":
-        lines = [f"{o.name}={o.value}" for o in options if o.section == "Unit" and o.name.startswith("Assert")]
-        return f"an assertion failed: {', '.join(lines)}"
-    return f"systemd gave up its start ({ended.result})"
 
 
 class Agent:
@@ -92,6 +81,7 @@ class Agent:
         self.states = UnitStates(systemd, self.local, self.publisher.changed)
         self.fence = Fence(state_files, self.publisher, self._on_fence)
         self.installer = Installer(systemd)
+        self.volumes = VolumeGuard(self.assignments, client, keys, machine_id)
         self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
         store = FileStore(client, keys, cipher or Cipher())
         self.files = UnitFiles(store, units_directory.parent / "files", units_directory, self._reload_or_restart)
@@ -101,6 +91,8 @@ class Agent:
         """Units that systemd did not start, each with the unit whose failure was the reason, or ""."""
         self._halts: dict[str, tuple[float, float]] = {}
         """When each unit was last stopped by somebody else, and how many seconds later it was started again."""
+        self._awaiting: set[str] = set()
+        """Units whose start waits until another one is installed."""
         self._workers: dict[str, asyncio.Task[None]] = {}
         self._changed: dict[str, asyncio.Event] = {}
         """Set when a worker has to look at its unit again."""
@@ -120,8 +112,7 @@ class Agent:
             self._halts.pop(name, None)
         else:
             if name not in self.local:
-                for trigger in self.local.triggers:
-                    self._kick(trigger)
+                self._kick_awaiting(self.local.triggers)
             self.local.keep(name, local)
         self.publisher.changed(name)
 
@@ -162,13 +153,18 @@ class Agent:
             self.errors[name] = self.assignments.unusable[name]
             self.publisher.changed(name)
         else:
-            self._kick(name)
+            self._kick_awaiting([name])
 
     def _on_fence(self, reason: str) -> None:
         names = [name for name, local in self.local.items() if local.fenced]
         if names:
             log.warning("%s: %s", reason, ", ".join(sorted(names)))
         for name in names:
+            self._kick(name)
+
+    def _kick_awaiting(self, more: Iterable[str] = ()) -> None:
+        awaiting, self._awaiting = self._awaiting, set()
+        for name in {*awaiting, *more}:
             self._kick(name)
 
     def _kick_all(self) -> None:
@@ -220,6 +216,7 @@ class Agent:
             log.warning("unit %s: %s%s", name, text, "" if given_up else "; trying again")
             self.errors[name] = text
             self.publisher.changed(name)
+            self._kick_awaiting()
 
     def _content(self, name: str) -> None:
         """There is nothing to complain of any more."""
@@ -242,7 +239,7 @@ class Agent:
                 return
             if self._has_to_wait(step, want, have):
                 return
-            await self._check(want, have)
+            await self._check(step, want, have)
             if name not in self.errors:  # what fails is tried again and again
                 log.info("unit %s: %s", name, step.value)
             if step in (Step.INSTALL, Step.START) and want is not None:
@@ -265,8 +262,10 @@ class Agent:
         self._content(name)  # who waits for the next try would take it for that one's end
         return self.local[name]
 
-    async def _check(self, want: Assignment | None, have: Local | None) -> None:
-        """Nothing is stopped for new content that podman refuses."""
+    async def _check(self, step: Step, want: Assignment | None, have: Local | None) -> None:
+        """Nothing is stopped for new content that podman refuses, and nothing starts without its data."""
+        if want is not None and step in (Step.INSTALL, Step.START):
+            await self.volumes.check(want, is_installed=step is Step.START)
         if want is not None and want.desired == LAUNCHED and not (have and have.is_copy_of(want)):
             await self.quadlets.make(want)
 
@@ -275,10 +274,15 @@ class Agent:
         if step is Step.START and want is not None and self._waits_for_pod(want):
             self._tell_of_pod(want)
             return True
-        if step is Step.START and want is not None and (service := triggered(want.name, want.options)):
-            # systemd refuses a timer whose service it does not have yet
-            coming = (one for one in self.assignments.wanted.values() if one.name not in self.local)
-            return any(service_of(one.name, one.options) == service for one in coming)
+        if step is Step.START and want is not None:
+            # a Quadlet is told by systemd what it lacks; a timer would only be refused
+            failed = self.errors if is_quadlet(want.name) else ()
+            coming = (
+                one for name, one in self.assignments.wanted.items() if name not in self.local and name not in failed
+            )
+            if awaits(want, coming):
+                self._awaiting.add(want.name)
+                return True
         # Not registered, perhaps because another machine has this id: on_lease comes back to it.
         return step is Step.INSTALL and have is None and self.publisher.lease is None
 

@@ -63,8 +63,8 @@ NO_TLS = (
 )
 
 _READS = ("GET", "HEAD", "OPTIONS")
-_OPERATORS_RESOURCES = ("unit", "restart", "files", "releases", "release", "machine-requests")
-"""What operators may change: units, applications, and their files. Machines and moves are for admins."""
+_OPERATORS_RESOURCES = ("unit", "restart", "files", "releases", "release", "machine-requests", "volume")
+"""What operators may change: units, applications, their files and volumes. Machines and moves are for admins."""
 
 
 def role_of(certificate: dict[str, Any] | None) -> Role:

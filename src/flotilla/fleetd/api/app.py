@@ -7,8 +7,8 @@ Where it differs from upstream on purpose is listed in ``tests/fleet/test_contra
 ``Unit.reason`` (why a wanted unit is not placed), ``namePrefix`` and ``withReason`` of ``/units``,
 ``GET /fleet/v1/events``, what a machine says of a unit (``/units/NAME/status``, ``journal``, ``restart``),
 ``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
-``/backups``, ``/applications``, ``/images``, ``/machine-requests``, and roles over TCP.
-``GET /records`` is for the page of ``fleetctl web``.
+``/backups``, ``/applications``, ``/images``, ``/machine-requests``, ``/volumes``, ``/volume-moves``, and
+roles over TCP. ``GET /records`` is for the page of ``fleetctl web``.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ from .files import Files
 from .handlers import BODY_MAX, Handlers
 from .registry import Registry
 from .streams import Streams
+from .volumes import Volumes
 
 log = logging.getLogger(__name__)
 audit = logging.getLogger("flotilla.audit")
@@ -108,7 +109,9 @@ async def _on_prepare(_request: web.Request, response: web.StreamResponse) -> No
         del response.headers[hdrs.CONTENT_TYPE]  # aiohttp's default for an answer without a body
 
 
-def _routes(units: Handlers, streams: Streams, files: Files, apps: Applications) -> dict[str, Handler]:
+def _routes(
+    units: Handlers, streams: Streams, files: Files, apps: Applications, volumes: Volumes
+) -> dict[str, Handler]:
     return {
         "": _nothing,
         "/units": _resource("units", GET=units.list_units),
@@ -130,6 +133,8 @@ def _routes(units: Handlers, streams: Streams, files: Files, apps: Applications)
         "/applications/{name}/releases/{number}": _resource("release", GET=apps.get_release, PATCH=apps.patch_release),
         "/images": _resource("images", GET=apps.list_images),
         "/machine-requests": _resource("machine-requests", POST=apps.post_machine_request),
+        "/volumes": _resource("volume", GET=volumes.list, PUT=volumes.put, DELETE=volumes.delete),
+        "/volume-moves": _resource("volume-moves", POST=volumes.post_move, DELETE=volumes.delete_move),
         "/backups": _resource("backups", GET=units.get_backup, PATCH=units.patch_backup),
         "/notices": _resource("notices", GET=units.list_notices),
         "/rebalance": _resource("rebalance", GET=units.rebalance, POST=units.rebalance),
@@ -188,7 +193,13 @@ def make_app(
     streams = Streams(registry, services)
     app.on_response_prepare.append(_on_prepare)
     app.on_shutdown.append(streams.close)
-    routes = _routes(Handlers(registry, token_limit, notices), streams, Files(files), Applications(registry, files))
+    routes = _routes(
+        Handlers(registry, token_limit, notices),
+        streams,
+        Files(files),
+        Applications(registry, files),
+        Volumes(registry),
+    )
     for prefix in PREFIXES:
         for path, handler in routes.items():
             app.router.add_route("*", prefix + path, handler)

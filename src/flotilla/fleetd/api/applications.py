@@ -8,13 +8,10 @@ from __future__ import annotations
 import asyncio
 import base64
 import binascii
-import json
 from dataclasses import replace
-from typing import Any, TypeVar
 
 from aiohttp import web
 
-from ...common import codec
 from ...common.machine_requests import MachineReport, MachineReports, MachineRequest
 from ...common.releases import (
     APPLICATION_NAME,
@@ -33,21 +30,13 @@ from ..files import File, FileError, FileStore
 from ..model import JOB_STATES, Machine
 from ..releases import history
 from ..releases.store import ConflictError, ReleaseStore
-from ..remote_exec import ask_machine
 from .answers import ApiError, json_answer
+from .bodies import check_volume, json_body, record_answer, record_body
 from .connections import CONNECTION
-from .handlers import read_body
 from .registry import Registry
-from .requests import check_content_type
-
-T = TypeVar("T")
 
 WAIT_SECONDS = 20.0  # for which a request for news is held
 MACHINES_AT_ONCE = 32
-
-
-def _answer(record: object) -> web.Response:
-    return json_answer(codec.encode(record))
 
 
 def _name(request: web.Request) -> str:
@@ -62,23 +51,6 @@ def _number(text: str, what: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) < 19):
         raise ApiError(400, f"{what} is {quote(text)}: give a whole number")
     return int(text)
-
-
-async def _body(request: web.Request) -> Any:
-    check_content_type(request)
-    try:
-        body = json.loads(await read_body(request))
-        json.dumps(body, ensure_ascii=False).encode()  # half of a surrogate pair fails here
-    except (ValueError, RecursionError) as error:
-        raise ApiError(400, f"unable to decode body: {error}") from None
-    return body
-
-
-async def _record(request: web.Request, kind: type[T]) -> T:
-    try:
-        return codec.decode(kind, await _body(request))
-    except ValueError as error:
-        raise ApiError(400, f"unable to decode body: {error}") from None
 
 
 def _check_release(release: Release) -> None:
@@ -112,10 +84,10 @@ class Applications:
         return ReleaseStore(self._files)
 
     async def list(self, _request: web.Request) -> web.Response:
-        return _answer(ApplicationList(tuple(await self.store.summaries())))
+        return record_answer(ApplicationList(tuple(await self.store.summaries())))
 
     async def get_state(self, request: web.Request) -> web.Response:
-        return _answer(await self.store.state(_name(request)))
+        return record_answer(await self.store.state(_name(request)))
 
     async def get_history(self, request: web.Request) -> web.Response:
         """The history, held until its revision is not ``revision``, or until release ``release`` leaves ``state``."""
@@ -128,12 +100,12 @@ class Applications:
             status = application.release(number)
             return status is None or status.state != query["state"]
 
-        return _answer(await self.store.wait(_name(request), is_news, WAIT_SECONDS))
+        return record_answer(await self.store.wait(_name(request), is_news, WAIT_SECONDS))
 
     async def put_files(self, request: web.Request) -> web.Response:
         """Store ``files`` as ``PUT /files`` does, and leave their other versions to the releases that need them."""
         _name(request)
-        body, answers = await _body(request), []
+        body, answers = await json_body(request), []
         try:
             for one in body["files"]:
                 file = File(str(one["name"]), base64.b64decode(one["content"], validate=True), str(one["mode"]))
@@ -147,16 +119,18 @@ class Applications:
         return json_answer({"files": answers})
 
     async def post_release(self, request: web.Request) -> web.Response:
-        name, submission = _name(request), await _record(request, Submission)
+        name, submission = _name(request), await record_body(request, Submission)
         _check_release(submission.release)
         if not submission.status.token:
             raise ApiError(400, "status.token is missing: give a text that no other submission has")
+        for volume in submission.volumes:
+            check_volume(volume.machine, volume.name)
         try:
-            application = await self.store.submit(name, submission)
+            application = await self.store.submit(name, submission, self._registry.volumes.record)
         except ConflictError as error:
             raise ApiError(409, str(error)) from None
         CONNECTION.get().what += f" release={application.base[0]} author={quote(submission.status.author)}"
-        return _answer(application)
+        return record_answer(application)
 
     async def get_release(self, request: web.Request) -> web.Response:
         name, number = _name(request), _number(request.match_info["number"], "the release")
@@ -164,12 +138,12 @@ class Applications:
             raise ApiError(
                 404, f"release {number} of {name} was rolled back or is no longer kept: see flotilla history"
             )
-        return _answer(release)
+        return record_answer(release)
 
     async def patch_release(self, request: web.Request) -> web.Response:
         """Note that a failure was ``seen``, or ``cancel`` a release that is active, for the reason given."""
         name, number = _name(request), _number(request.match_info["number"], "the release")
-        body = await _body(request)
+        body = await json_body(request)
         if not isinstance(body, dict) or not (body.get("seen") is True or isinstance(body.get("cancel"), str)):
             raise ApiError(400, 'give {"seen": true}, or {"cancel": REASON}')
         while True:
@@ -183,7 +157,7 @@ class Applications:
                 state = ROLLING_BACK if release and release.can_be_undone else FAILED
                 status = replace(status, state=state, message=body["cancel"], seen=True)
             if stored := await self.store.write(history.with_status(application, status)):
-                return _answer(stored)
+                return record_answer(stored)
 
     async def list_images(self, _request: web.Request) -> web.Response:
         """Names and ids of the images of all stored releases, which machines must keep."""
@@ -192,7 +166,7 @@ class Applications:
 
     async def post_machine_request(self, request: web.Request) -> web.Response:
         """Have machines answer a request; one that does not is reported as unreachable."""
-        wanted = await _record(request, MachineRequest)
+        wanted = await record_body(request, MachineRequest)
         if wanted.remove_volumes:
             CONNECTION.get().what = f"remove_volumes={quote(','.join(wanted.remove_volumes))}"
         machines = [one for one in await self._registry.machines() if not wanted.machines or one.id in wanted.machines]
@@ -200,8 +174,8 @@ class Applications:
 
         async def ask(machine: Machine) -> MachineReport:
             async with limit:
-                report = await ask_machine(self._registry.execute, machine.id, wanted)
+                report = await self._registry.ask(machine.id, wanted)
             return replace(report, machine=machine.id, name=machine.name or machine.id[:8])
 
         reports = await asyncio.gather(*map(ask, machines))
-        return _answer(MachineReports(tuple(sorted(reports, key=lambda report: report.name))))
+        return record_answer(MachineReports(tuple(sorted(reports, key=lambda report: report.name))))

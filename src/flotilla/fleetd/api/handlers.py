@@ -230,6 +230,8 @@ class Handlers:
         CONNECTION.get().what = f"machine={quote(machine)}"
         if draining and not is_machine_id(machine):  # one that is switched off may be told not to come back
             await self._present(machine)
+        if draining and request.query.get("volumes") == "move":
+            await self.registry.volumes.drain(machine)  # first, so that their units run on during the first copy
         await self.registry.set_drain(machine, draining)
         return web.Response(status=204)
 

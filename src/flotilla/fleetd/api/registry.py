@@ -15,6 +15,7 @@ from typing import Any
 
 from ... import etcd as e
 from ...common.backups import BackupState
+from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.unit.option import UnitOption
 from ..engine.image import Image
 from ..engine.rebalance import Move, rebalance
@@ -31,13 +32,15 @@ from ..model import (
     encode_backup,
     encode_unit,
 )
-from ..remote_exec import Answer, Request, execute
+from ..remote_exec import Answer, Request, ask_machine, execute
+from ..volumes.store import VolumeStore
 
 PART = 500  # keys that are read together by who wants them all and keeps none
 
 _EVENTS = {
     **{kind: kind for kind in ("unit", "target", "state")},
     **dict.fromkeys(("presence", "metadata", "drain"), "machine"),
+    "volume": "volume",
 }
 """What an event calls a change, by the kind of its key."""
 
@@ -61,7 +64,7 @@ class UnitView:
 
 @dataclass(frozen=True)
 class Event:
-    """One change in the registry: ``kind`` is unit, target, state or machine; ``name`` the unit (or "")."""
+    """A change in the registry: ``kind`` is unit, target, state, machine or volume; ``name`` is "" for a machine."""
 
     kind: str
     name: str
@@ -202,6 +205,14 @@ class Registry:
     def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]:
         """Output of what a machine is asked to run, in pieces, the last with an exit status; may raise RequestError."""
         return execute(self.etcd, self.keys, machine, request)
+
+    async def ask(self, machine: str, request: MachineRequest) -> MachineReport:
+        """A machine's report on a request; that of one which does not answer says why."""
+        return await ask_machine(self.execute, machine, request)
+
+    @property
+    def volumes(self) -> VolumeStore:
+        return VolumeStore(self.etcd, self.keys, self.ask)
 
     async def events(self) -> AsyncIterator[Event]:
         """Changes from now on, in order, until the stream is lost."""

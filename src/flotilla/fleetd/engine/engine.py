@@ -304,6 +304,9 @@ class Engine:
             soonest = begun + SHARE * (time.monotonic() - begun)
             rest = max(begun + pause, soonest)
             await self._apply(changes)
+            if any(change.volumes for change in changes):  # units follow as soon as their data have records
+                rest = soonest = 0.0
+                self._changed.set()
 
     def _plan(self) -> tuple[Change, ...]:
         moment = presence_now()

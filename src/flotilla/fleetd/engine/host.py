@@ -16,22 +16,13 @@ from ...common.unit.file import Requirements
 from ...common.unit.glob import glob_match
 from ...common.unit.name import instance_of, template_of
 from ...common.unit.records import BUILT, NO_IMAGE
+from ...common.volumes import size_text
 from ..model import Machine
 
 
 def group_of(name: str) -> str:
     """What is limited, spread and updated together: the instances of a template, or a unit alone."""
     return template_of(name) if instance_of(name) else name
-
-
-def bytes_text(number: int) -> str:
-    """A size for people: 512 MiB, 1.5 GiB."""
-    size = float(number)
-    for unit in ("B", "KiB", "MiB", "GiB"):
-        if size < 1024:
-            return f"{size:.4g} {unit}"
-        size /= 1024
-    return f"{size:.4g} TiB"
 
 
 @lru_cache(256)
@@ -94,7 +85,7 @@ class Host:
         if needs.memory:
             left = self.machine.memory - self.memory
             if needs.memory > left:
-                return f"has {bytes_text(max(0, left))} of memory unreserved, not {bytes_text(needs.memory)}"
+                return f"has {size_text(max(0, left))} of memory unreserved, not {size_text(needs.memory)}"
         if needs.cpus:
             left_cpus = self.machine.cpus - self.cpus
             if needs.cpus > left_cpus + 1e-9:

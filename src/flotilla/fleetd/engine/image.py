@@ -13,6 +13,7 @@ from typing import Any
 from ... import etcd as e
 from ...common.backups import BackupState
 from ...common.releases import Application
+from ...common.volumes import Volume
 from ..keys import OF_MACHINES, Keys
 from ..model import (
     Assignment,
@@ -29,6 +30,7 @@ from ..model import (
     decode_state,
     decode_target,
     decode_unit,
+    decode_volume,
 )
 from .snapshot import Snapshot
 
@@ -56,6 +58,7 @@ class Image:
         self.draining: dict[str, str] = {}
         self.moves: dict[str, str] = {}
         self.backups: dict[str, BackupState] = {}
+        self.volumes: dict[tuple[str, str], Volume] = {}
         self.applications: dict[str, Application] = {}
         self.places: dict[str, dict[str, str]] = {}
         """Below "" what machines are called that are missed when they are gone."""
@@ -73,6 +76,7 @@ class Image:
             "drain": self.draining,
             "move": self.moves,
             "backup": self.backups,
+            "volume": self.volumes,
             "application": self.applications,
             "notices": self.places,
         }
@@ -130,6 +134,11 @@ class Image:
         """Whether the machine has no presence record; one that cannot be read is one."""
         return self.keys.presence(machine) not in self.creates
 
+    def host_name(self, machine: str) -> str:
+        """Return the name of a machine's host, also if it is away; else the beginning of its id."""
+        present = self.presence.get(machine)
+        return (present and present.name) or self.places.get("", {}).get(machine, "").partition("/")[0] or machine[:8]
+
     def _unreadable(self) -> frozenset[str]:
         """Units of which some record cannot be read, or that are on a machine whose record cannot be read."""
         names = {self.keys.split(key)[2] for key in self.broken}
@@ -155,6 +164,7 @@ class Image:
             takeover_limit=takeover_limit,
             places=self.places.get("", {}),
             backups=self.backups,
+            volumes=self.volumes,
         )
 
 
@@ -172,6 +182,8 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
         return decode_machine(kv.key, machine, kv.value)
     if kind == "backup":
         return decode_backup(kv.key, kv.value, kv.mod)
+    if kind == "volume":
+        return decode_volume(kv.key, machine, name, kv.value)
     if kind == "application":
         return replace(decode_record(Application, kv.key, kv.value), revision=kv.mod)
     if kind == "notices":

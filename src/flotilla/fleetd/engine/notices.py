@@ -255,6 +255,14 @@ def of_backups(image: Image) -> Iterator[Notice]:
             yield Notice("unit", f"{key} backup", f"unit {name}: {backup.warning}")
 
 
+def of_volumes(image: Image) -> Iterator[Notice]:
+    """Volumes that a drain has not brought away from their machine."""
+    for (machine, name), volume in image.volumes.items():
+        if volume.error and machine in image.draining and machine in image.presence:
+            text = f"volume {name} stays on {image.host_name(machine)}, which is being drained: {volume.error}"
+            yield Notice("machine", f"{machine} volume {name}", text, lasts=SOON)
+
+
 def _of_state(state: UnitState, starts: bool, subject: str, legend: str) -> Iterator[Notice]:
     """:param starts: it is no job, and has yet to come up"""
     name = state.name

@@ -166,6 +166,7 @@ class Notifier:
             *n.of_machines(machines, image),
             *n.of_units(image),
             *n.of_backups(image),
+            *n.of_volumes(image),
             *n.of_releases(image),
             *n.of_etcd(answering, image.broken),
             *n.of_command(self._presence.machine, self._failures),

@@ -18,13 +18,16 @@ from itertools import chain
 from typing import Any
 
 from ...common.unit.claim import collision
-from ...common.unit.name import is_part, is_quadlet
+from ...common.unit.name import instance_of, is_part, is_quadlet
 from ...common.unit.option import UnitOption
 from ...common.unit.quadlet import Options, contents_of, implied_by, references, service_of, triggered
 from ...common.unit.records import CANNOT
-from ...common.unit.resources import Resource, bundle, providers_of, usage_of
+from ...common.unit.resources import Resource, bundle, data_of, providers_of, usage_of
+from ...common.volumes import outermost
 from ..model import INACTIVE, Assignment, Machine, Target, Unit
 from .host import group_of, release_order
+from .snapshot import Snapshot
+from .volumes import Homes
 
 NOT_SHARED = (".image", ".build")
 """Each machine has its own copy of an image."""
@@ -73,10 +76,6 @@ class Quadlets:
     """Those that go to one machine with others."""
     followers: Mapping[str, list[str]] = field(default_factory=dict)
     """The first unit of each group, with the others, which go where it goes."""
-    volumes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The data of each Quadlet that is to run, as in ``Target.volumes``."""
-    adopted: frozenset[str] = frozenset()
-    """Records of data that are not needed any more: those of units that run say where all of these data are."""
     yielding: frozenset[str] = frozenset()
     """Those that leave their machine if they cannot stay beside the other units there."""
 
@@ -88,6 +87,7 @@ class _Places:
     targets: Mapping[str, Target]
     machines: Mapping[str, Machine]
     assigns: Mapping[tuple[str, str], Assignment]
+    homes: Homes
 
     def usable(self, machine_id: str) -> str:
         """The same id; "" for a machine that is lost or being drained."""
@@ -98,9 +98,12 @@ class _Places:
         return self.usable(self.targets[name].machine) if name in self.targets else ""
 
     def data(self, unit: Unit) -> str:
-        """The machine that has the unit's data, if it is usable, or ""."""
+        """The machine that has the unit's data, or "" if it has none or leaves them."""
+        if unit.needs.data:
+            return self.homes.binding(unit).machine
         recorded = self.targets[unit.name].data if unit.name in self.targets else ""
-        return "" if unit.needs.begins_anew else self.usable(recorded or unit.needs.data_on)
+        is_kept = (unit.needs.sticky or unit.needs.returns) and not unit.needs.begins_anew
+        return self.usable((recorded if is_kept else "") or unit.needs.data_on)
 
     def pinned(self, unit: Unit) -> str:
         """The machine that the unit asks for by MachineID, or ""."""
@@ -113,18 +116,14 @@ class _Places:
         return usage_of(name, copy.options).shared if copy else frozenset()
 
 
-def resolve(
-    units: Mapping[str, Unit],
-    targets: Mapping[str, Target],
-    machines: Mapping[str, Machine],
-    assigns: Mapping[tuple[str, str], Assignment],
-) -> Quadlets:
+def resolve(snapshot: Snapshot, homes: Homes) -> Quadlets:
     """All units as they are, but for Quadlets that are to run."""
+    units = snapshot.units
     wanted = [unit for name, unit in units.items() if unit.desired != INACTIVE and is_quadlet(name)]
     if not wanted:
         return Quadlets(units, {})
-    places = _Places(targets, machines, assigns)
-    resolved, incomplete = _with_parts(units, wanted, places)
+    places = _Places(snapshot.targets, snapshot.machines, snapshot.assigns, homes)
+    resolved, incomplete = _with_parts(units, wanted)
     units = {**units, **resolved}
     singles = [unit for unit in resolved.values() if not unit.is_global]
     shared = {unit.name: _shared(unit, units) for unit in singles}
@@ -151,9 +150,8 @@ def resolve(
         first = _first([units[name] for name in group], places, incomplete)
         followers[first] = [name for name in group if name != first]
         units.update((unit.name, unit) for unit in _bound([units[name] for name in group], first))
-    volumes = {unit.name: _volumes(unit) for unit in singles}
     grouped = frozenset(chain.from_iterable(groups))
-    return Quadlets(units, incomplete, grouped, followers, volumes, _adopted(targets), yielding)
+    return Quadlets(units, incomplete, grouped, followers, yielding)
 
 
 def _asking(unit: Unit, **needs: Any) -> Unit:
@@ -167,70 +165,27 @@ def _starts(trigger: Unit, unit: Unit) -> bool:
     return triggered(trigger.name, trigger.options) in names and trigger.name not in unit.needs.peers
 
 
-def _volumes(unit: Unit) -> tuple[str, ...]:
-    return tuple(sorted(map(str, usage_of(unit.name, unit.options).data)))
-
-
-def _with_parts(
-    units: Mapping[str, Unit], wanted: Iterable[Unit], places: _Places
-) -> tuple[dict[str, Unit], dict[str, str]]:
+def _with_parts(units: Mapping[str, Unit], wanted: Collection[Unit]) -> tuple[dict[str, Unit], dict[str, str]]:
     """Each wanted Quadlet with its parts and what it needs of a machine, and the reasons of the incomplete ones."""
     contents = {name: unit.options for name, unit in units.items() if is_quadlet(name)}
-    providers, unused = providers_of(contents), _unused_data(places.targets)
+    providers = providers_of(contents)
     resolved, incomplete = {}, {}
     for unit in wanted:
         options, unknown = bundle(unit.name, contents, providers)
-        usage = usage_of(unit.name, options)
-        left = {} if unit.is_global else _left_by_others(unit.name, usage.data, unused, places)
+        data = () if unit.is_global else outermost((*unit.needs.data, *data_of(unit.name, options)))
         needs = replace(
             unit.needs,
             podman=oldest_podman(options),
+            data=data,
+            separate_data=bool(instance_of(unit.name)),
             # the engine cannot read the YAML of a kube, which may have volumes
-            returns=bool(usage.data) or unit.name.endswith(".kube"),
-            data_on=unit.needs.data_on or next(iter(left.values()), ""),
-            claims=usage.claims,
+            returns=bool(data) or unit.name.endswith(".kube"),
+            claims=usage_of(unit.name, options).claims,
         )
         resolved[unit.name] = replace(unit, options=options, shared=needs)
-        here = places.machine(unit.name) or places.data(resolved[unit.name])
-        elsewhere = [data for data, machine in left.items() if places.usable(machine) not in ("", here)]
         if unknown:
             incomplete[unit.name] = f"needs {', '.join(unknown)}, which the cluster does not have: submit it, too"
-        elif elsewhere and here and not needs.machine_id and not needs.begins_anew:
-            incomplete[unit.name] = (
-                f"{CANNOT}have {elsewhere[0]} on machine {here}, as its data are on machine {left[elsewhere[0]]}:"
-                " give it another name, or choose a machine with MachineID="
-            )
     return resolved, incomplete
-
-
-def _unused_data(targets: Mapping[str, Target]) -> dict[str, str]:
-    """Map each volume and path that no unit with a machine uses to a unit that has used it."""
-    records = {name: target for name, target in targets.items() if target.volumes}
-    in_use = {volume for target in records.values() if target.machine for volume in target.volumes}
-    return {volume: name for name, target in records.items() for volume in target.volumes if volume not in in_use}
-
-
-def _left_by_others(
-    name: str, data: Iterable[Resource], unused: Mapping[str, str], places: _Places
-) -> dict[Resource, str]:
-    """Map the data that are new to a unit, and that another one has left, as before a rename, to their machine."""
-    own = places.targets[name].volumes if name in places.targets else ()
-    users = {one: unused[str(one)] for one in sorted(data) if str(one) in unused and str(one) not in own}
-    return {one: places.targets[user].data for one, user in users.items() if group_of(user) != group_of(name)}
-
-
-def _adopted(targets: Mapping[str, Target]) -> frozenset[str]:
-    """Each unit without a machine whose data are all used by others. If those move, its record would be wrong."""
-    records = {name: target for name, target in targets.items() if target.volumes}
-    users: dict[tuple[str, str], set[str]] = defaultdict(set)
-    for name, target in records.items():
-        for volume in target.volumes if target.machine else ():
-            users[target.machine, volume].add(group_of(name))
-    return frozenset(
-        name
-        for name, target in records.items()
-        if not target.machine and all(users[target.data, volume] - {group_of(name)} for volume in target.volumes)
-    )
 
 
 def _shared_by_name(units: Collection[Unit], places: _Places) -> Iterator[tuple[str, str]]:
@@ -273,17 +228,17 @@ def _with_parents(resource: Resource) -> Iterator[Resource]:
 def _with_data_elsewhere(group: list[Unit], places: _Places) -> dict[str, str]:
     """The reasons of the units that cannot join their group, as they would leave their data behind.
 
-    The group stays with the data of the unit that has run unchanged for longest. MachineID overrides that.
+    The group stays with the data of the unit that has run unchanged for longest.
     """
     owners = [unit for unit in group if places.data(unit)]
-    if not owners or any(unit.needs.machine_id for unit in group):
+    if not owners:
         return {}
     first = min(owners, key=lambda unit: (not places.machine(unit.name), unit.revision, unit.name))
     home = places.data(first)
     others = set(map(places.data, owners)) - {home}
     return {
         unit.name: f"{CANNOT}run beside {first.name}, whose data are on machine {home}, without leaving the data on"
-        f" machine {own}: give them different volumes and networks, or choose a machine with MachineID="
+        f" machine {own}: give them different volumes and networks, or use 'flotilla volume move'"
         for unit in group
         if (own := places.data(unit) or places.machine(unit.name)) in others
     }
@@ -417,6 +372,9 @@ def _bound(group: list[Unit], first: str) -> Iterator[Unit]:
         "metadata": tuple(dict.fromkeys(chain.from_iterable(needs.metadata for needs in all_needs))),
         "podman": max((needs.podman for needs in all_needs), key=release_order),
         "sticky": any(needs.sticky for needs in all_needs),
+        "data": outermost(chain.from_iterable(needs.data for needs in all_needs)),
+        "separate_data": False,
+        "may_leave_data": all(needs.may_leave_data for needs in all_needs if needs.data),
     }
     for unit in group:
         yield _asking(unit, **common, peers=unit.needs.peers if unit.name == first else (*unit.needs.peers, first))

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from .host import Host, group_of
-from .scheduler import Planner
+from .placement import Placement
 from .snapshot import Snapshot
 
 
@@ -29,7 +29,7 @@ def rebalance(snapshot: Snapshot, most: int) -> tuple[Move, ...]:
     Units that stick, that have data, that follow others or are beside those of their affinity, and one-shot units that
     ran are left where they are.
     """
-    planner = Planner(snapshot)
+    planner = Placement(snapshot)
     planner.keep_what_may_stay()
     planner.spread_globals()
     moves: dict[str, Move] = {}
@@ -50,7 +50,7 @@ def _load(host: Host) -> tuple[int, int, str]:
     return len(host.holds), max(host.groups.values(), default=0), host.machine.id
 
 
-def _best_move(planner: Planner, moved: Collection[str]) -> tuple[Move, list[str]] | None:
+def _best_move(planner: Placement, moved: Collection[str]) -> tuple[Move, list[str]] | None:
     """The next one, with all units that go; replicas first that share a machine with others of their service."""
     order = sorted(planner.hosts.values(), key=_load)
     for source in reversed(order):
@@ -69,7 +69,7 @@ def _best_move(planner: Planner, moved: Collection[str]) -> tuple[Move, list[str
     return None
 
 
-def _with_followers(planner: Planner, host: Host, name: str) -> list[str]:
+def _with_followers(planner: Placement, host: Host, name: str) -> list[str]:
     """The unit and all that have to be beside it; [] when one of them cannot leave."""
     units = [name]
     for leader in units:

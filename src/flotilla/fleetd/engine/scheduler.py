@@ -11,399 +11,40 @@ rolling updates count for units that ask for them.
 
 from __future__ import annotations
 
-import bisect
-from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
 from ...common.unit.claim import collision
 from ...common.unit.file import Requirements, requirements
 from ...common.unit.glob import glob_match
-from ...common.unit.records import HAS_RUN, KEPT
 from ..model import INACTIVE, Assignment, Target, Unit
-from . import unsaved
-from .host import Host, counted, group_of, images_of
-from .quadlets import resolve
+from .host import group_of, images_of
+from .placement import Placement
 from .readiness import coming_up, is_up
 from .snapshot import Change, Snapshot
+from .volumes import record_changes
 
 
-class Planner:
-    """State of one run of :func:`plan`; thrown away after it."""
+class Planner(Placement):
+    """The second half of the scheduler: what has to be written for a placement."""
 
     def __init__(self, snapshot: Snapshot) -> None:
-        quadlets = resolve(snapshot.units, snapshot.targets, snapshot.machines, snapshot.assigns)
-        self.snap = replace(snapshot, units=quadlets.units)
-        self.incomplete, self.grouped = quadlets.incomplete, quadlets.grouped
-        self.followers = quadlets.followers
-        self.volumes, self.adopted, self.yielding = quadlets.volumes, quadlets.adopted, quadlets.yielding
-        self.hosts = {machine_id: Host(machine) for machine_id, machine in snapshot.machines.items()}
-        self.placed: dict[str, str] = {}
-        self.fixed: dict[str, str] = {}
-        """Units that keep their target whatever becomes of it, with that machine."""
-        self.kept: dict[str, int] = {}
-        """Replicas that would leave their machine if their data were saved, with the revision of their BackupState."""
-        self.reasons: dict[str, str] = {}
-        self.leaving: dict[str, tuple[str, str]] = {}
-        """Units that have to leave their machine: that machine, and why."""
-        self.wanted_globals: dict[str, list[str]] = {}
-        self.held: dict[str, set[str]] = {}
-        self.running: dict[str, set[str]] = {}
-        for machine_id, name in snapshot.assigns:
-            self.held.setdefault(name, set()).add(machine_id)
-        for machine_id, name in snapshot.states:
-            self.running.setdefault(name, set()).add(machine_id)
+        super().__init__(snapshot)
         self.outgoing: dict[str, list[str]] | None = None
         """Units that machines run and shall not, once everything has its place."""
-        self.done: dict[str, int] = {}
         self.updates: dict[str, int] = {}
         """Updates that a group may still begin; -1 after one that did not come up."""
 
     def run(self) -> tuple[Change, ...]:
-        singles = self.keep_what_may_stay()
-        self.spread_globals()
-        self._drop_unfit(lambda: sorted(self.placed, key=lambda name: (name not in self.yielding, name)))
-        self._move_on_request()
-        self._place(singles)
-        self.reasons.update((name, HAS_RUN) for name in self.done)
+        self.place_all()
+        machines = {name: self.fixed.get(name) or self.placed.get(name, "") for name in self.homes}
+        placed = {name: one for name, one in machines.items() if one in self.hosts and name not in self.incomplete}
+        if records := record_changes(self.snap, self.records, placed):
+            return records
         return tuple(change for change in map(self._change, self._names()) if change is not None)
 
     def _names(self) -> list[str]:
         names = set(self.snap.units) | set(self.snap.targets) | set(self.held) | set(self.snap.moves)
         return sorted(names - self.snap.frozen)
-
-    # -- what is there ------------------------------------------------------------
-
-    def keep_what_may_stay(self) -> list[str]:
-        """Enter units that stay where they are; returns the single units that look for a machine, sorted."""
-        singles = []
-        self._hold_frozen()
-        self._keep_unsaved()
-        for name in sorted(self.snap.units):
-            unit = self.snap.units[name]
-            if name in self.snap.frozen or name in self.fixed:
-                continue
-            if unit.desired != INACTIVE and not unit.is_global and not self._keeps_target(unit):
-                singles.append(name)
-                machine_id = self._target_machine(name)
-                if machine_id in self.hosts:
-                    self.put(name, machine_id)
-        return singles
-
-    def _target_machine(self, name: str) -> str:
-        """Where the unit is meant to be; when the record is lost, the one machine that it is assigned to."""
-        target = self.snap.targets.get(name)
-        if target is not None:
-            return target.machine
-        held = self.held.get(name, set())
-        return next(iter(held)) if len(held) == 1 else ""
-
-    def _hold_frozen(self) -> None:
-        """A frozen unit still takes its place and still conflicts, as its machine was told last."""
-        for (machine_id, name), copy in self.snap.assigns.items():
-            if name in self.snap.frozen and machine_id in self.hosts:
-                self.hosts[machine_id].add(name, requirements(name, copy.options))
-
-    def _keep_unsaved(self) -> None:
-        """A replica whose final backup has not succeeded goes back to its machine, or waits for it."""
-        for unit, backup in unsaved.replicas(self.snap):
-            machine_id, host = backup.unsaved_on, self.hosts.get(backup.unsaved_on)
-            self._fix(unit, machine_id)
-            if why := self._is_away(machine_id) or self.hosts[machine_id].unfit(unit.needs):
-                self.reasons[unit.name] = unsaved.reason(unit.name, backup, self._called(machine_id), why, bool(host))
-                self.kept[unit.name] = backup.revision
-            if host:
-                host.kept |= unsaved.with_followers(unit.name, self.snap)
-
-    def _keeps_target(self, unit: Unit) -> bool:
-        """Units that are finished, that stick, or that wait for a lost machine to be surely dead."""
-        target = self.snap.targets.get(unit.name, Target())
-        if self._is_done(unit, target):
-            self.done[unit.name] = unit.revision
-        # among Quadlets it moves with the others, which need its service
-        if unit.name in self.done and unit.name not in self.grouped:
-            # those that share its data follow it there, also when the machine comes back
-            if target.machine in self.hosts or (target.machine and unit.needs.sticky):
-                self._fix(unit, target.machine)
-            return True
-        if not target.machine:
-            return False
-        gone = target.machine not in self.hosts
-        if unit.name in self.snap.waiting and gone:
-            self._fix(unit, target.machine)
-            self.reasons[unit.name] = self.snap.waiting[unit.name]
-            return True
-        if unit.needs.sticky:
-            self._fix(unit, target.machine)
-            if why := self._is_away(target.machine) or self.hosts[target.machine].no_image(unit.needs):
-                self.reasons[unit.name] = self._sticks(target.machine, why)
-            return True
-        return False
-
-    def _sticks(self, machine_id: str, why: str) -> str:
-        return f"sticks to machine {self._called(machine_id)}, which {why}"
-
-    def _called(self, machine_id: str) -> str:
-        """The id of a machine that is present, else its name: clients cannot look up one that is gone."""
-        name = machine_id if machine_id in self.hosts else self.snap.places.get(machine_id, machine_id)
-        return name.partition("/")[0]
-
-    def _is_away(self, machine_id: str) -> str:
-        """Why what sticks to the machine has to wait, or ""."""
-        if machine_id not in self.hosts:
-            return "is not present"
-        return "is being drained" if self.hosts[machine_id].machine.draining else ""
-
-    def _is_done(self, unit: Unit, target: Target) -> bool:
-        state = self.snap.states.get((target.machine, unit.name))
-        return unit.revision in {target.done, state.done if state is not None else 0} - {0}
-
-    def _fix(self, unit: Unit, machine_id: str) -> None:
-        self.fixed[unit.name] = machine_id
-        if machine_id in self.hosts:
-            self.hosts[machine_id].add(unit.name, unit.needs)
-
-    def put(self, name: str, machine_id: str) -> None:
-        self.placed[name] = machine_id
-        self.hosts[machine_id].add(name, self.snap.units[name].needs)
-
-    def _take(self, name: str, reason: str) -> None:
-        machine_id = self.placed.pop(name)
-        self.hosts[machine_id].remove(name)
-        self.leaving[name] = machine_id, reason
-        self.reasons[name] = reason
-
-    def spread_globals(self) -> None:
-        """A global unit goes to each machine that fits and has nothing in conflict with it, in order of names.
-
-        A new Quadlet comes last, so that it takes no port from one that runs.
-        """
-        units = self.snap.units
-        for name in sorted(units, key=lambda name: (name not in self.held and bool(units[name].needs.claims), name)):
-            unit = self.snap.units[name]
-            if unit.desired == INACTIVE or not unit.is_global or name in self.snap.frozen:
-                continue
-            chosen = []
-            for machine_id in sorted(self.hosts):
-                host = self.hosts[machine_id]
-                if host.unfit(unit.needs) or host.conflict(name, unit.needs):
-                    continue
-                if machine_id in self.held.get(name, ()) or not host.no_room(name, unit.needs):
-                    host.add(name, unit.needs)
-                    chosen.append(machine_id)
-            self.wanted_globals[name] = chosen
-            if not chosen:
-                self.reasons[name] = self._why_nowhere(name, unit.needs)
-
-    def _drop_unfit(self, names: Callable[[], Iterable[str]]) -> None:
-        """Units whose machine no longer fits go; that may take the peers of others away, so until nothing changes.
-
-        What goes looks for another machine as soon as it has stopped.
-        """
-        again = True
-        while again:
-            again = False
-            for name in names():
-                machine_id = self.placed[name]
-                why = self.refusal(name, self.snap.units[name].needs, self.hosts[machine_id])
-                if why:
-                    self._take(name, f"leaves machine {machine_id}, which {why}")
-                    again = True
-
-    def refusal(self, name: str, needs: Requirements, host: Host) -> str:
-        """Why the unit may not run on this host, or ""."""
-        if why := host.unfit(needs):
-            return why
-        for peer in needs.peers:
-            if peer not in host.holds:
-                return f"does not run {peer}"
-        other = host.conflict(name, needs)
-        if other:
-            claim = collision(needs.claims, host.holds[other].claims)
-            return f"runs {other}, which conflicts{f' over {claim}' if claim else ''}"
-        other = self._replacer(name, needs, host)
-        return f"runs {other}, which replaces it" if other else ""
-
-    def _replacer(self, name: str, needs: Requirements, host: Host) -> str:
-        """The unit on the host that replaces this one, or ""; those that replace each other are left alone."""
-        if host.choosy:
-            for other, theirs in host.holds.items():
-                replaced = other != name and any(glob_match(pattern, name) for pattern in theirs.replaces)
-                if replaced and not self._replaces(needs, other):
-                    return other
-        return ""
-
-    def _replaces(self, needs: Requirements, other: str) -> bool:
-        """Whether who asks for this replaces the other unit, or one that replaces that, and so on: a circle."""
-        globs, seen = list(needs.replaces), set[str]()
-        while globs:
-            glob = globs.pop()
-            if glob_match(glob, other):
-                return True
-            if glob not in seen:
-                seen.add(glob)
-                for name, unit in self.snap.units.items():
-                    if unit.needs.replaces and glob_match(glob, name):
-                        globs.extend(unit.needs.replaces)
-        return False
-
-    def _move_on_request(self) -> None:
-        """Send units off to the machine that an operator wants them on; they get there when they have stopped."""
-        for name, machine_id in sorted(self.snap.moves.items()):
-            here = self.placed.get(name)
-            if here is not None and here != machine_id and machine_id in self.hosts:
-                needs, host = self.snap.units[name].needs, self.hosts[machine_id]
-                if not self.refusal(name, needs, host) and not host.no_room(name, needs):
-                    self._take(name, f"moves from machine {here} to machine {machine_id}")
-                    self._make_way(name, self.hosts[here])
-
-    # -- placing ------------------------------------------------------------------
-
-    def _place(self, singles: Iterable[str]) -> None:
-        """Place the rest; followers of a peer get another turn for as long as somebody found a place."""
-        order = sorted((len(host.holds), machine_id) for machine_id, host in self.hosts.items())
-        waiting = [name for name in singles if name not in self.placed]
-        progress = True
-        while waiting and progress:
-            progress = False
-            still = []
-            for name in waiting:
-                if self._place_one(name, order):
-                    progress = True
-                else:
-                    still.append(name)
-            waiting = still
-
-    def _place_one(self, name: str, order: list[tuple[int, str]]) -> bool:
-        unit = self.snap.units[name]
-        home, why = self._home(unit)
-        why = self.snap.waiting.get(name) or self.incomplete.get(name) or why
-        if why:
-            self.reasons[name] = why
-            return False
-        stopping = self._still_running(name)
-        if stopping:
-            self.reasons.setdefault(name, f"waits until machine {stopping} has stopped it")
-            return False
-        known, limited = self.snap.targets.get(name, Target()).machine, False
-        lost = "" if known in self.hosts else known
-        candidates = [one for one in order if one[1] == home] if home else self._candidates(name, unit.needs, order)
-        for load, machine_id in candidates:
-            host = self.hosts[machine_id]
-            if self.refusal(name, unit.needs, host) or host.no_room(name, unit.needs):
-                continue
-            if not home and self._refuses_follower(name, host):
-                continue
-            if lost and self.snap.takeover_limit and len(host.holds) >= self.snap.takeover_limit:
-                limited = True
-                continue
-            self.put(name, machine_id)
-            self.reasons.pop(name, None)
-            del order[bisect.bisect_left(order, (load, machine_id))]
-            bisect.insort(order, (load + 1, machine_id))
-            self._make_way(name, host)
-            return True
-        if limited:
-            self._fix(unit, lost)
-            most = self.snap.takeover_limit
-            self.reasons[name] = f"waits for machine {lost}: most machines are lost, and those left hold {most} units"
-            return True
-        self.reasons[name] = self._why_nowhere(name, unit.needs)
-        return False
-
-    def _refuses_follower(self, name: str, host: Host) -> str:
-        """Why a Quadlet that has to go with this one could not run on the host, or ""."""
-        for follower in self.followers.get(name, ()):
-            if other := host.conflict(follower, self.snap.units[follower].needs):
-                return f"runs {other}, which conflicts with {follower}"
-        return ""
-
-    def _home(self, unit: Unit) -> tuple[str, str]:
-        """The machine that has data of a unit which comes, and why it waits for it; "" for none.
-
-        One that does not stick goes elsewhere instead, and so does one that asks for other machines by now. A Quadlet
-        with data leaves them only when their machine is lost or drained.
-        """
-        needs = unit.needs
-        home = self.snap.targets.get(unit.name, Target()).data or needs.data_on
-        if not home or needs.begins_anew or not home.startswith(needs.machine_id) or unit.name in self.snap.moves:
-            return "", ""
-        why = self._is_away(home)
-        if not why:
-            host = self.hosts[home]
-            if host.mismatch(needs) or any(peer not in host.holds for peer in needs.peers):
-                return "", ""
-            why = self.refusal(unit.name, needs, host) or host.no_room(unit.name, needs)
-            if why and needs.returns and not needs.sticky:
-                return home, f"has its data on machine {home}, which {why}"
-        if why and not needs.sticky:
-            return "", ""
-        return home, why and self._sticks(home, why)
-
-    def _candidates(self, name: str, needs: Requirements, order: list[tuple[int, str]]) -> Iterable[tuple[int, str]]:
-        """Machines in the order in which they are asked: one that was asked for, then by affinity, load and id.
-
-        Those that have instances of the same template come after all others.
-        """
-        asked = self.snap.moves.get(name)
-        if not (needs.spread_by or needs.affinity or asked):
-            return self._apart(group_of(name), order)
-        group, values = group_of(name), Counter[str]()
-        for host in self.hosts.values():
-            values[host.machine.metadata.get(needs.spread_by, "")] += host.groups[group]
-
-        def rank(entry: tuple[int, str]) -> tuple[bool, int, int, tuple[int, str]]:
-            host = self.hosts[entry[1]]
-            spread = values[host.machine.metadata.get(needs.spread_by, "")] if needs.spread_by else 0
-            return entry[1] != asked, spread, -host.affinities[needs.affinity], entry
-
-        return sorted(order, key=rank)
-
-    def _apart(self, group: str, order: list[tuple[int, str]]) -> Iterator[tuple[int, str]]:
-        """Most units find their place before the second half is looked at."""
-        shared = []
-        for entry in order:
-            count = self.hosts[entry[1]].groups[group]
-            if count:
-                shared.append((count, entry))
-            else:
-                yield entry
-        yield from (entry for _count, entry in sorted(shared))
-
-    def _make_way(self, name: str, host: Host) -> None:
-        """Take away what the unit replaces where it comes, or what needs it where it goes, and what needs that."""
-        self._drop_unfit(lambda: [other for other in host.holds if other in self.placed and other != name])
-
-    def _still_running(self, name: str) -> str:
-        """A present machine that runs the unit, or is still told to, and must have stopped it first; or ""."""
-        if name in self.leaving and self.snap.units[name].needs.start_first:
-            return ""
-        holders = self.running.get(name, set()) | self.held.get(name, set())
-        if name in self.leaving:
-            holders.add(self.leaving[name][0])
-        alive = sorted(holders & set(self.hosts))
-        return alive[0] if alive else ""
-
-    def _why_nowhere(self, name: str, needs: Requirements) -> str:
-        """One sentence that counts the machines by what is wrong with them."""
-        if not self.hosts:
-            return "no machine is present"
-        for peer in needs.peers:
-            if self.reasons.get(peer, "").startswith(("sticks ", KEPT)):
-                return f"needs {peer}, which {self.reasons[peer]}"
-        refusals = {
-            machine_id: self.refusal(name, needs, host)
-            or host.no_room(name, needs)
-            or self._refuses_follower(name, host)
-            or "fits only when others have moved"
-            for machine_id, host in self.hosts.items()
-        }
-        if needs.machine_id:
-            machine_id = next((one for one in self.hosts if one.startswith(needs.machine_id)), needs.machine_id)
-            return f"has to be on machine {machine_id}, which {refusals.get(machine_id, 'is not present')}"
-        return f"none of {len(self.hosts)} machines fits: {counted(refusals.values())}"
-
-    # -- what has to be written -----------------------------------------------------
 
     def _change(self, name: str) -> Change | None:
         unit = self.snap.units.get(name)
@@ -554,12 +195,9 @@ class Planner:
     def _target(self, name: str, unit: Unit | None) -> tuple[Target | None, bool]:
         """The target record to write, and whether to remove it."""
         known = self.snap.targets.get(name)
-        data = known.data if known and name not in self.leaving else ""
-        volumes = self.volumes.get(name, known.volumes if known else ())
+        data = known.data if known and (name in self.homes or name not in self.leaving) else ""
         if unit is None or unit.desired == INACTIVE:
-            new = Target(leaves=self._leaves(name))
-            if data and name not in self.adopted:
-                new = replace(new, data=data, volumes=volumes)
+            new = Target(leaves=self._leaves(name), data=data)
             is_needed = new != Target()
             return (new if is_needed and new != known else None), known is not None and not is_needed
         reason, done = self.reasons.get(name, ""), self.done.get(name, 0)
@@ -572,9 +210,9 @@ class Planner:
         else:
             new = Target("", reason, done, self._leaves(name))
         if name in self.incomplete:  # its machine keeps the content that it has
-            new = replace(new, data=data, volumes=known.volumes if known else ())
-        elif unit.needs.sticky or unit.needs.returns:
-            new = replace(new, data=new.machine or data, volumes=volumes)
+            new = replace(new, data=data)
+        elif unit.needs.sticky or unit.needs.returns or unit.needs.data:
+            new = replace(new, data=new.machine or data)
         return (None if known == new else replace(new, moved=self._moved(name, known or Target()))), False
 
     def _moved(self, name: str, known: Target) -> str:
@@ -592,6 +230,6 @@ def plan(snapshot: Snapshot) -> tuple[Change, ...]:
     Postconditions, tested as properties: a single unit is on one machine at most; a unit stays where it is while that
     machine is present and fits; a unit that is not placed has a reason; a unit is not placed while another present
     machine runs it, unless it asks for that (``StartFirst``); applying a plan and planning again changes no assignment
-    until a machine acts.
+    until a machine acts. While data lack records, the plan has nothing but those.
     """
     return Planner(snapshot).run()

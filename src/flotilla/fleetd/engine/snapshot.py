@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from ...common.backups import BackupState
+from ...common.volumes import Volume
 from ..model import Assignment, Machine, Target, Unit, UnitState
 
 
@@ -20,7 +21,8 @@ class Snapshot:
     they keep what they have. ``waiting`` gives, for a unit that may not be started elsewhere yet because its lost
     machine may still run it, the words that say so. ``moves`` asks to bring a unit to a machine. ``takeover_limit`` is
     set while most machines are lost: so many units a machine may hold when it takes over those of a lost one; 0: any.
-    ``places`` are names and addresses of machines, also of some that are gone. ``backups`` are by unit.
+    ``places`` are names and addresses of machines, also of some that are gone. ``backups`` are by unit,
+    ``volumes`` by (machine, name).
     """
 
     units: Mapping[str, Unit]
@@ -34,6 +36,7 @@ class Snapshot:
     takeover_limit: int = 0
     places: Mapping[str, str] = field(default_factory=dict)
     backups: Mapping[str, BackupState] = field(default_factory=dict)
+    volumes: Mapping[tuple[str, str], Volume] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -41,7 +44,8 @@ class Change:
     """All that happens to one unit, written in one transaction.
 
     ``target`` is the new target record (None: leave it, see ``drop_target``); ``assign`` the assignments to write by
-    machine; ``unassign`` the machines whose assignment is removed.
+    machine; ``unassign`` the machines whose assignment is removed. ``volumes`` are records to write for the unit, and
+    ``drop_volumes`` those to remove.
     """
 
     name: str
@@ -50,3 +54,5 @@ class Change:
     assign: tuple[tuple[str, Assignment], ...] = ()
     unassign: tuple[str, ...] = ()
     drop_move: bool = False
+    volumes: tuple[Volume, ...] = ()
+    drop_volumes: tuple[Volume, ...] = ()

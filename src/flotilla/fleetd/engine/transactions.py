@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 
 from ... import etcd as e
-from ..model import Assignment, encode_assignment, encode_target
+from ..model import Assignment, encode_assignment, encode_record, encode_target
 from .image import Image
 from .snapshot import Change
 
@@ -71,6 +71,10 @@ def _write_of(change: Change, image: Image, epoch: int) -> Write:
         move = keys.move(change.name)
         compares.append(e.if_mod(move, image.mod(move)))
         records[move] = None
+    for volume in (*change.drop_volumes, *change.volumes):
+        key = keys.volume(*volume.key)
+        compares.append(e.if_mod(key, image.mod(key)))
+        records[key] = encode_record(volume) if volume in change.volumes else None
     return Write(change, tuple(compares), records)
 
 
@@ -120,7 +124,8 @@ def batches(writes: Iterable[Write]) -> list[list[Write]]:
 
 def describe(change: Change) -> str:
     """One line for the log."""
-    parts = []
+    parts = [f"has {one.name} on {one.machine}" for one in change.volumes]
+    parts += [f"leaves {one.name} on {one.machine}" for one in change.drop_volumes]
     if change.assign:
         parts.append("to " + ", ".join(f"{machine} ({copy.desired})" for machine, copy in change.assign))
     if change.unassign:

@@ -19,7 +19,6 @@ from ..engine.engine import Engine
 from ..engine.image import Image
 from ..keys import Keys
 from ..remote_exec import ask_machine, execute
-from .observe import application_of, image_of
 
 log = logging.getLogger(__name__)
 
@@ -40,7 +39,7 @@ def missing_copies(registry: Image) -> list[Copy]:
     """Return what machines lack of the built images that units need, as far as another machine has them."""
     units = [one for one in registry.units.values() if any(pair[0].startswith(BUILT) for pair in one.needs.metadata)]
     needed = {key for unit in units for key, _values in unit.needs.metadata}
-    names = {image_label(application_of(unit), image_of(unit)): image_of(unit) for unit in units}
+    names = {image_label(unit.application, unit.mark("Image")): unit.mark("Image") for unit in units}
     machines, copies = registry.machines().values(), []
     for label in sorted(needed.intersection(names)):
         if sources := tuple(one.id for one in machines if label in one.metadata):

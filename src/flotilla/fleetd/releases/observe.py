@@ -5,14 +5,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from functools import lru_cache
 
 from ...common.network import Peer
 from ...common.releases import (
     DEPLOYED,
-    SECTION,
     Application,
     ClusterMachine,
     Release,
@@ -24,27 +23,12 @@ from ...common.releases import (
 from ...common.unit import records
 from ...common.unit.actions import Action, Observation, judge
 from ...common.unit.file import serialize
-from ...common.unit.option import UnitOption
 from ...common.unit.progress import DONE, ENDED
 from ..engine.image import Image
 from ..files import references
 from ..model import INACTIVE, LAUNCHED, LOADED, Target, Unit
 
 _text_of = lru_cache(1024)(serialize)
-
-
-def _mark(options: Iterable[UnitOption], name: str) -> str:
-    return next((option.value for option in options if option.name == name and option.section == SECTION), "")
-
-
-def application_of(unit: Unit) -> str:
-    """Return the name of the application that a unit belongs to, or ""."""
-    return _mark(unit.options, "Group")
-
-
-def image_of(unit: Unit) -> str:
-    """Return the name of the image that a unit of an application runs, or ""."""
-    return _mark(unit.options, "Image")
 
 
 def _record(image: Image, unit: Unit) -> records.Unit:
@@ -85,7 +69,7 @@ def with_names(image: Image, text: str) -> str:
 
 def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUnit, ...]:
     """Return all units of the cluster; those of these applications with how they are doing."""
-    owners = {name: application_of(unit) for name, unit in image.units.items()}
+    owners = {name: unit.application for name, unit in image.units.items()}
     seen = observe(image, {name for name, owner in owners.items() if owner in applications})
     states: dict[str, list[records.UnitState]] = {}
     for state in seen.states:
@@ -93,7 +77,8 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
     units = []
     for name, unit in sorted(image.units.items()):
         content = _text_of(unit.options) if owners[name] else ""
-        stored = StoredUnit(name, unit.desired, content, owners[name], _mark(unit.options, "Service"))
+        stored = StoredUnit(name, unit.desired, content, owners[name], unit.mark("Service"))
+        stored = replace(stored, last_machine=image.targets.get(name, Target()).last_machine)
         if name not in seen.units:  # whose plan may have to be beside it
             target = image.targets.get(name, Target()).machine
             stored = replace(stored, replicas=(Replica(target),) if target else ())
@@ -129,9 +114,9 @@ def adopt(image: Image, name: str) -> tuple[Application, Release]:
     Units that were deployed before fleet knew releases are release 1. Without units, the history is empty.
     """
     units = tuple(
-        ReleaseUnit(unit.name, unit.desired, _text_of(unit.options), service=_mark(unit.options, "Service"))
+        ReleaseUnit(unit.name, unit.desired, _text_of(unit.options), service=unit.mark("Service"))
         for unit in sorted(image.units.values(), key=lambda unit: unit.name)
-        if application_of(unit) == name
+        if unit.application == name
     )
     if not units:
         return Application(name), Release()

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import Any, cast
@@ -23,6 +23,7 @@ from ...common.releases import (
     certificates_group,
 )
 from ...common.unit.records import BUILT
+from ...common.volumes import Volume
 from ..engine.host import release_order
 from ..engine.image import Image
 from ..engine.notices import missed
@@ -32,7 +33,7 @@ from . import history, observe
 
 _KINDS = ("unit", "target", "state", "presence", "metadata", "drain", "application")
 #: The first version of fleetd whose leader rolls out all that a release holds.
-_FIRST_VERSION = "3.0.0"
+_FIRST_VERSION = "3.1.0"
 
 
 class ConflictError(Exception):
@@ -81,7 +82,7 @@ class ReleaseStore:
 
     async def state(self, name: str) -> ClusterState:
         """Return all that a client needs to plan or show an application."""
-        kvs = await self._read("announce", "peer", "network")
+        kvs = await self._read("announce", "peer", "network", "volume")
         image = Image(self.keys, kvs)
         peers = decode_all(Peer, self.keys.peer(), kvs)
         announce = self.keys.all("announce")
@@ -93,12 +94,14 @@ class ReleaseStore:
             missing=tuple(sorted(place.partition("/")[0] for key, place in expected.items() if image.is_gone(key))),
             announced=tuple(sorted({key.split("/")[-2] for key in image.creates if key.startswith(announce)})),
             networks=decode_all(ApplicationNetwork, self.keys.network(), kvs),
+            volumes=tuple(image.volumes[key] for key in sorted(image.volumes)),
+            hosts={key: image.host_name(key) for key in image.places.get("", {}) if image.is_gone(key)},
         )
 
     async def summaries(self) -> list[ApplicationSummary]:
         """Return all applications by name, also those that have units and no record yet."""
         image = await self._image()
-        names = {*image.applications, *map(observe.application_of, image.units.values())} - {""}
+        names = {*image.applications, *(unit.application for unit in image.units.values())} - {""}
         launched = [unit for unit in observe.stored_units(image, names) if unit.state == LAUNCHED]
         summaries = []
         for name in sorted(names):
@@ -133,8 +136,13 @@ class ReleaseStore:
         result = await self.etcd.txn([e.if_mod(key, application.revision), *guards], [own, *more])
         return replace(application, revision=result.revision) if result.succeeded else None
 
-    async def submit(self, name: str, submission: Submission) -> Application:
-        """Store a release for the leader to roll out, and return the new history. Raises :class:`ConflictError`."""
+    async def submit(
+        self, name: str, submission: Submission, record: Callable[[Sequence[Volume]], Awaitable[None]]
+    ) -> Application:
+        """Store a release for the leader to roll out, and return the new history. Raises :class:`ConflictError`.
+
+        :param record: writes the records of the volumes that the submission names
+        """
         while True:
             image = await self._image()
             application, current = await self._current(image, name)
@@ -143,6 +151,7 @@ class ReleaseStore:
             _check_versions(image)
             _check_base(application, submission)
             await self._check_files(submission)
+            await record(submission.volumes)
             release = history.with_inherited_watch(submission.release, application, current)
             status = replace(submission.status, created=int(time.time()), monitor=release.monitor)
             new = history.with_new_release(application, status)

@@ -17,6 +17,8 @@ WORDS = '--health-cmd=["'
 SECRETS = "--secret-arguments"
 # Options of this program for large files and for writable ones; see files.py.
 JOINED, WRITABLE = "--joined-file=", "--writable-file="
+# An option of this program for a folder inside a volume; see subfolders.py.
+SUBFOLDER = "--subfolder="
 JOINED_FILES = f"{STATE}/joined"
 # Host ports at which other machines send images, and reach replicas of version 2. Role firewall closes them to
 # everybody else.

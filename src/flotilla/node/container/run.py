@@ -13,7 +13,7 @@ import time
 import zlib
 
 from . import network
-from .arguments import JOINED, WORDS, WRITABLE, with_replica_ports, with_secrets
+from .arguments import JOINED, SUBFOLDER, WORDS, WRITABLE, with_replica_ports, with_secrets
 from .engines import SOCKET, Docker, Podman
 from .system import STATE, docker, notify, spawn, write
 
@@ -49,7 +49,11 @@ SETTLE = 1.0
 
 
 def with_files(arguments: list[str]) -> list[str]:
-    """Return the arguments without the options JOINED and WRITABLE, which docker lacks. Raises OSError."""
+    """Return the arguments without the options JOINED, WRITABLE and SUBFOLDER, which docker lacks. Raises OSError."""
+    if any(word.startswith(SUBFOLDER) for word in arguments):
+        from .subfolders import with_subfolders
+
+        arguments = with_subfolders(arguments)
     if not any(word.startswith((JOINED, WRITABLE)) for word in arguments):
         return arguments
     from .files import for_docker  # it loads much that most containers do not need

@@ -1,0 +1,222 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What the cluster knows of data: one record for each volume, or writable folder, on each machine.
+
+A name that begins with "/" is a folder of a machine; any other is a volume of docker or podman. ``docs/volumes.md``
+describes what users see.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from .unit.records import CANNOT
+
+#: What the engines allow for a volume, or an absolute path without control characters.
+VOLUME_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}|(/[^/\x00-\x1f]+)+")
+#: Bytes a second for the estimate of a move's pause: a slow disk, and a link of one gigabit.
+_SLOW_COPY = 50e6
+
+
+@dataclass(frozen=True)
+class Volume:
+    """The record of data on one machine.
+
+    :ivar application: that has made it; "" for units of no application, and for external volumes
+    :ivar generation: grows by one whenever the data change machines, so that an older copy is known as such
+    :ivar used: whether the machine has confirmed that it exists; from then on nothing starts without it
+    :ivar size: bytes on the disk when it was last measured
+    :ivar previous: ids of the machines that it was on before
+    :ivar target: the id of the machine that it is moving to, or ""
+    :ivar token: names that move, also on the machines' disks
+    :ivar stopped: whether that move has made its first copy, so that the units which use it have to stop
+    :ivar error: why its last move failed
+    :ivar leftovers: ids of the machines that may still have a copy from a move, each with that move's token
+    """
+
+    name: str
+    machine: str
+    application: str = ""
+    generation: int = 1
+    used: bool = False
+    size: int = 0
+    previous: tuple[str, ...] = ()
+    target: str = ""
+    token: str = ""
+    stopped: bool = False
+    error: str = ""
+    leftovers: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def key(self) -> tuple[str, str]:
+        return self.machine, self.name
+
+
+@dataclass(frozen=True)
+class VolumeStatus:
+    """A record with what the rest of the cluster says of it.
+
+    :ivar host: the name of its machine
+    :ivar present: whether that machine is there
+    :ivar units: that use it and are to run, or to stay loaded
+    :ivar writers: those of them that write to it, as far as they belong to an application
+    :ivar saved_by: the one whose backups have it, or ""
+    :ivar backup: when the newest of those was made, in ISO 8601; "" if there is none
+    """
+
+    volume: Volume
+    host: str = ""
+    present: bool = True
+    units: tuple[str, ...] = ()
+    writers: tuple[str, ...] = ()
+    saved_by: str = ""
+    backup: str = ""
+
+    @property
+    def at_risk(self) -> str:
+        """What would be lost with its machine, in a few words."""
+        return f"changes since {self.backup[:16].replace('T', ' ')} UTC" if self.backup else "everything"
+
+
+@dataclass(frozen=True)
+class VolumeList:
+    volumes: tuple[VolumeStatus, ...] = ()
+
+
+@dataclass(frozen=True)
+class MoveRequest:
+    """Asks to move a volume, with all that have to stay beside it. ``target`` is a machine's id, or "" for any."""
+
+    name: str
+    machine: str
+    target: str = ""
+    dry_run: bool = False
+
+
+@dataclass(frozen=True)
+class MovePlan:
+    """The volumes that move together, and the units that stop for it; ``host`` is the name of the target."""
+
+    volumes: tuple[Volume, ...] = ()
+    units: tuple[str, ...] = ()
+    target: str = ""
+    host: str = ""
+
+    @property
+    def longest_pause(self) -> int:
+        """Seconds that the last copy takes if all files have changed since the first one."""
+        return 2 + int(sum(one.size for one in self.volumes) / _SLOW_COPY)
+
+
+def is_folder(name: str) -> bool:
+    return name.startswith("/")
+
+
+def covers(outer: str, inner: str) -> bool:
+    """Whether the data of the second name are part of those of the first."""
+    return outer == inner or (is_folder(outer) and inner.startswith(f"{outer}/"))
+
+
+def overlaps(one: str, other: str) -> bool:
+    return covers(one, other) or covers(other, one)
+
+
+def outermost(names: Iterable[str]) -> tuple[str, ...]:
+    """Return the names, sorted, without folders that lie in another one."""
+    unique = set(names)
+    return tuple(sorted(one for one in unique if not any(covers(other, one) for other in unique - {one})))
+
+
+class Home(NamedTuple):
+    """Where a unit's data are.
+
+    :ivar machine: "" if none of them has a record yet, or if there is an ``error``
+    :ivar volumes: their records on that machine
+    :ivar error: why no machine is right; it begins with "cannot"
+    """
+
+    machine: str = ""
+    volumes: tuple[Volume, ...] = ()
+    error: str = ""
+
+
+class VolumeIndex:
+    """Finds records by the names that units use."""
+
+    def __init__(self, volumes: Iterable[Volume]) -> None:
+        self._by_name: dict[str, list[Volume]] = {}
+        for volume in sorted(volumes, key=lambda one: one.key):
+            self._by_name.setdefault(volume.name, []).append(volume)
+        self._folders = [name for name in self._by_name if is_folder(name)]
+
+    def named(self, name: str) -> list[Volume]:
+        """Return the records of a name on all machines; for a folder also those above and below it."""
+        names = [other for other in self._folders if overlaps(name, other)] if is_folder(name) else [name]
+        return [volume for one in names for volume in self._by_name.get(one, ())]
+
+    def _meant(self, name: str, own: str, pinned: str, application: str, own_only: bool) -> list[Volume]:
+        found = self.named(name)
+        had = [one for one in found if one.machine == own] or [one for one in found if own in one.previous]
+        if had or own_only:
+            return had
+        if pinned:
+            return [one for one in found if one.machine.startswith(pinned)]
+        return [one for one in found if one.application == application] or found
+
+    def locate(
+        self, names: Sequence[str], own: str = "", pinned: str = "", application: str = "", own_only: bool = False
+    ) -> Home:
+        """Return where a unit with these volumes has to run.
+
+        A name may stand for different data on several machines. A unit means those that it has had; else those on
+        the machine that it asks for; else those of its application.
+
+        :param own: the id of the machine that it has run on last, or ""
+        :param pinned: the id of the machine that it asks for, or the beginning of that id, or ""
+        :param own_only: whether it shares nothing with units on other machines, as one of several replicas
+        """
+        found = [some for name in names if (some := self._meant(name, own, pinned, application, own_only))]
+        if not found:
+            return Home()
+        machines = set.intersection(*({one.machine for one in some} for some in found))
+        if len(machines) != 1:
+            return Home(error=_ambiguous(found[0][0].name, machines) if machines else _apart(found))
+        (machine,) = machines
+        volumes = tuple({one.key: one for some in found for one in some if one.machine == machine}.values())
+        if not machine.startswith(pinned):
+            return Home(
+                error=f"{CANNOT}run on machine {pinned}, as {volumes[0].name} is on machine {machine}: first move it"
+                f" there with 'flotilla volume move {volumes[0].name}', and ask for no machine until then"
+            )
+        return Home(machine, volumes)
+
+
+def _ambiguous(name: str, machines: Iterable[str]) -> str:
+    return (
+        f"{CANNOT}tell which {name} it means, that on machine {' or '.join(sorted(machines))}: choose the machine"
+        " (MachineID=, constraints.machine_id), or remove the other one with 'flotilla volume rm'"
+    )
+
+
+def _apart(found: Sequence[Sequence[Volume]]) -> str:
+    first = found[0][0]
+    other = next(some[0] for some in found if all(one.machine != first.machine for one in some))
+    return (
+        f"{CANNOT}have both {first.name}, which is on machine {first.machine}, and {other.name}, which is on machine"
+        f" {other.machine}: bring them together with 'flotilla volume move'"
+    )
+
+
+def size_text(number: int) -> str:
+    """Return a size for people, such as 512 MiB or 1.5 GiB."""
+    size = float(number)
+    for unit in ("B", "KiB", "MiB", "GiB"):
+        if size < 1024:
+            return f"{size:.4g} {unit}"
+        size /= 1024
+    return f"{size:.4g} TiB"

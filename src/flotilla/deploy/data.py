@@ -1,0 +1,120 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Which data each service has, and which services have to be on one machine for them. Pure.
+
+It depends on the description alone, so a unit's text is the same wherever its volumes are.
+"""
+
+from __future__ import annotations
+
+import itertools
+import posixpath
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from ..common.machine_requests import Image
+from ..common.unit.records import SYSTEM_FOLDERS
+from ..common.volumes import is_folder, outermost, overlaps
+from .claims import Mount, docker_options, mounts_of
+from .spec.deployment import Deployment
+from .spec.service import Service
+
+#: Folders whose content programs make again.
+SCRATCH = re.compile(r"(/var)?/(run|log)(/.*)?|.*/\.?(tmp|temp|cache|node_modules|venv|next|__pycache__)(/.*)?")
+
+
+def word_of(path: str) -> str:
+    """Return a path as part of a volume's name."""
+    return re.sub("[^A-Za-z0-9]+", "-", path).strip("-") or "folder"
+
+
+def local_mounts(service: Service) -> list[Mount]:
+    """Return the mounts of volumes on the machine's disk, and of its folders that are not the system's own."""
+    found = (
+        one._replace(source=posixpath.normpath(one.source)) if is_folder(one.source) else one
+        for one in mounts_of(service.volumes, service.arguments)
+        if one.source and one.is_local
+    )
+    return [one for one in found if not re.fullmatch(SYSTEM_FOLDERS, one.source)]
+
+
+def own_data(service: Service) -> list[str]:
+    """Return the volumes that a service mounts, and the folders that it writes to."""
+    return [one.source for one in local_mounts(service) if not (one.read_only and is_folder(one.source))]
+
+
+def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> tuple[Deployment, list[str]]:
+    """Return the deployment with a volume for each ``VOLUME`` of its images, and warnings where there can be none.
+
+    docker compose hands such a volume on to the next container. Without a name it would go with the first one.
+    """
+    services, warnings = [], []
+    for service in deployment.services:
+        mounted = {one.target for one in mounts_of(service.volumes, service.arguments)}
+        borrows = any(name == "--volumes-from" for name, _value in docker_options(service.arguments))
+        folders = [one.rstrip("/") for one in images.get(service.image, Image("")).volumes]
+        folders = [one for one in folders if one not in mounted and not SCRATCH.fullmatch(one)]
+        if service.ends or borrows:
+            folders = []
+        elif service.is_global or (service.replicas or 1) > 1:
+            hint = "mount a volume there if it is to last"
+            warnings += [
+                f"service {service.name} loses what it writes to {one} at each start: {hint}" for one in folders
+            ]
+            folders = []
+        prefix = f"{deployment.name}_{service.name.removeprefix(f'{deployment.name.lower()}-')}"
+        added = [f"{prefix}_{word_of(one)}:{one.replace('%', '%%')}" for one in folders]
+        services.append(replace(service, volumes=[*service.volumes, *added]) if added else service)
+    return replace(deployment, services=services), warnings
+
+
+def _belong_together(one: Service, other: Service) -> bool:
+    if one.unit("1") == other.constraints.machine_of or one.name == other.joins:
+        return True
+    pins = sorted((one.constraints.machine_id, other.constraints.machine_id), key=len)
+    shared = (
+        overlaps(name.replace("%i", "1"), mount.source.replace("%i", "1"))
+        for name in own_data(one)
+        for mount in local_mounts(other)
+    )
+    return pins[1].startswith(pins[0]) and any(shared)
+
+
+def groups(services: Iterable[Service]) -> list[list[Service]]:
+    """Return the services in groups that run on one machine; global ones are left out."""
+    singles = [one for one in services if not one.is_global]
+    group_of = {one.name: [one] for one in singles}
+    linked = [one for one in singles if local_mounts(one) or one.constraints.machine_of or one.joins]
+    for one, other in itertools.product(singles, linked):
+        if group_of[one.name] is not group_of[other.name] and _belong_together(one, other):
+            merged = group_of[one.name] + group_of[other.name]
+            group_of |= {member.name: merged for member in merged}
+    return list({id(group): group for group in group_of.values()}.values())
+
+
+def _may_leave(service: Service) -> bool:
+    return service.constraints.sticky is False or bool(service.backup and service.backup.restore)
+
+
+def with_data(services: Sequence[Service]) -> list[Service]:
+    """Return the services with the data that decide their machine.
+
+    Each one of a group names all of the group's data, so that whichever comes first goes where they are.
+    """
+    found = {}
+    for group in groups(services):
+        own = {one.name: own_data(one) for one in group}
+        given_up = {name for one in group if _may_leave(one) for name in own[one.name]}
+        may_leave = all(given_up.issuperset(names) for names in own.values())
+        for service in group:
+            others = (name.replace("%i", "1") for key, names in own.items() if key != service.name for name in names)
+            numbered = {name.replace("%i", "1") for name in own[service.name] if "%i" in name}
+            data = outermost([*own[service.name], *(name for name in others if name not in numbered)])
+            is_alone = len(group) == 1 and not (service.constraints.machine_id or service.constraints.machine_of)
+            is_separate = is_alone and (service.replicas or 1) > 1 and any("%i" not in name for name in data)
+            if data:
+                found[service.name] = replace(service, data=data, separate_data=is_separate, may_leave_data=may_leave)
+    return [found.get(service.name, service) for service in services]

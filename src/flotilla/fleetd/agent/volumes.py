@@ -1,0 +1,73 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Keeps a unit from starting without the data that it has had on this machine."""
+
+from __future__ import annotations
+
+import logging
+import time
+
+from ... import etcd as e
+from ...common.machine_requests import CHECK, MachineRequest, VolumeTask
+from ...common.unit.file import requirements
+from ...common.unit.resources import data_of
+from ...common.volumes import overlaps
+from ..keys import Keys
+from ..model import Assignment, Unit, decode_volume
+from ..remote_exec import ask_this_machine
+from .assignments import Assignments
+from .states import NotUpError
+
+log = logging.getLogger(__name__)
+
+VALID_SECONDS = 5.0  # for which the check before a unit is installed also counts for its start
+
+
+class VolumeGuard:
+    """The engine places a unit by the records; only its machine can see that a volume has been removed or replaced."""
+
+    def __init__(self, assignments: Assignments, client: e.Etcd, keys: Keys, machine_id: str) -> None:
+        self._assignments, self._etcd, self._keys, self._machine_id = assignments, client, keys, machine_id
+        self._passed: tuple[Assignment | None, float] = (None, 0.0)
+        self.ask = ask_this_machine
+
+    async def check(self, want: Assignment, is_installed: bool) -> None:
+        """Raise NotUpError if a volume of the unit is gone, empty or older than its record. Raises EtcdError.
+
+        It is checked before it is installed, too, as timers and other units can start it from then on. But a unit with
+        backups has to be installed to restore them.
+        """
+        if is_installed and self._passed[0] is want and time.monotonic() < self._passed[1]:
+            return
+        if is_installed or not Unit(want.name, want.options).mark("Backup"):
+            await self._check(want)
+            self._passed = (None, 0.0) if is_installed else (want, time.monotonic() + VALID_SECONDS)
+
+    async def refusal(self, name: str) -> str:
+        """Return why a unit must not be restarted, or "". Without etcd it may, as it would after a crash."""
+        try:
+            if want := self._assignments.wanted.get(name):
+                await self._check(want)
+        except NotUpError as error:
+            return str(error)
+        except e.EtcdError as error:
+            log.warning("unit %s is restarted without a look at its volumes: %s", name, error)
+        return ""
+
+    async def _check(self, want: Assignment) -> None:
+        needs = requirements(want.name, want.options)
+        names = (*needs.data, *data_of(want.name, want.options))
+        if not names or needs.may_leave_data or needs.is_global or want.done:
+            return
+        prefix = self._keys.volume(self._machine_id)
+        kvs = (await self._etcd.prefix(prefix)).kvs
+        records = (decode_volume(kv.key, self._machine_id, kv.key.removeprefix(prefix), kv.value) for kv in kvs)
+        tasks = tuple(
+            VolumeTask(CHECK, one.name, one.generation, units=(want.name,))
+            for one in records
+            if one.used and any(overlaps(one.name, name) for name in names)
+        )
+        if tasks and (report := await self.ask(MachineRequest(volume_tasks=tasks))).failure:
+            raise NotUpError("; ".join(report.errors) or f"its volumes cannot be checked: {report.unreachable}")

@@ -1,0 +1,114 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Where the data of units are, and which records a placement needs. Pure.
+
+A record is written before the first unit that uses it is assigned, so no data are ever on a machine unknown.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+
+from ...common.volumes import Home, Volume, VolumeIndex, covers, overlaps
+from ..model import INACTIVE, Target, Unit
+from .host import Host, group_of
+from .snapshot import Change, Snapshot
+
+
+class Homes:
+    """Looks up the data of units in a snapshot."""
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self._snap = snapshot
+        self.index = VolumeIndex(snapshot.volumes.values())
+
+    def _last_machine(self, name: str) -> str:
+        return self._snap.targets.get(name, Target()).last_machine
+
+    def recorded(self, unit: Unit, own: str = "") -> Home:
+        """Return what the records say of a unit, as if it had run on ``own`` if that is given."""
+        needs = unit.needs
+        own = own or self._last_machine(unit.name)
+        return self.index.locate(needs.data, own, needs.machine_id, unit.application, needs.separate_data)
+
+    def binding(self, unit: Unit) -> Home:
+        """Return the same, but no home for a unit that may leave its data and cannot run where they are."""
+        home, needs = self.recorded(unit), unit.needs
+        if not needs.may_leave_data or any(one.stopped for one in home.volumes):
+            return home
+        machine = self._snap.machines.get(home.machine)
+        return home if machine and not needs.peers and not Host(machine).mismatch(needs) else Home()
+
+    def of_all(self, units: Iterable[Unit]) -> dict[str, Home]:
+        """Map the name of each unit that has data and is wanted to its :meth:`binding` home.
+
+        A replica with separate data that has never run takes those that no other replica has, as after a rename.
+        """
+        wanted = sorted((one for one in units if one.needs.data and one.desired != INACTIVE), key=lambda one: one.name)
+        homes = {unit.name: self.binding(unit) for unit in wanted}
+        taken = {(group_of(name), home.machine) for name, home in homes.items()}
+        for unit in wanted:
+            if unit.needs.separate_data and not unit.needs.may_leave_data and not self._last_machine(unit.name):
+                group = group_of(unit.name)
+                found = (one for name in unit.needs.data for one in self.index.named(name))
+                own = (one.machine for one in found if one.application == unit.application)
+                if machine := next((one for one in own if (group, one) not in taken), ""):
+                    homes[unit.name] = self.recorded(unit, machine)
+                    taken.add((group, machine))
+        return homes
+
+    def has_leftover(self, names: Iterable[str], machine: str) -> bool:
+        """Whether a move is bringing one of these volumes to a machine, or has left a copy of it there."""
+        found = (one for name in names for one in self.index.named(name))
+        return any(machine == one.target or machine in one.leftovers for one in found)
+
+
+def _of_version_3_0(snapshot: Snapshot) -> Iterator[Change]:
+    """Yield the records for what version 3.0 has noted of Quadlets, also of those that were destroyed."""
+    made = set(snapshot.volumes)
+    for name, target in sorted(snapshot.targets.items()):
+        names = {text.partition(" ")[2] for text in target.volumes if target.data}
+        if new := tuple(Volume(one, target.data) for one in sorted(names) if (target.data, one) not in made):
+            made.update(one.key for one in new)
+            yield Change(name, volumes=new)
+
+
+def record_changes(snapshot: Snapshot, homes: Homes, placed: Mapping[str, str]) -> tuple[Change, ...]:
+    """Return the records that have to be written before units go to these machines; ``placed`` has ids by unit.
+
+    Of units that share a new volume the first one decides, and the others follow in the next plan.
+    """
+    if changes := tuple(_of_version_3_0(snapshot)):
+        return changes
+    units = [snapshot.units[name] for name in placed]
+    staying = [unit for unit in snapshot.units.values() if unit.needs.data and not unit.needs.may_leave_data]
+    new: list[Change] = []
+    claimed: list[str] = []
+    # one that runs already is not moved for a volume that it shares with a new one
+    for unit in sorted(units, key=lambda one: ((placed[one.name], one.name) not in snapshot.assigns, one.name)):
+        machine = placed[unit.name]
+        missing = [
+            name
+            for name in unit.needs.data
+            if not any(one.machine == machine and covers(one.name, name) for one in homes.index.named(name))
+        ]
+        if not missing or any(overlaps(name, other) for name in unit.needs.data for other in claimed):
+            continue
+        claimed += missing
+        left = {one.name: one for one in homes.recorded(unit).volumes if one.machine != machine}
+        needed = {one.key for other in staying for one in homes.recorded(other).volumes} if left else set()
+        volumes = tuple(_successor(left.get(name), Volume(name, machine, unit.application)) for name in missing)
+        dropped = tuple(one for one in left.values() if one.name in missing and one.key not in needed)
+        new.append(Change(unit.name, volumes=volumes, drop_volumes=dropped))
+    return tuple(new)
+
+
+def _successor(left: Volume | None, new: Volume) -> Volume:
+    """The record of a unit that has left its data behind, as it was allowed to."""
+    if left is None:
+        return new
+    previous = tuple(sorted({*left.previous, left.machine} - {new.machine}))
+    return replace(new, generation=left.generation + 1, previous=previous)

@@ -1,0 +1,168 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Reads and changes the records of volumes for the API."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import replace
+
+from ... import etcd as e
+from ...common.machine_requests import INSPECT, MachineReport, MachineRequest, VolumeTask
+from ...common.volumes import MovePlan, MoveRequest, Volume, VolumeStatus, is_folder
+from ..engine.image import Image
+from ..keys import Keys
+from ..model import encode_record
+from .users import RefusedError, Users
+
+Ask = Callable[[str, MachineRequest], Awaitable[MachineReport]]
+_KINDS = ("unit", "target", "assign", "state", "presence", "metadata", "drain", "application", "backup", "volume")
+
+
+async def write_records(
+    client: e.Etcd,
+    image: Image,
+    new: Sequence[Volume] = (),
+    gone: Sequence[Volume] = (),
+    guards: Iterable[e.Json] = (),
+) -> int:
+    """Write and remove records together, if none of them has changed since the image was read.
+
+    Returns etcd's revision; 0 if one has changed, or a guard is false.
+    """
+    keys = image.keys
+    operations = {keys.volume(*one.key): e.op_delete(keys.volume(*one.key)) for one in gone}
+    operations |= {keys.volume(*one.key): e.op_put(keys.volume(*one.key), encode_record(one)) for one in new}
+    result = await client.txn([*guards, *(e.if_mod(key, image.mod(key)) for key in operations)], [*operations.values()])
+    return result.revision if result.succeeded else 0
+
+
+def _moving(plan: MovePlan) -> list[Volume]:
+    token = secrets.token_hex(8)
+    return [replace(one, target=plan.target, token=token, stopped=False, error="") for one in plan.volumes]
+
+
+class VolumeStore:
+    """Every call may raise ``EtcdError``; those that change something also :class:`~.users.RefusedError`."""
+
+    def __init__(self, client: e.Etcd, keys: Keys, ask: Ask) -> None:
+        self._etcd, self._keys, self._ask = client, keys, ask
+
+    async def _image(self, kinds: Sequence[str] = _KINDS) -> Image:
+        prefixes = [*map(self._keys.all, kinds), self._keys.notices]
+        result = await self._etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes])
+        return Image(self._keys, (kv for kvs in result.ranges for kv in kvs))
+
+    async def statuses(self) -> list[VolumeStatus]:
+        """Return all volumes, by name and machine."""
+        image = await self._image()
+        users = Users(image)
+        return sorted(map(users.status, image.volumes.values()), key=lambda one: (one.volume.name, one.host))
+
+    async def record(self, volumes: Iterable[Volume]) -> None:
+        """Make records of data that are on machines. One that exists only gets the application, if that is given."""
+        for volume in volumes:
+            while True:
+                image = await self._image(["volume"])
+                known = image.volumes.get(volume.key)
+                first = Volume(volume.name, volume.machine, volume.application, used=volume.used, size=volume.size)
+                new = replace(known, application=volume.application or known.application) if known else first
+                if new == known or await write_records(self._etcd, image, [new]):
+                    break
+
+    async def move(self, request: MoveRequest) -> MovePlan:
+        """Begin a move, which the leader carries out. One that is under way already is returned as it is."""
+        while True:
+            image = await self._image()
+            users, volume = Users(image), _known(image, request.machine, request.name)
+            if volume.target and request.target in ("", volume.target):
+                group = tuple(one for one in image.volumes.values() if one.token == volume.token)
+                return MovePlan(group, users.of(group), volume.target, image.host_name(volume.target))
+            plan = users.plan_move(volume, request.target)
+            if request.dry_run:
+                return plan
+            if await write_records(self._etcd, image, moving := _moving(plan)):
+                return replace(plan, volumes=tuple(moving))
+
+    async def cancel(self, machine: str, name: str) -> None:
+        """End a volume's move, if it has one. Its units start again where they were."""
+        while True:
+            image = await self._image(["volume"])
+            token = _known(image, machine, name).token
+            group = [one for one in image.volumes.values() if token and one.token == token]
+            if not group or await write_records(self._etcd, image, aborted(group, "the move was cancelled")):
+                return
+
+    async def drain(self, machine: str) -> None:
+        """Begin the moves that empty a machine. The records of what cannot move get the reason."""
+        while not (image := await self._image()).is_gone(machine):
+            plans, refused = Users(image).plan_drain(machine)
+            groups = [*map(_moving, plans), *([one] for one in refused)]
+            if all([await write_records(self._etcd, image, group) for group in groups]):
+                return
+
+    async def remove(self, machine: str, name: str) -> None:
+        """Remove a volume with its record. Of a folder, or on a machine that is away, only the record goes."""
+        image = await self._image()
+        volume = image.volumes.get((machine, name), Volume(name, machine))
+        if volume.target:
+            raise RefusedError(f"{name} is moving: wait for that, or end it with 'flotilla volume move --cancel'")
+        if not image.is_gone(machine):
+            await self._remove_data(image, volume)
+        while (machine, name) in image.volumes and not await write_records(self._etcd, image, gone=[volume]):
+            image = await self._image(["volume"])
+
+    async def _remove_data(self, image: Image, volume: Volume) -> None:
+        name, host = volume.name, image.host_name(volume.machine)
+        if units := Users(image).of([volume]):
+            report = await self._ask(volume.machine, MachineRequest(volume_tasks=(VolumeTask(INSPECT, name),)))
+            if report.failure:
+                raise RefusedError(f"{host} cannot tell what {name} holds: {report.failure}")
+            # what has lost its data may be told to begin anew
+            if not report.volume_reports[0].empty or report.volume_reports[0].writers:
+                raise RefusedError(f"{name} is used by {', '.join(units)}: first remove that, or take the volume out")
+        if not is_folder(name):
+            report = await self._ask(volume.machine, MachineRequest(remove_volumes=(name,)))
+            if report.failure:
+                raise RefusedError(f"{host}: {report.failure}")
+
+
+def _known(image: Image, machine: str, name: str) -> Volume:
+    if (machine, name) not in image.volumes:
+        raise RefusedError(f"{image.host_name(machine)} has no volume {name}: see 'flotilla volume ls'")
+    return image.volumes[machine, name]
+
+
+def aborted(group: Iterable[Volume], error: str) -> list[Volume]:
+    """Return the records of a move that has ended on the machine where it began."""
+    return [
+        replace(
+            one,
+            target="",
+            token="",
+            stopped=False,
+            error=error,
+            leftovers={**one.leftovers, one.target: one.token, one.machine: one.token},
+        )
+        for one in group
+    ]
+
+
+def moved(group: Iterable[Volume]) -> list[Volume]:
+    """Return the records of a move whose target has all data."""
+    return [
+        Volume(
+            one.name,
+            one.target,
+            one.application,
+            one.generation + 1,
+            one.used,
+            one.size,
+            tuple(sorted({*one.previous, one.machine} - {one.target})),
+            leftovers={**one.leftovers, one.machine: one.token},
+        )
+        for one in group
+    ]

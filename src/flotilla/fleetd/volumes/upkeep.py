@@ -1,0 +1,154 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The leader's work on volumes: it runs moves, confirms and measures volumes, and removes what moves have left."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Coroutine, Hashable, Iterator
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from ... import etcd as e
+from ...common.machine_requests import DISCARD, INSPECT, MARK, MachineRequest, VolumeReport, VolumeTask
+from ...common.volumes import Volume
+from ..engine.engine import Engine
+from .moves import Move
+from .store import Ask, write_records
+from .users import Key, Users
+
+log = logging.getLogger(__name__)
+
+GATHER = 0.05  # least seconds between two looks at the registry
+RETRY_SECONDS = 30.0
+MEASURE_SECONDS = 3600.0
+Work = Callable[[], Coroutine[Any, Any, None]]
+
+
+class VolumeUpkeep:
+    """``ask`` has a machine answer a request."""
+
+    def __init__(self, engine: Engine, client: e.Etcd, ask: Ask) -> None:
+        self._engine, self._etcd, self._ask = engine, client, ask
+        self._rests: dict[Hashable, float] = {}
+        """For each piece of work that was done or has failed, when it may be done again (monotonic)."""
+
+    async def run(self) -> None:
+        """Work until it is cancelled, which the engine does when it stops leading."""
+        running: dict[Hashable, asyncio.Task[None]] = {}
+        try:
+            while True:
+                revision, now = self._engine.revision, time.monotonic()
+                self._rests = {name: end for name, end in self._rests.items() if end > now}
+                running = {subject: task for subject, task in running.items() if not task.done()}
+                for subject, name, rest, work in self._due():
+                    if subject not in running and name not in self._rests:
+                        running[subject] = asyncio.create_task(self._do(name, rest, work))
+                await asyncio.sleep(GATHER + 10 * (time.monotonic() - now))
+                await self._pause(revision, [*running.values()])
+        finally:
+            for task in running.values():
+                task.cancel()
+            await asyncio.gather(*running.values(), return_exceptions=True)
+
+    async def _pause(self, revision: int, tasks: list[asyncio.Task[None]]) -> None:
+        change = asyncio.create_task(self._engine.changed_since(revision))
+        seconds = min(self._rests.values()) - time.monotonic() if self._rests else None
+        try:
+            await asyncio.wait([change, *tasks], timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            change.cancel()
+
+    async def _do(self, name: Hashable, rest: float, work: Work) -> None:
+        try:
+            await work()
+        except e.EtcdError as error:
+            log.warning("cannot work on volumes: %s", error)
+            rest = min(rest, RETRY_SECONDS)
+        except Exception:  # a bug must not end the leadership again and again
+            log.exception("work on volumes: %s", name)
+            rest = RETRY_SECONDS
+        self._rests[name] = time.monotonic() + rest
+
+    def _due(self) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+        """Yield each piece of work: what it is about, its name, the seconds until it may be repeated, and itself."""
+        image = self._engine.image
+        is_new = any(not one.used and not image.is_gone(one.machine) for one in image.volumes.values())
+        users = Users(image) if is_new else None
+        for key, volume in list(image.volumes.items()):
+            if volume.token:
+                yield volume.token, volume.token, 1.0, partial(self._move, volume.token)
+                continue
+            for machine, token in volume.leftovers.items():
+                if not image.is_gone(machine):
+                    yield key, (key, machine, token), RETRY_SECONDS, partial(self._discard, volume, machine)
+            if image.is_gone(volume.machine):
+                continue
+            if volume.used or users is None:
+                yield ("measure", volume.machine), key, MEASURE_SECONDS, partial(self._measure, key)
+            elif (started := self._started(users, volume)) is not None:
+                yield key, (key, started), RETRY_SECONDS, partial(self._confirm, volume, bool(started))
+
+    def _started(self, users: Users, volume: Volume) -> frozenset[str] | None:
+        """Return the units that may have written to a volume; None while its first unit has yet to come."""
+        image, names = self._engine.image, users.of([volume])
+        states = {name: image.states.get((volume.machine, name)) for name in names}
+        started = frozenset(name for name, one in states.items() if one and (one.active == "active" or one.done))
+        application = image.applications.get(volume.application)
+        is_coming = any(one is None or one.active != "inactive" for one in states.values())
+        return started if started or not (is_coming or (application and application.lock_holder)) else None
+
+    async def _move(self, token: str) -> None:
+        if any(one.token == token for one in self._engine.image.volumes.values()):
+            await Move(self._engine, self._etcd, self._ask, token).run()
+
+    async def _task(self, machine: str, task: VolumeTask) -> VolumeReport | None:
+        report = await self._ask(machine, MachineRequest(volume_tasks=(task,)))
+        if report.failure:
+            log.warning("machine %s, volume %s: %s", machine, task.name, report.failure)
+        return next(iter(report.volume_reports), None)
+
+    async def _change(self, key: Key, change: Callable[[Volume], Volume | None]) -> None:
+        """Change a record as it is now, or remove it for None; return when the engine knows of it."""
+        engine = self._engine
+        while (known := engine.image.volumes.get(key)) and (new := change(known)) != known:
+            seen = engine.revision
+            pair = ([new], []) if new else ([], [known])
+            revision = await write_records(self._etcd, engine.image, *pair, guards=[engine.guard])
+            await engine.changed_since(revision - 1 if revision else seen)
+
+    async def _confirm(self, volume: Volume, is_in_use: bool) -> None:
+        """Mark a volume that has got data or is in use. The record of one that never came to be goes."""
+        action = MARK if is_in_use else INSPECT
+        report = await self._task(volume.machine, VolumeTask(action, volume.name, volume.generation))
+        if report and report.exists and not report.empty and not is_in_use:
+            return await self._confirm(volume, is_in_use=True)
+        if report and report.exists and is_in_use:
+            self._rests[volume.key] = time.monotonic() + MEASURE_SECONDS / 60
+            size = report.size
+            await self._change(volume.key, lambda known: replace(known, used=True, size=size))
+        elif report and report.empty and not Users(self._engine.image).of([volume]):
+            await self._change(volume.key, lambda known: None if known == volume else known)
+        return None
+
+    async def _measure(self, key: Key) -> None:
+        report = await self._task(key[0], VolumeTask(INSPECT, key[1]))
+        if size := report.size if report else 0:
+            await self._change(key, lambda known: replace(known, size=size))
+
+    async def _discard(self, volume: Volume, machine: str) -> None:
+        token = volume.leftovers[machine]
+        is_in_use = (machine, volume.name) in self._engine.image.volumes
+        if await self._task(machine, VolumeTask(DISCARD, volume.name, 0 if is_in_use else volume.generation, token)):
+            await self._change(
+                volume.key,
+                lambda known: replace(
+                    known,
+                    leftovers={key: one for key, one in known.leftovers.items() if (key, one) != (machine, token)},
+                ),
+            )

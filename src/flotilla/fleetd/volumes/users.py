@@ -1,0 +1,173 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Which units use which volumes, and where a group of them can move. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from ...common.backups import BackupState
+from ...common.volumes import MovePlan, Volume, VolumeStatus, is_folder, overlaps
+from ..engine.host import Host, counted
+from ..engine.image import Image
+from ..engine.placement import Placement
+
+Key = tuple[str, str]
+
+
+class RefusedError(Exception):
+    """Why a volume cannot be moved or removed now, and what to do."""
+
+
+class Users:
+    """The volumes of a registry with the units that use them: those that are to run or to stay loaded."""
+
+    def __init__(self, image: Image) -> None:
+        self._image = image
+        self._placement = Placement(image.snapshot())
+        self.units = self._placement.snap.units
+        self._of_unit = {
+            name: (home if home.machine else self._placement.records.recorded(self.units[name])).volumes
+            or self._beside(name)
+            for name, home in self._placement.homes.items()
+        }
+        self._of_volume: dict[Key, list[str]] = {}
+        for name, volumes in sorted(self._of_unit.items()):
+            for volume in volumes:
+                self._of_volume.setdefault(volume.key, []).append(name)
+        self._is_placed = False
+
+    def _beside(self, name: str) -> tuple[Volume, ...]:
+        """A unit whose new content is refused for its volumes runs on with those on its machine."""
+        machine = self._image.targets[name].last_machine if name in self._image.targets else ""
+        found = (one for data in self.units[name].needs.data for one in self._placement.records.index.named(data))
+        return tuple(one for one in found if one.machine == machine)
+
+    def of(self, volumes: Collection[Volume]) -> tuple[str, ...]:
+        """Return the names of the units that use one of these volumes."""
+        return tuple(sorted({name for one in volumes for name in self._of_volume.get(one.key, ())}))
+
+    def group(self, volume: Volume) -> list[Volume]:
+        """Return a volume with all that have to be on its machine, as a unit uses both or one lies in the other."""
+        here = [one for one in self._image.volumes.values() if one.machine == volume.machine]
+        found = {volume.key: volume}
+        waiting = [volume]
+        while waiting:
+            one = waiting.pop()
+            shared = [other for name in self._of_volume.get(one.key, ()) for other in self._of_unit[name]]
+            for other in (*shared, *(other for other in here if overlaps(one.name, other.name))):
+                if other.key not in found:
+                    found[other.key] = other
+                    waiting.append(other)
+        return [found[key] for key in sorted(found)]
+
+    def status(self, volume: Volume) -> VolumeStatus:
+        """Return what is shown of a volume."""
+        image, units = self._image, self.of([volume])
+        writers = tuple(name for name in units if self.units[name].writes(volume.name))
+        saving = {name: image.backups.get(name, BackupState()) for name in writers if self.units[name].mark("Backup")}
+        saver = max(saving, key=lambda name: saving[name].time, default="")
+        backup = datetime.fromisoformat(saving[saver].time).astimezone(UTC) if saver and saving[saver].time else None
+        host, is_present = image.host_name(volume.machine), not image.is_gone(volume.machine)
+        return VolumeStatus(volume, host, is_present, units, writers, saver, backup.isoformat() if backup else "")
+
+    def _with_followers(self, names: Collection[str]) -> list[str]:
+        found = list(names)
+        for leader in found:
+            found += [name for name, one in self.units.items() if leader in one.needs.peers and name not in found]
+        return found
+
+    def _refusal(self, volumes: Collection[Volume], names: Collection[str], host: Host) -> str:
+        """Why a machine cannot take these volumes and units, or ""."""
+        machine = host.machine.id
+        if host.machine.draining:
+            return "is being drained"
+        index = self._placement.records.index
+        if own := [one.name for volume in volumes for one in index.named(volume.name) if one.machine == machine]:
+            return f"has its own {own[0]}"
+        if self._placement.records.has_leftover([one.name for one in volumes], machine):
+            return "has yet to remove its copy from an earlier move"
+        trial = Host(host.machine)
+        for name, needs in host.holds.items():
+            trial.add(name, needs)
+        for name in names:
+            needs = self.units[name].needs
+            if apart := [peer for peer in needs.peers if peer not in names and peer not in host.holds]:
+                return f"does not run {apart[0]}, beside which {name} has to be"
+            conflict = (other := trial.conflict(name, needs)) and f"runs {other}, which conflicts"
+            if why := trial.unfit(needs) or conflict or trial.no_room(name, needs):
+                return f"{why} for {name}" if why.startswith("lacks") else f"{why} ({name})"
+            trial.add(name, needs)
+        return ""
+
+    def _obstacles(self, volumes: Collection[Volume], names: Collection[str]) -> Iterator[str]:
+        image, first = self._image, next(iter(volumes))
+        if image.is_gone(first.machine):
+            yield f"its machine {image.host_name(first.machine)} is not present: bring it back"
+        for one in volumes:
+            if one.target:
+                yield f"{one.name} is moving to {image.host_name(one.target)} already: wait for that"
+            if one.machine in one.leftovers:
+                yield f"the last move of {one.name} is being cleaned up: try again in a moment"
+        for unit in (self.units[name] for name in names):
+            if unit.has_final_backup:
+                yield f"{unit.name} moves by its backups (backup.restore): drain its machine"
+            if unit.needs.machine_id:
+                yield f"{unit.name} asks for its machine (MachineID=, constraints.machine_id): first take that away"
+        for name in sorted({self.units[name].application for name in names}.intersection(image.applications)):
+            if holder := image.applications[name].lock_holder:
+                yield holder.in_progress(name)
+
+    def plan_move(self, volume: Volume, target: str) -> MovePlan:
+        """Return the move of a volume's group to a machine, or for "" to the one with the fewest units.
+
+        The units count as being on that machine for later calls. Raises :class:`RefusedError`.
+        """
+        volumes = self.group(volume)
+        names = self._with_followers(self.of(volumes))
+        if obstacle := next(self._obstacles(volumes, names), ""):
+            raise RefusedError(f"{volume.name} cannot move: {obstacle}")
+        if not self._is_placed:
+            self._placement.keep_what_may_stay()
+            self._placement.spread_globals()
+            self._is_placed = True
+        hosts = {key: one for key, one in self._placement.hosts.items() if key != volume.machine}
+        asked = [one for key, one in hosts.items() if target in ("", key)]
+        refusals = {one.machine.id: self._refusal(volumes, names, one) for one in asked}
+        if target and (why := refusals.get(target, "is not present")):
+            raise RefusedError(f"{volume.name} cannot move to {self._image.host_name(target)}, which {why}")
+        fitting = [one for one in asked if not refusals[one.machine.id]]
+        if not fitting:
+            raise RefusedError(
+                f"{volume.name} has no other machine to go to: {counted(refusals.values()) or 'add one'}"
+            )
+        host = min(fitting, key=lambda one: (len(one.holds), one.machine.id))
+        for name in names:
+            host.add(name, self.units[name].needs)
+        return MovePlan(tuple(volumes), tuple(sorted(names)), host.machine.id, self._image.host_name(host.machine.id))
+
+    def plan_drain(self, machine: str) -> tuple[list[MovePlan], list[Volume]]:
+        """Return the moves that empty a machine, and the records of what cannot move, with the reason as ``error``.
+
+        What no unit uses stays, and so do the volumes of units that may leave them.
+        """
+        plans, refused, seen = [], [], set[Key]()
+        for key, volume in sorted(self._image.volumes.items()):
+            users = self.of([volume])
+            if key[0] != machine or key in seen or volume.target or not users:
+                continue
+            group = self.group(volume)
+            seen.update(one.key for one in group)
+            if all(self.units[name].needs.may_leave_data for name in self.of(group)):
+                continue
+            try:
+                if folders := [one.name for one in group if is_folder(one.name)]:
+                    raise RefusedError(f"a folder moves only on request: 'flotilla volume move {folders[0]}'")
+                plans.append(self.plan_move(volume, ""))
+            except RefusedError as error:
+                refused.append(replace(volume, error=str(error).removeprefix(f"{volume.name} cannot move: ")))
+        return plans, refused

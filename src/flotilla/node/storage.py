@@ -1,0 +1,207 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Volumes and folders on this machine's disk, and the marker by which the cluster knows each again.
+
+The marker of a volume lies beside its data in the engine's own folder, so it goes when the volume is removed.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import shutil
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from ..client.errors import CtlError
+from ..common import codec
+from ..common.atomic_file import write_atomic
+from ..common.volumes import VOLUME_NAME, is_folder, overlaps
+from .programs import output, reason, run
+
+FOLDER_MARKERS = Path("/var/lib/flotilla/volumes")
+INCOMING = "flotilla-incoming"
+
+
+@dataclass(frozen=True)
+class Marker:
+    """What a machine has noted beside data.
+
+    :ivar generation: as in the cluster's record
+    :ivar token: of the last move or copy that they were part of
+    :ivar complete: false from the moment that a copy takes their place until it is on the disk
+    :ivar mount_point: of the file system that a folder was on
+    """
+
+    generation: int
+    token: str = ""
+    complete: bool = True
+    mount_point: str = ""
+
+
+def digest(name: str) -> str:
+    """Return a short word for a name, for those of files and units."""
+    return hashlib.sha256(name.encode()).hexdigest()[:16]
+
+
+def _mount_point(path: Path) -> str:
+    return str(next(one for one in (path, *path.parents) if os.path.ismount(one)))
+
+
+class Storage:
+    """One volume or folder. All methods raise CtlError and OSError.
+
+    :ivar path: where its data are; None if it does not exist
+    :ivar is_plain: whether that is a folder of its own, and no device or other driver's mount
+    """
+
+    def __init__(self, name: str) -> None:
+        if not VOLUME_NAME.fullmatch(name) or {".", ".."}.intersection(name.split("/")):
+            raise CtlError(f"{name!r} is neither the name of a volume nor an absolute path")
+        self.name = name
+        self.path: Path | None = None
+        self.is_plain = True
+        self._look()
+
+    def _look(self) -> None:
+        if is_folder(self.name):
+            self.path = Path(self.name) if os.path.exists(self.name) else None
+            return
+        done = run("docker", "volume", "inspect", "--", self.name)
+        if done.returncode and "no such volume" not in done.stderr.lower():
+            raise CtlError(f"cannot inspect the volume {self.name}: {reason(done)}")
+        known = {} if done.returncode else json.loads(done.stdout)[0]
+        self.path = Path(known["Mountpoint"]) if known else None
+        self.is_plain = known.get("Driver", "local") == "local" and "device" not in (known.get("Options") or {})
+
+    @property
+    def folder(self) -> Path:
+        """Its ``path``, if that is a folder whose content can be copied."""
+        if self.path is None:
+            raise CtlError(f"{self.name} does not exist on this machine")
+        if not self.is_plain or not self.path.is_dir():
+            raise CtlError(f"{self.name} is a file, a device or the mount of a driver, and only folders are copied")
+        # a container that writes to the folder above may have put a link in its place
+        if is_folder(self.name) and os.path.realpath(self.name) != self.name:
+            raise CtlError(f"{self.name} is a symbolic link or lies behind one: mount {self.path.resolve()} instead")
+        return self.path
+
+    def is_empty(self) -> bool:
+        """Whether it is missing or holds nothing. What another driver mounts cannot be seen, and counts as filled."""
+        if self.path is None or not self.is_plain:
+            return self.path is None
+        if not self.path.is_dir():
+            return not self.path.exists()
+        with os.scandir(self.path) as entries:
+            return all(entry.name == "lost+found" for entry in entries)
+
+    def size(self, seconds: int = 0) -> int:
+        """Return the bytes that it takes on the disk; 0 if they are not counted in so many seconds (0: any time)."""
+        # du fails for files that go meanwhile, and counts the others
+        counted = run("timeout", str(seconds), "du", "--summarize", "-B1", f"{self.path}/") if self.path else None
+        return int(counted.stdout.split()[0]) if counted and counted.stdout else 0
+
+    def containers(self, writable: bool) -> tuple[str, ...]:
+        """Return the names of the running containers that have mounted it, or a part of it."""
+        ids = output("docker", "ps", "--quiet").split() if self.path else []
+        # it fails for a container that has gone since, and still lists the others
+        found = json.loads(run("docker", "inspect", "--type=container", *ids).stdout or "[]") if ids else []
+        subfolders = f"/run/flotilla/subfolders/{self.name}"
+
+        def is_it(source: str) -> bool:
+            is_part = overlaps(str(self.path), source) or overlaps(subfolders, source)
+            # monitoring agents mount / or /var/lib/docker
+            return is_part and (is_folder(self.name) or not str(self.path).startswith(f"{source.rstrip('/')}/"))
+
+        return tuple(
+            sorted(
+                known["Name"].lstrip("/")
+                for known in found
+                if any(is_it(one["Source"]) and (one["RW"] or not writable) for one in known["Mounts"])
+            )
+        )
+
+    def _marker_file(self) -> Path | None:
+        if is_folder(self.name) or not self.is_plain:
+            return FOLDER_MARKERS / f"{digest(self.name)}.marker"
+        return self.path.with_name("flotilla.json") if self.path else None
+
+    def marker(self) -> Marker | None:
+        """Return its marker; None if it has none, or a damaged one."""
+        file = self._marker_file()
+        try:
+            return codec.decode(Marker, json.loads(file.read_bytes())) if file else None
+        except (FileNotFoundError, ValueError):
+            return None
+
+    def mark(self, marker: Marker) -> None:
+        """Write its marker, and have it on the disk."""
+        file = self._marker_file()
+        assert file is not None, "only what exists is marked"
+        file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        marker = replace(marker, mount_point=_mount_point(Path(self.name))) if is_folder(self.name) else marker
+        write_atomic(file, json.dumps(codec.encode(marker)), 0o600)
+        output("sync", str(file), str(file.parent))
+
+    def forget(self) -> None:
+        """Remove its marker."""
+        if file := self._marker_file():
+            file.unlink(missing_ok=True)
+
+    def has_lost_its_disk(self) -> bool:
+        """Whether it is an empty folder on another file system than when it was marked."""
+        marker = self.marker() if is_folder(self.name) else None
+        return marker is not None and self.is_empty() and marker.mount_point != _mount_point(Path(self.name))
+
+    def create(self, like: Path | None = None) -> Path:
+        """Make it if it is missing, and return its folder. ``like`` has the owner that it is going to have."""
+        if self.path is None and is_folder(self.name):
+            os.makedirs(self.name)
+        elif self.path is None:
+            # podman gives a volume another owner at its first mount (findings/podman-volume-first-mount-owner.sh)
+            keeps = like is not None and "podman" in output("docker", "--version")
+            owner = [f"--opt=o=uid={like.stat().st_uid},gid={like.stat().st_gid}"] if like and keeps else []
+            output("docker", "volume", "create", *owner, "--", self.name)
+        self._look()
+        return self.folder
+
+    def remove(self) -> None:
+        """Remove it with its data, if it exists."""
+        if self.path is not None and is_folder(self.name):
+            shutil.rmtree(self.folder)
+        elif self.path is not None:
+            # the engine makes no difference between running containers and those that have ended
+            self.path.mkdir(exist_ok=True)
+            output("docker", "volume", "rm", "--", self.name)
+        self.forget()
+        self.path = None
+
+    def incoming(self) -> Storage:
+        """Return the place on the same file system at which a copy is made before it takes this one's name."""
+        return Storage(f"{self.name}.{INCOMING}" if is_folder(self.name) else f"{INCOMING}.{digest(self.name)}")
+
+    def check_free(self) -> None:
+        """Raise CtlError if a copy cannot take its place without replacing something."""
+        if not self.is_empty():
+            how = f"rename {self.name}" if is_folder(self.name) else f"remove it with 'docker volume rm {self.name}'"
+            raise CtlError(
+                f"has files in {self.name} already, and nothing is copied over them: look at them, and {how}"
+            )
+        if self.path is not None and os.path.ismount(self.folder):
+            raise CtlError(f"has a file system of its own at {self.name}: have the service use a folder in it")
+        if users := self.containers(writable=False):
+            raise CtlError(f"runs {', '.join(users)} with {self.name}: stop that first")
+
+    def install(self, marker: Marker) -> None:
+        """Put the incoming copy in its place. An interruption leaves a marker that is not complete."""
+        incoming = self.incoming()
+        self.check_free()
+        self.create(like=incoming.folder)
+        self.mark(replace(marker, complete=False))
+        os.rename(incoming.folder, self.folder)
+        output("sync", "--file-system", str(self.folder))
+        self.mark(marker)
+        self.incoming().remove()

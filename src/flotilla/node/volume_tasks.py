@@ -1,0 +1,321 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What a machine does with its volumes for the cluster: a function for each action of a ``VolumeTask``.
+
+A move is ``serve`` on the source and ``receive`` on the target, once while the volume is in use, and once more when it
+is not. The copy is rsync's, through the cluster's network, and lies beside the volume's place until it is complete.
+Each action may be repeated, as by the next leader.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import json
+import os
+import shutil
+import socket
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import asdict
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+
+from ..client.errors import CtlError, UsageError
+from ..client.session import Session
+from ..common import machine_requests as requests
+from ..common.atomic_file import write_atomic
+from ..common.machine_requests import COPY_SECONDS, VolumeReport, VolumeTask
+from ..common.volumes import is_folder, size_text
+from . import replica
+from .container.arguments import next_replica_port
+from .programs import mesh_address, output, run
+from .storage import Marker, Storage, digest
+
+STATE = Path("/run/flotilla/transfers")
+#: Bytes that a machine keeps free beside a copy.
+RESERVE = 256 << 20
+MEASURE_SECONDS = 20
+# --modify-window=-1 compares nanoseconds
+_RSYNC = (
+    *("rsync", "--archive", "--hard-links", "--acls", "--xattrs", "--sparse", "--numeric-ids"),
+    *("--no-devices", "--no-specials", "--delete", "--inplace", "--modify-window=-1", "--quiet"),
+)
+_VANISHED = 24  # rsync's status when files have gone while it ran
+_DAEMON = """\
+[volume]
+path = {path}
+read only = yes
+use chroot = yes
+uid = 0
+gid = 0
+numeric ids = yes
+munge symlinks = no
+reverse lookup = no
+hosts allow = {peer}
+auth users = flotilla
+secrets file = {secrets}
+"""
+
+
+def _stop(kind: str, name: str) -> None:
+    run("systemctl", "stop", f"flotilla-{kind}-{digest(name)}.service")  # it fails if there is none
+
+
+def _as_unit(kind: str, name: str) -> list[str]:
+    limits = [f"--property={one}" for one in (f"RuntimeMaxSec={COPY_SECONDS}", "CPUWeight=50", "IOWeight=50")]
+    return ["systemd-run", "--quiet", "--collect", f"--unit=flotilla-{kind}-{digest(name)}", *limits]
+
+
+def _private_file(name: str, suffix: str, text: str) -> Path:
+    STATE.mkdir(mode=0o700, parents=True, exist_ok=True)
+    write_atomic(path := STATE / f"{digest(name)}.{suffix}", text, 0o600)
+    return path
+
+
+@contextlib.contextmanager
+def _alone(name: str) -> Iterator[Storage]:
+    """End the copy that an earlier request may still be making, and keep others waiting."""
+    _stop("receive", name)
+    STATE.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with (STATE / f"{digest(name)}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield Storage(name)
+
+
+def _rsync(name: str, *arguments: str, allowed: Sequence[int] = (0,)) -> None:
+    if not shutil.which("rsync"):
+        raise CtlError("lacks rsync: run site.yml, which installs fleet_service_packages")
+    # a unit that is stopped has succeeded for systemd, unless it is of this type
+    done = run(*_as_unit("receive", name), "--service-type=oneshot", "--wait", "--pipe", *_RSYNC, *arguments)
+    if done.returncode not in allowed:
+        said = next((line for line in done.stderr.splitlines() if line.strip()), f"it ended with {done.returncode}")
+        raise CtlError(f"cannot copy {name}: {said}")
+
+
+def _check_space(incoming: Storage, name: str, size: int) -> None:
+    free, needed = shutil.disk_usage(incoming.folder).free, size - incoming.size() + RESERVE
+    if free < needed:
+        raise CtlError(
+            f"has {size_text(free)} free, and needs {size_text(needed)} for {name}: make room, or choose another"
+            " machine"
+        )
+
+
+def inspect(task: VolumeTask) -> VolumeReport:
+    """Say what is there."""
+    storage = Storage(task.name)
+    size, writers = storage.size(MEASURE_SECONDS), storage.containers(writable=True)
+    return VolumeReport(task.name, storage.path is not None, storage.is_empty(), size, writers)
+
+
+def mark(task: VolumeTask) -> VolumeReport:
+    """Note that what is there is the volume of the cluster's record, and say what it is."""
+    storage = Storage(task.name)
+    if storage.path is not None:
+        storage.mark(Marker(task.generation))
+    return VolumeReport(task.name, storage.path is not None, storage.is_empty(), storage.size(MEASURE_SECONDS))
+
+
+def _require_current(storage: Storage, generation: int) -> None:
+    name, marker = storage.name, storage.marker()
+    hint = (
+        f"bring the data back ('flotilla volume restore {name}', or 'cp'), or begin without them:"
+        f" 'flotilla volume rm {name}'"
+    )
+    if storage.has_lost_its_disk():
+        raise CtlError(f"{name} is empty, and its file system is not mounted: mount that, or {hint}")
+    if storage.path is None or (marker is None and storage.is_empty()):
+        raise CtlError(f"{name} has had data on this machine, and is {'empty' if storage.path else 'gone'}: {hint}")
+    if marker and (marker.generation < generation or not marker.complete):
+        raise CtlError(f"{name} is an older or incomplete copy on this machine: {hint}")
+
+
+def check(task: VolumeTask) -> VolumeReport:
+    """Fail unless the data are there, and not older than the record; or a unit is about to restore them."""
+    storage = Storage(task.name)
+    if any(replica.read_record(replica.RECORDS / f"{unit}.json").restore for unit in task.units):
+        storage.create()
+    else:
+        _require_current(storage, task.generation)
+        if storage.marker():
+            return VolumeReport(task.name, exists=True)
+    storage.mark(Marker(task.generation))
+    return VolumeReport(task.name, exists=True)
+
+
+def _start_daemon(task: VolumeTask, folder: Path) -> int:
+    """Serve a folder to one machine that knows the password, and return the port."""
+    if not (address := mesh_address()) or not shutil.which("rsync"):
+        raise CtlError("lacks rsync or the cluster's network: run site.yml")
+    _stop("serve", task.name)
+    secrets = _private_file(task.name, "secrets", f"flotilla:{task.password}\n")
+    settings = _private_file(task.name, "conf", _DAEMON.format(path=folder, peer=task.peer, secrets=secrets))
+    port = next_replica_port()
+    options = ("--daemon", "--no-detach", f"--config={settings}", f"--address={address}", f"--port={port}")
+    output(*_as_unit("serve", task.name), "rsync", *options)
+    end = time.monotonic() + 20
+    while time.monotonic() < end:  # it has no way to tell that it is up
+        with contextlib.suppress(ConnectionRefusedError), socket.create_connection((address, port), 5):
+            return port
+        time.sleep(0.02)
+    raise CtlError(f"rsync does not serve {task.name}: see 'journalctl -u flotilla-serve-{digest(task.name)}'")
+
+
+def serve(task: VolumeTask) -> VolumeReport:
+    """Let the target of a move read the volume. For the last copy no container may write to it."""
+    storage = Storage(task.name)
+    if task.generation:
+        _require_current(storage, task.generation)
+    if storage.path is None:  # nothing has used it yet
+        return VolumeReport(task.name)
+    folder, since = storage.folder, int(time.time()) - 2
+    if not task.final:
+        # Pages that a database has mapped are written out, so that its next change of them gives the file a new time.
+        output("sync", "--file-system", str(folder))
+        return VolumeReport(task.name, True, size=storage.size(), port=_start_daemon(task, folder), since=since)
+    if writers := storage.containers(writable=True):
+        raise CtlError(f"runs {', '.join(writers)}, which writes to {task.name} and is no unit that uses it: stop it")
+    storage.mark(Marker((storage.marker() or Marker(task.generation or 1)).generation, task.token))
+    files = {unit: replica.RECORDS / f"{unit}.json" for unit in task.units}
+    backups = {unit: file.read_text() for unit, file in files.items() if file.exists()}
+    return VolumeReport(task.name, True, port=_start_daemon(task, folder), backups=backups)
+
+
+def _take_over_backups(task: VolumeTask) -> None:
+    """The backups of a replica go on as one series, and none that was made so far is newer than these data."""
+    for unit, text in task.backups.items():
+        if unit in task.units:
+            record = {**asdict(replica.Record()), **json.loads(text), "seen": datetime.now(UTC).isoformat()}
+            replica.RECORDS.mkdir(mode=0o700, parents=True, exist_ok=True)
+            write_atomic(replica.RECORDS / f"{unit}.json", json.dumps(record), 0o600)
+
+
+def receive(task: VolumeTask) -> VolumeReport:
+    """Copy what the source of a move serves. The last copy becomes the volume, with the task's generation."""
+    with _alone(task.name) as storage:
+        marker = storage.marker()
+        if marker and marker.token == task.token and storage.path is not None:
+            if marker.complete:
+                return VolumeReport(task.name, exists=True)
+            storage.remove()
+        storage.check_free()
+        incoming = storage.incoming()
+        folder = incoming.create()
+        if not task.final:
+            _check_space(incoming, task.name, task.size)
+        password = _private_file(task.name, "password", f"{task.password}\n")
+        options = (f"--password-file={password}", "--compress", "--compress-choice=lz4", "--contimeout=20")
+        source = f"rsync://flotilla@{task.peer}:{task.port}/volume/"
+        _rsync(task.name, *options, source, f"{folder}/", allowed=(0,) if task.final else (0, _VANISHED))
+        if task.final:
+            _take_over_backups(task)
+            storage.install(Marker(task.generation, task.token))
+        else:
+            # Size and time may stay as they are while such a file changes, so the last copy has to compare its content.
+            changed = ("-type", "f", "-newermt", f"@{task.since}")
+            output("find", str(folder), *changed, "-exec", "touch", "--no-dereference", "--date=@0", "{}", "+")
+            output("sync", "--file-system", str(folder))
+    return VolumeReport(task.name, exists=True)
+
+
+def copy(task: VolumeTask) -> VolumeReport:
+    """Make a volume of a copy of another volume or folder of this machine, to which nothing may write."""
+    source = Storage(task.source)
+    if writers := source.containers(writable=True):
+        raise CtlError(f"runs {', '.join(writers)}, which writes to {task.source}: stop it first")
+    with _alone(task.name) as storage:
+        storage.check_free()
+        incoming = storage.incoming()
+        origin, folder = source.folder, incoming.create()
+        _check_space(incoming, task.name, size := source.size())
+        _rsync(task.name, "--ignore-times", f"{origin}/", f"{folder}/")
+        storage.install(Marker(task.generation, task.token))
+    return VolumeReport(task.name, exists=True, size=size)
+
+
+def install(task: VolumeTask) -> VolumeReport:
+    """Make a volume of what ``fleetctl volume-archive import`` has unpacked."""
+    with _alone(task.name) as storage:
+        storage.install(Marker(task.generation, task.token))
+        return VolumeReport(task.name, exists=True, size=storage.size(MEASURE_SECONDS))
+
+
+def discard(task: VolumeTask) -> VolumeReport:
+    """End a move or copy on this machine, and remove what it has left here.
+
+    With a ``generation``, that of the record on another machine, the volume itself goes if it has the task's token. A
+    folder stays unless the move has made it: the machine's owner may have further uses for it.
+    """
+    _stop("serve", task.name)
+    with _alone(task.name) as storage:
+        storage.incoming().remove()
+        marker = storage.marker()
+        if task.generation and marker and marker.token == task.token:
+            if not is_folder(task.name) or marker.generation > task.generation:
+                storage.remove()
+            storage.forget()
+    for suffix in ("secrets", "conf", "password"):
+        (STATE / f"{digest(task.name)}.{suffix}").unlink(missing_ok=True)
+    return VolumeReport(task.name)
+
+
+def restore(session: Session, task: VolumeTask) -> VolumeReport:
+    """Name the newest backup of the task's unit until a time; with ``final``, have its next start restore that."""
+    own = replica.Replica(session, task.units[0])
+    backups = own.repository.backups()
+    until = datetime.fromisoformat(task.source) if task.source else datetime.max.replace(tzinfo=UTC)
+    now = datetime.now(UTC)
+    if (backup := replica.chosen(backups, until)) is None:
+        first = f"the oldest is {replica.described(backups[0], now)}" if backups else "there is none at all"
+        raise CtlError(f"has no such backup of {own.unit}: {first}")
+    if task.final:
+        own.keep(restore=backup.id)
+    return VolumeReport(task.name, text=replica.described(backup, now))
+
+
+_ACTIONS: dict[str, Callable[[VolumeTask], VolumeReport]] = {
+    requests.INSPECT: inspect,
+    requests.MARK: mark,
+    requests.CHECK: check,
+    requests.SERVE: serve,
+    requests.RECEIVE: receive,
+    requests.COPY: copy,
+    requests.INSTALL: install,
+    requests.DISCARD: discard,
+}
+
+
+def carry_out(session: Session, tasks: Sequence[VolumeTask]) -> tuple[list[VolumeReport], list[str]]:
+    """Return the reports of the tasks up to the first that fails, and its error."""
+    actions = {**_ACTIONS, requests.RESTORE: partial(restore, session)}
+    reports = []
+    for task in tasks:
+        try:
+            if task.action not in actions:
+                raise CtlError(f"does not know how to {task.action} a volume: run site.yml")
+            reports.append(actions[task.action](task))
+        except (CtlError, OSError, ValueError) as error:
+            return reports, [str(error)]
+    return reports, []
+
+
+def volume_archive(_session: Session, arguments: list[str]) -> int:
+    """``fleetctl volume-archive export|import NAME``: become the tar that ``flotilla volume cp`` talks to."""
+    if len(arguments) != 2 or arguments[0] not in ("export", "import"):
+        raise UsageError("give export or import, and the name of a volume")
+    try:
+        storage = Storage(arguments[1])
+        if arguments[0] == "export":
+            folder, words = storage.folder, ["--create", "--sparse", "."]
+        else:
+            storage.check_free()
+            storage.incoming().remove()
+            folder, words = storage.incoming().create(), ["--extract", "--preserve-permissions"]
+        options = ("--numeric-owner", "--acls", "--xattrs", "--xattrs-include=*", "--warning=no-unknown-keyword")
+        os.execvp("tar", ["tar", "--file=-", f"--directory={folder}", *options, *words])
+    except OSError as error:
+        raise CtlError(f"cannot {arguments[0]} {arguments[1]}: {error}") from None

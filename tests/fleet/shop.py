@@ -1,0 +1,117 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The command flotilla in a folder with a compose file, on a cluster of fake machines."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from ctl_runner import FLEET, killed
+from release_cluster import SECONDS, ReleaseCluster, release_cluster
+from support import docker_compose
+from support.etcd import EtcdProcess
+from support.wait import wait
+
+from flotilla.cli.flotilla.main import main
+from flotilla.common.unit.file import serialize
+from flotilla.fleetd.engine import notices
+
+WEB = ("shop-web@1.service", "shop-web@2.service")
+
+
+@dataclass
+class Shop:
+    """A folder with a compose file, and the command in it."""
+
+    cluster: ReleaseCluster
+    folder: Path
+    capfd: pytest.CaptureFixture[str]
+
+    def write(self, version: object, more: str = "", web: str = "", monitor: int = 0) -> None:
+        deploy = f"deploy: {{replicas: 2, update_config: {{monitor: {monitor}s}}}}"
+        web = f"web: {{image: 'web:{version}', {deploy}, {web}}}"
+        (self.folder / "compose.yaml").write_text(f"name: shop\nservices: {{{web}, {more}}}\nvolumes: {{data: }}")
+
+    def __call__(self, *words: str) -> tuple[int, str]:
+        """The exit status, and all output."""
+        self.capfd.readouterr()
+        return main([*words, *(["--monitor=0"] if words[0] == "up" else [])]), "".join(self.capfd.readouterr())
+
+    def ok(self, *words: str) -> str:
+        status, said = self(*words)
+        assert status == 0, said
+        return said
+
+    def refused(self, *words: str) -> str:
+        status, said = self(*words)
+        assert status == 1, said
+        return said
+
+    def up(self, version: object, more: str = "", web: str = "", monitor: int = 0) -> str:
+        self.write(version, more, web, monitor)
+        return self.ok("up")
+
+    @contextmanager
+    def deploying(self, version: object, more: str = "") -> Iterator[subprocess.Popen[str]]:
+        """Another process whose update waits at the first replica until ``hold_updates(False)``."""
+        self.write(version, more)
+        self.cluster.hold_updates()
+        words = [sys.executable, "-m", "flotilla.cli.flotilla.main", "up", "--monitor=0"]
+        environment = {**os.environ, "PYTHONPATH": str(FLEET)}
+        with (
+            subprocess.Popen(
+                words, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+            ) as process,
+            killed(process),
+        ):
+            wait(
+                "its release",
+                SECONDS,
+                lambda: any(one.progress for one in self.cluster.history().releases if one.state == "deploying"),
+            )
+            yield process
+
+    def runs(self, version: object) -> bool:
+        return {name: self.cluster.running().get(name) for name in WEB} == dict.fromkeys(WEB, f"web:{version}")
+
+    def content(self, unit: str = WEB[0]) -> str:
+        return serialize(self.cluster.run(self.cluster.api.unit_view(unit)).unit.options)
+
+    def routes(self) -> list[tuple[int, str]]:
+        """Port and service of each stored route."""
+        return [(route.port, route.service) for one in self.cluster.networks().values() for route in one.routes]
+
+    def starts(self, unit: str) -> int:
+        return sum(machine.systemd.starts[unit] for machine in self.cluster.machines)
+
+    def files(self) -> list[str]:
+        return self.cluster.run(self.cluster.store.files.names())
+
+    def notices(self) -> list[str]:
+        return [notice.text for notice in notices.of_releases(self.cluster.run(self.cluster.store._image()))]
+
+
+@pytest.fixture
+def shop(
+    etcd_process: EtcdProcess,
+    tmp_path: Path,
+    capfd: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+    _interruptible: None,
+) -> Iterator[Shop]:
+    for name in [name for name in os.environ if name.startswith("FLEETCTL_")]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("PATH", docker_compose.path())
+    monkeypatch.chdir(tmp_path)
+    with release_cluster(etcd_process.url, tmp_path, monkeypatch) as cluster:
+        monkeypatch.setenv("FLEETCTL_ENDPOINT", f"unix://{cluster.socket}")
+        yield Shop(cluster, tmp_path, capfd)

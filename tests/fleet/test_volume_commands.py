@@ -1,0 +1,146 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""``flotilla volume`` and drains on a real etcd, with real leaders and agents; machines only pretend to copy."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+from release_cluster import SECONDS, Task
+from shop import Shop
+from support.wait import wait
+
+from flotilla.cli.fleetctl.main import main as fleetctl
+from flotilla.common.volumes import MoveRequest, Volume
+from flotilla.fleetd.agent import agent
+
+DB = "db: {image: db, volumes: ['data:/data', '/logs']}"
+UNIT = "shop-db@1.service"
+pytestmark = pytest.mark.usefixtures("deployed")
+
+
+def records(shop: Shop) -> dict[str, Volume]:
+    return {one.volume.name: one.volume for one in shop.cluster.run(shop.cluster.api.volumes.statuses())}
+
+
+def runs_on(shop: Shop) -> str:
+    """The letters of the machines that run the database."""
+    return shop.cluster.call(lambda: "".join(one.id[0] for one in shop.cluster.machines if UNIT in one.systemd.active))
+
+
+@pytest.fixture
+def deployed(shop: Shop) -> None:
+    shop.cluster.volumes["a"] = {"shop_data"}
+    shop.up(1, DB)
+    wait("both volumes", SECONDS, lambda: [one.used for one in records(shop).values()] == [True, True], pause=0.05)
+
+
+@contextmanager
+def moving(shop: Shop, held: Task) -> Iterator[None]:
+    """Begin a move to b, and run the block while a task of it does not end."""
+    cluster = shop.cluster
+    cluster.held.add(held)
+    cluster.run(cluster.api.volumes.move(MoveRequest("shop_data", "a" * 32, "b" * 32)))
+    wait("the task", SECONDS, lambda: held in cluster.tasks, pause=0.02)
+    yield
+    cluster.held.clear()
+    wait("the end of the move", SECONDS, lambda: not records(shop)["shop_data"].token, pause=0.05)
+
+
+def test_ls_says_where_volumes_are_and_what_would_be_lost(shop: Shop) -> None:
+    row = " ".join(shop.ok("volume", "ls").splitlines()[1].split())
+    assert row == "shop_data shop core-a 1 MiB in use everything"
+    (shown,) = json.loads(shop.ok("-p", "shop", "volume", "inspect", "data"))
+    assert (shown["machine"], shown["units"], shown["generation"]) == ("core-a", [UNIT], 1)
+    assert "has no volume nothing" in shop.refused("volume", "inspect", "nothing")
+
+
+def test_all_volumes_of_a_unit_move_and_the_old_copies_go(shop: Shop) -> None:
+    said = shop.ok("volume", "move", "shop_data", "core-c", "--dry-run")
+    assert ("shop_db_logs" in said, "up to 2 s" in said, runs_on(shop)) == (True, True, "a")
+    assert "shop_data is on core-c, after a pause of" in shop.ok("volume", "move", "shop_data", "core-c")
+    assert runs_on(shop) == "c"
+    wait("no leftovers", SECONDS, lambda: not any(one.leftovers for one in records(shop).values()), pause=0.05)
+    assert shop.cluster.volumes == {"a": set(), "b": set(), "c": {"shop_data", "shop_db_logs"}}
+    assert "is up to date" in shop.ok("up")
+    assert "is on core-c already" in shop.ok("volume", "move", "shop_data", "core-c")
+
+
+def test_a_unit_runs_during_the_first_copy_and_not_during_the_last(shop: Shop) -> None:
+    with moving(shop, ("b", "receive", False)):
+        assert runs_on(shop) == "a"
+        shop.write(2, DB)
+        assert "is moving to another machine" in shop.refused("up")
+        shop.cluster.held = {("b", "receive", True)}
+        wait("the last copy", SECONDS, lambda: ("b", "receive", True) in shop.cluster.tasks, pause=0.02)
+        assert runs_on(shop) == ""
+    wait("the unit on the target", SECONDS, lambda: runs_on(shop) == "b", pause=0.05)
+
+
+@pytest.mark.parametrize(
+    "task", [("a", "serve", False), ("b", "receive", False), ("a", "serve", True), ("b", "receive", True)]
+)
+def test_whatever_step_fails_the_unit_runs_on_with_its_data(shop: Shop, task: Task) -> None:
+    shop.cluster.failures[task] = "has 1 MiB free"
+    assert f"shop_data stays on core-a: core-{task[0]}: has 1 MiB free" in shop.refused(
+        "volume", "move", "shop_data", "core-b"
+    )
+    wait("the unit", SECONDS, lambda: runs_on(shop) == "a", pause=0.05)
+    wait("no leftovers", SECONDS, lambda: not any(one.leftovers for one in records(shop).values()), pause=0.05)
+    assert (len(shop.cluster.volumes["a"]), shop.cluster.volumes["b"]) == (2, set())
+
+
+def test_a_move_can_be_cancelled_during_its_last_copy(shop: Shop) -> None:
+    with moving(shop, ("b", "receive", True)):
+        assert "stays on core-a" in shop.ok("volume", "move", "--cancel", "shop_data")
+        wait("the unit", SECONDS, lambda: runs_on(shop) == "a", pause=0.05)
+    assert records(shop)["shop_data"].machine == "a" * 32
+
+
+def test_a_move_ends_when_its_target_is_lost(shop: Shop) -> None:
+    with moving(shop, ("b", "receive", True)):
+        shop.cluster.run(shop.cluster.machines[1].die())
+        wait("the unit", SECONDS, lambda: runs_on(shop) == "a", pause=0.05)
+    assert "was lost" in records(shop)["shop_data"].error
+
+
+def test_the_next_leader_finishes_a_move(shop: Shop) -> None:
+    with moving(shop, ("b", "receive", True)):
+        (leader,) = (one for one in shop.cluster.machines if one.engine.leading)
+        shop.cluster.run(leader.engine.resign())
+        wait("another try", SECONDS, lambda: shop.cluster.tasks.count(("b", "receive", True)) == 2, pause=0.05)
+    wait("the unit on the target", SECONDS, lambda: runs_on(shop) == "b", pause=0.05)
+
+
+@pytest.mark.parametrize(("flags", "status", "places"), [([], 0, ("b", "c")), (["--keep-volumes"], 1, ("",))])
+def test_a_drain_takes_volumes_along(shop: Shop, flags: list[str], status: int, places: tuple[str, ...]) -> None:
+    assert fleetctl(["drain", *flags, "core-a"]) == status
+    assert runs_on(shop) in places
+
+
+def test_a_unit_does_not_start_without_its_volume_until_that_is_given_up(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(agent, "RETRY_MOST", 0.2)
+    assert f"is used by {UNIT}" in shop.refused("volume", "rm", "--yes", "shop_data")
+    shop.ok("stop", "db")
+    shop.cluster.volumes["a"].discard("shop_data")
+    assert "shop_data is gone" in shop.refused("start", "db")
+    assert "no terminal" in shop.refused("volume", "rm", "shop_data")
+    assert runs_on(shop) == ""
+    assert f"{UNIT} will start without them" in shop.ok("volume", "rm", "--yes", "shop_data")
+    wait("the unit", SECONDS, lambda: runs_on(shop) == "a", pause=0.05)
+
+
+def test_a_unit_waits_for_a_dead_machine_until_its_volumes_are_given_up(shop: Shop) -> None:
+    shop.cluster.run(shop.cluster.machines[0].die())
+    wait("the loss", SECONDS, lambda: "machine away" in shop.ok("volume", "ls"), pause=0.1)
+    assert "is not present" in shop.refused("volume", "move", "shop_data", "core-b")
+    assert runs_on(shop).replace("a", "") == ""
+    shop.ok("volume", "rm", "--yes", "shop_data", "shop_db_logs")
+    wait("the unit", SECONDS, lambda: runs_on(shop).replace("a", ""), pause=0.05)

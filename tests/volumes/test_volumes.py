@@ -1,0 +1,315 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Volumes on three hosts, of which the third has podman: edits, moves under writes, drains, losses and takeovers."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+import os
+import socket
+import threading
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support import peers
+from support.lab import Lab, changes
+from support.podman import PODMAN
+from support.project_folder import Project
+from support.shared import shared
+from support.wait import wait
+
+HERE = Path(__file__).resolve().parent
+PORT = 8070
+IDLE = {"image": "flotilla/busybox:1", "command": "sleep 100000", "stop_signal": "SIGKILL"}
+LEDGER = {
+    **peers.peer("", volumes=["data:/data"], ports=[f"{PORT}:7000"]),
+    "command": ["python3", "-IS", "/usr/local/lib/ledger.py"],
+}
+# Owners, modes, an extended attribute, a hard link, holes and a link that leads out of the volume.
+ODD_FILES = """set -e; mkdir odd; cd odd; echo a >a; ln a b; ln -s /etc/passwd link; truncate -s 1G holes
+head -c 30000000 /dev/urandom >large; chown 1234:5678 a ..; chmod 2750 ..; chmod 4711 large
+python3 -c 'import os; os.setxattr("a", "user.note", b"kept")'"""
+DESCRIBED = """stat -c '%n %u %g %a %h %N' . odd/*; md5sum odd/large; du -m odd/holes
+python3 -c 'import os; print(os.getxattr("odd/a", "user.note"))'"""
+
+
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, "volumes", "vo-", 3, packages="installed") as made:
+        made.on(made.hosts[2], "apt-get purge --yes --quiet docker.io '?name(^docker-cli$)'")
+        (folder / "host_vars").mkdir()
+        (folder / f"host_vars/{made.hosts[2]}.yml").write_text(json.dumps(PODMAN))
+        made.play("site.yml")
+        peers.prepare(made)
+        made.on_all("cat >/usr/local/lib/ledger.py", stdin=(HERE / "ledger.py").read_text())
+        yield made
+
+
+class Shop(Project):
+    def deploy(self, services: dict[str, Any], *words: str, fails: bool = False) -> str:
+        self.write({"compose.yaml": json.dumps({"services": services, "volumes": {"data": {}, "more": {}}})})
+        return self.up("--monitor=0", *words, fails=fails)
+
+    def volumes(self) -> dict[str, dict[str, Any]]:
+        listed = self.flotilla("volume", "ls", "--format=json")
+        return {one["name"]: one for one in json.loads(listed)}
+
+    def host(self, volume: str = "shop_data") -> str:
+        return str(self.volumes()[volume]["machine"])
+
+    def sh(self, service: str, script: str) -> str:
+        return self.flotilla("exec", "-T", service, "sh", "-c", script).strip()
+
+    def in_volume(self, host: str, script: str, volume: str = "shop_data") -> str:
+        return self.lab.on(host, f"cd $(docker volume inspect --format '{{{{.Mountpoint}}}}' {volume}) && {script}")
+
+
+@pytest.fixture
+def shop(lab: Lab, tmp_path: Path) -> Iterator[Shop]:
+    yield (made := Shop(lab, tmp_path))
+    lab.revive()
+    lab.fleetctl(f"undrain --no-block {' '.join(lab.hosts)}")
+    made.flotilla("down")
+    for one in json.loads(lab.on(lab.hosts[0], "flotilla volume ls --format=json")):
+        made.flotilla("volume", "rm", "--yes", one["name"], f"--machine={one['machine']}")
+    lab.on_all("rm -rf /srv/shop /opt/shop /var/tmp/filler; docker volume ls --quiet | xargs -r docker volume rm")
+
+
+def say(lab: Lab, line: str) -> str:
+    """Return the ledger's answer through the proxy of any host that is on. Raises OSError."""
+    host = next(filter(lab.is_on, lab.hosts))
+    with socket.create_connection((lab.address(host), PORT), 2) as connection, connection.makefile() as answers:
+        connection.sendall(f"{line}\n".encode())
+        return answers.readline().strip()
+
+
+@contextlib.contextmanager
+def writing(lab: Lab) -> Iterator[list[float]]:
+    """Write rows while the block runs, and then require all that were acknowledged. Gives the times of those."""
+    rows, times, end = list[str](), list[float](), threading.Event()
+
+    def write() -> None:
+        for row in map(str, itertools.takewhile(lambda _row: not end.wait(0.02), itertools.count(time.time_ns()))):
+            with contextlib.suppress(OSError):
+                if say(lab, row) == row:
+                    rows.append(row)
+                    times.append(time.monotonic())
+
+    (thread := threading.Thread(target=write)).start()
+    try:
+        wait("the first rows", 60, lambda: len(rows) > 5)
+        yield times
+        count = len(rows)
+        wait("more rows", 90, lambda: len(rows) > count + 5)
+    finally:
+        end.set()
+        thread.join()
+    state, *kept = say(lab, "all").split()
+    assert (state, set(rows) - set(kept)) == ("ok", set())
+
+
+def gap(times: list[float]) -> float:
+    return max(later - earlier for earlier, later in itertools.pairwise(times))
+
+
+def test_a_database_moves_under_writes_through_docker_and_podman(shop: Shop, lab: Lab) -> None:
+    shop.deploy({"db": LEDGER})
+    first = shop.host()
+    shop.in_volume(first, ODD_FILES)
+    before = shop.in_volume(first, DESCRIBED)
+    with writing(lab) as times:
+        shop.flotilla("restart")
+    print(f"a restart in place: no answer for {gap(times):.1f} s")
+    for target in (*lab.others(first), first):
+        with writing(lab) as times:
+            assert f"is on {target}, after a pause" in shop.flotilla("volume", "move", "data", target)
+        print(f"a move to {target}: no answer for {gap(times):.1f} s")
+        assert shop.in_volume(target, DESCRIBED) == before
+        left = {host: "shop_data\n" * (host == target) for host in lab.hosts}
+        wait("no other copy", 60, lambda left=left: lab.on_all("docker volume ls --quiet") == left)  # type: ignore[misc]
+    assert set(lab.on_all("pgrep -c rsync || :").values()) == {"0\n"}
+    assert "up to date" in shop.up()
+
+
+def test_a_drain_moves_volumes_and_a_reboot_does_not(shop: Shop, lab: Lab) -> None:
+    shop.deploy({"db": LEDGER, "reader": {**IDLE, "volumes": ["data:/data:ro", "more:/more"]}})
+    first = shop.host()
+    with writing(lab):
+        lab.fleetctl(f"drain --keep-volumes {first}", check=False)
+        assert (shop.host(), lab.active("shop-db@1.service")) == (first, [])
+        lab.fleetctl(f"undrain {first}")
+        lab.play("drain.yml", drain_hosts=first)
+    assert shop.host() == shop.host("shop_more") != first
+    assert lab.active("shop-reader@1.service") == [shop.host()]
+
+
+def test_edits_keep_data_or_are_refused(shop: Shop, lab: Lab) -> None:
+    """The cases V1, V3 and V4."""
+    shop.write({"image/Dockerfile": "FROM flotilla/busybox:1\nVOLUME /var/lib/rows\n"})
+    mounts = {"named": "data:/d", "relative": "./site:/d", "absolute": "/srv/shop:/d", "anonymous": "/d"}
+    services: dict[str, Any] = {name: {**IDLE, "volumes": [mount]} for name, mount in mounts.items()}
+    services["image"] = {**IDLE, "image": "rows:1", "build": "image"}
+    shop.deploy(services)
+    for name in mounts:
+        shop.sh(name, f"mkdir /d/inner; echo {name} >/d/inner/id")
+    shop.sh("image", "echo kept >/var/lib/rows/id")
+    shop.flotilla("restart", "image")
+    assert shop.sh("image", "cat /var/lib/rows/id") == "kept"
+
+    renamed = {f"{name}2" if name in mounts else name: one for name, one in services.items()}
+    assert "leave its data in shop_anonymous_d" in shop.deploy(renamed, fails=True)
+    renamed["anonymous"] = renamed.pop("anonymous2")
+    renamed["inner"] = {**IDLE, "volumes": ["./site/inner:/d"]}
+    renamed["reader"] = {**IDLE, "volumes": ["./site:/d:ro"]}
+    shop.flotilla("volume", "move", "/srv/shop", lab.others(shop.host("/srv/shop"))[-1])
+    shop.deploy(renamed)
+    for name in ("named", "relative", "absolute"):
+        assert shop.sh(f"{name}2", "cat /d/inner/id") == name
+    shop.sh("inner", "echo more >>/d/id")
+    shop.flotilla("volume", "move", "shop_site", lab.others(shop.host("shop_site"))[-1])
+    assert shop.sh("reader", "cat /d/inner/id").split() == shop.sh("inner", "cat /d/id").split() == ["relative", "more"]
+
+    # a link that a container makes leads no other one out of the volume
+    shop.sh("relative2", "mv /d/inner /d/was; ln -s /etc /d/inner")
+    assert "no link is followed" in shop.flotilla("restart", "inner", fails=True) + shop.flotilla("logs", "inner")
+
+
+def test_a_move_that_is_refused_or_cut_loses_nothing(shop: Shop, lab: Lab) -> None:
+    shop.deploy({"db": LEDGER})
+    first = shop.host()
+    target, other = lab.others(first)
+    lab.on(other, "docker volume create shop_data")
+    shop.in_volume(other, "echo theirs >file")
+    with writing(lab):
+        assert "nothing is copied over them" in shop.flotilla("volume", "move", "data", other, fails=True)
+        assert shop.in_volume(other, "ls") == "file\n"
+        shop.in_volume(first, "head -c 300000000 /dev/urandom >large")
+        mover = threading.Thread(
+            target=lambda: said.append(shop.flotilla("volume", "move", "data", target, fails=True))
+        )
+        said: list[str] = []
+        mover.start()
+        wait("the copy", 60, lambda: lab.on(target, "pgrep rsync"), pause=0.1)
+        lab.kill(target)
+        mover.join()
+        assert "stays on" in said[0] or target == lab.hosts[0], said
+        lab.revive()
+        wait("no part of the copy", 90, lambda: not lab.on(target, "docker volume ls --quiet"))
+    assert shop.host() == first
+
+
+def test_a_full_target_is_refused(shop: Shop, lab: Lab) -> None:
+    shop.deploy({"db": {**LEDGER, "volumes": ["/usr:/usr:ro", "/srv/shop/data:/data"]}})
+    target = lab.others(shop.host("/srv/shop/data"))[0]
+    lab.on(target, "mkdir /srv/shop; mount -t tmpfs -o size=10m small /srv/shop")
+    try:
+        with writing(lab) as times:
+            assert "has 10 MiB free, and needs" in shop.flotilla("volume", "move", "/srv/shop/data", target, fails=True)
+        assert gap(times) < 2
+        wait("no part of the copy", 60, lambda: not lab.on(target, "ls /srv/shop"))
+    finally:
+        lab.on(target, "umount /srv/shop")
+
+
+def test_nothing_starts_without_its_data_until_a_person_says_so(shop: Shop, lab: Lab, tmp_path: Path) -> None:
+    shop.deploy({"db": {**IDLE, "volumes": ["data:/d"]}})
+    shop.sh("db", "echo rows >/d/file; chown 70:70 /d/file")
+    first = shop.host()
+    assert "writes to shop_data" in shop.flotilla("volume", "cp", "data:", "saved")
+    assert os.stat(tmp_path / "saved/file").st_uid == 70
+    wait("its marker", 60, lambda: shop.in_volume(first, "cat ../flotilla.json"))
+    shop.flotilla("stop")
+    lab.on(first, "docker volume rm shop_data")
+    assert "has had data on this machine, and is gone" in shop.flotilla("start", fails=True)
+    assert "is gone" in lab.on(first, "fleetctl restart shop-db@1.service 2>&1 || :")
+    assert not lab.on(first, "docker volume ls --quiet")
+    shop.flotilla("volume", "cp", "./saved", "shop_data:")
+    wait("the service", 60, lambda: lab.active("shop-db@1.service"))
+    assert shop.sh("db", "stat -c %u /d/file; cat /d/file").split() == ["70", "rows"]
+    assert "nothing is copied over them" in shop.flotilla("volume", "cp", "./saved", "shop_data:", fails=True)
+
+    lab.kill(first)
+    wait("the loss", 60, lambda: "sticks to machine" in shop.flotilla("ps"))
+    assert "is not present" in shop.deploy({"renamed": {**IDLE, "volumes": ["data:/d"]}}, fails=True)
+    shop.flotilla("volume", "rm", "--yes", "data")
+    wait("a new beginning", 60, lambda: lab.active("shop-db@1.service"))
+    assert shop.host() != first
+
+
+def test_an_application_of_docker_compose_is_taken_over(shop: Shop, lab: Lab) -> None:
+    """The case V2. The containers have the labels and mounts that docker compose gives them."""
+    host, labels = lab.hosts[1], "--label=com.docker.compose.project=shop --label=com.docker.compose.service=db"
+    mounts = "--volume=/opt/shop/rows:/rows --volume=shop_data:/named --volume=/anonymous --publish=8071:80"
+    fill = "for name in rows named anonymous; do echo $name >/$name/id; done; chown 70 /rows; exec sleep 1000"
+    lab.on(
+        host, f"docker run -d --stop-signal=KILL --name shop-db-1 {labels} {mounts} flotilla/busybox:1 sh -c '{fill}'"
+    )
+    shop.write({"rows/page": b"\xff\xfe an old copy"})
+    web = "httpd -f -p 80 -h /rows"
+    db = {**IDLE, "command": web, "volumes": ["./rows:/rows", "data:/named", "/anonymous"], "ports": ["8071:80"]}
+    assert "--adopt" in shop.deploy({"db": db}, fails=True)
+    assert "/opt/shop/rows is copied to the volume shop_rows" in shop.deploy({"db": db}, "--adopt", "--dry-run")
+    shop.deploy({"db": db}, "--adopt")
+    assert shop.sh("db", "cat /rows/id /named/id /anonymous/id; stat -c %u /rows").split() == [
+        *("rows", "named", "anonymous", "70")
+    ]
+    assert {one["machine"] for one in shop.volumes().values()} == {host}
+    assert lab.on(host, "cat /opt/shop/rows/id; docker ps --all --quiet | wc -l").split() == ["rows", "1"]
+    assert "up to date" in shop.up("--adopt")
+
+
+def test_a_takeover_that_fails_brings_the_containers_back(shop: Shop, lab: Lab) -> None:
+    host, labels = lab.hosts[1], "--label=com.docker.compose.project=shop --label=com.docker.compose.service=db"
+    run = "sh -c 'echo row >>/rows/id; exec sleep 1000'"
+    lab.on(
+        host,
+        f"docker run -d --stop-signal=KILL --name shop-db-1 {labels} -v /opt/shop/rows:/rows flotilla/busybox:1 {run}",
+    )
+    try:
+        db = {**IDLE, "command": "false", "restart": "no", "volumes": ["./rows:/rows"]}
+        assert "run as before" in shop.deploy({"db": db}, "--adopt", fails=True)
+        assert lab.on(host, "docker exec shop-db-1 cat /rows/id; docker volume ls --quiet").split() == ["row", "row"]
+    finally:
+        lab.on(host, "docker rm --force shop-db-1")
+
+
+def test_modules_and_backups(shop: Shop, lab: Lab) -> None:
+    lab.on_all("mkdir -p /srv/shop")
+    backup = {"target": "/srv/shop/backups", "password": "word"}
+    file = {"services": {"db": {**IDLE, "volumes": ["data:/d"]}}, "volumes": {"data": {}}}
+    shop.write({"compose.yaml": json.dumps({**file, "x-flotilla": {"db": {"backup": backup}}})})
+    shop.up()
+    first = shop.host()
+    target = lab.others(first)[0]
+    shop.sh("db", "echo saved >/d/file")
+    lab.on(first, "systemctl restart shop-db-backup@1.service")
+    assert "changes since" in shop.flotilla("volume", "ls")
+    # as if all machines had that folder
+    lab.on(target, "base64 -d | tar -x -C /srv/shop", stdin=lab.on(first, "tar -c -C /srv/shop . | base64"))
+
+    tasks = [
+        {"flotilla.cluster.volume": {"name": "shop_data", "machine": target}},
+        {"flotilla.cluster.volume_info": {"application": "shop"}, "register": "shop"},
+        {"ansible.builtin.assert": {"that": [f"ansible_check_mode or shop.volumes[0].machine == '{target}'"]}},
+    ]
+    shop.write({"play.yml": json.dumps([{"hosts": lab.hosts[0], "gather_facts": False, "tasks": tasks}])})
+    assert (changes(lab.play(shop.folder / "play.yml", more=["--check"])), shop.host()) == (1, first)
+    assert [changes(lab.play(shop.folder / "play.yml")) for _run in range(2)] == [1, 0]
+    lab.on(target, "systemctl restart shop-db-backup@1.service")
+    assert "other data" not in lab.on(target, "fleetctl volumes list shop-db@1.service")
+
+    shop.sh("db", "echo spoilt >/d/file")
+    shop.flotilla("volume", "restore", "--yes", "data")
+    assert shop.sh("db", "cat /d/file") == "saved"
+    shop.flotilla("stop")
+    lab.on(target, "docker volume rm shop_data")
+    shop.flotilla("start", fails=True)
+    shop.flotilla("volume", "restore", "--yes", "data")
+    assert shop.sh("db", "cat /d/file") == "saved"
