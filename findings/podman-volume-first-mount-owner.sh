@@ -31,7 +31,8 @@ for volume in plain named; do
     data=$("${podman[@]}" volume inspect --format '{{.Mountpoint}}' "$volume")
     echo row > "$data/file"
     chown -R 70:70 "$data"
-    "${podman[@]}" run --rm --network=none --ulimit=host "--volume=$volume:/data" --rootfs "$PWD/root" /bin/true
+    "${podman[@]}" run --rm --network=none --ulimit=nofile=1024 --ulimit=nproc=1024 \
+        "--volume=$volume:/data" --rootfs "$PWD/root" /bin/true
     echo "$volume $(stat -c %u "$data")"
 done
 END

@@ -50,14 +50,14 @@ def test_a_timer_beside_the_replica_saves_its_data() -> None:
 
 def test_a_replica_stays_with_its_data_unless_it_restores_them() -> None:
     stays, moves = units()["db@1.service"], units(backup={**BACKUP, "restore": True})["db@1.service"]
-    assert stays["X-Fleet", "Sticky"] == ["true"]
+    assert (stays["X-Fleet", "Data"], stays.get(("X-Fleet", "Sticky"))) == (["db"], None)
     assert stays["Service", "ExecStop"] == ["-/usr/lib/flotilla/container --stop db-%i 10"]
-    assert ("X-Fleet", "Sticky") not in moves
+    assert moves["X-Fleet", "Sticky"] == ["false"]
     assert moves["Service", "ExecStopPost"][1] == "/usr/local/bin/fleetctl volumes leave db@%i.service db-%i db:/data"
     # so that turning it on later starts no container anew
     assert stays["Service", "ExecStartPre"] == moves["Service", "ExecStartPre"]
     own_will = units(constraints={"sticky": False})["db@1.service"]
-    assert ("X-Fleet", "Sticky") not in own_will
+    assert own_will["X-Fleet", "Sticky"] == ["false"]
 
 
 def test_a_global_service_saves_on_each_machine() -> None:

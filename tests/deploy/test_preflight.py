@@ -11,6 +11,7 @@ from support.planning import VERSION, Planned, after, report, service_plan
 
 from flotilla.common.machine_requests import ForeignContainer, Listener
 from flotilla.common.releases import Release
+from flotilla.common.volumes import Volume
 
 WEB = {"name": "web", "image": "example/web:1", "announce": 80}
 DB = {"name": "db", "image": "example/db:1", "volumes": ["data:/data"], "constraints": {"sticky": False}}
@@ -45,7 +46,12 @@ def test_only_new_settings_of_backups_are_checked_and_no_password_travels() -> N
     assert [(one.unit, one.container) for one in here.backups] == [("db@1.service", "db-1"), ("db@2.service", "db-2")]
     assert [(one.machines, one.all_backups) for one in (everywhere, here)] == [(("one",), True), (("two",), False)]
     assert "horse" not in str(first.cluster.requests) + first.plan.release.description
-    again = planned([db], stored=first.units, current=Release(files=(f"shop/db-backup@{VERSION}",)))
+    again = planned(
+        [db],
+        stored=first.units,
+        current=Release(files=(f"shop/db-backup@{VERSION}",)),
+        volumes=[Volume("db", "core-01", "shop")],
+    )
     assert again.cluster.requests == []
     assert planned([db], reports=[report("one", errors=("wrong password",))]).errors == ["wrong password"]
 

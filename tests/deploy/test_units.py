@@ -19,7 +19,6 @@ from flotilla.common.machine_requests import ForeignContainer
 from flotilla.common.network import Route
 from flotilla.common.unit import file as _unit_file
 from flotilla.deploy import ports
-from flotilla.deploy import volumes as data
 from flotilla.deploy.render import command_line as _command_line
 from flotilla.deploy.render.replica import render, run_arguments
 from flotilla.deploy.render.units import service_units
@@ -61,83 +60,6 @@ def test_misspelt_keys_are_told_and_no_value_that_may_be_a_password():
     assert any(text.startswith("service web: backup is not a dictionary: give one with target") for text in problems)
     assert "allways" in str(problems)
     assert "s3cret" not in str(problems)
-
-
-def test_a_service_that_comes_for_the_first_time_goes_to_its_data_and_stays_there():
-    notes = {"name": "notes", "image": "x", "volumes": ["notes:/data"], "constraints": {"sticky": True}}
-    there = [report("web", volumes=("notes",)), report("other"), SILENT]
-    first = service_plan([notes], [], "g", reports=there)
-    assert first.errors == []
-    assert "DataOn=web\n" in first.units[1]["content"]
-    assert service_plan([notes], stored(first.units), "g").units == first.units
-    (problem,) = service_plan([notes], [], "g", reports=[there[0], report("other", volumes=("notes",))]).errors
-    assert "has data on several machines already, web and other" in problem
-    assert "DataOn" not in str(
-        service_plan([{**notes, "constraints": {"sticky": False}}], [], "g", reports=there).units
-    )
-
-
-def test_data_that_may_be_left_behind_refuse_nothing():
-    backup = {"target": "/srv", "password": "x", "restore": True}
-    plain = {"name": "notes", "image": "x", "volumes": ["notes:/data"]}
-    one, two = report("one", volumes=("notes",)), report("two", volumes=("notes",))
-    for notes in (plain, {**plain, "backup": backup}):
-        first = service_plan([notes], [], "g", reports=[one, SILENT])
-        assert "DataOn=one\n" in first.units[1]["content"]
-        assert "Sticky=" not in first.units[1]["content"]
-        assert service_plan([notes], stored(first.units), "g").units[1] == first.units[1]
-        for reports in ([one, two], [report("other"), SILENT]):
-            assert service_plan([notes], [], "g", reports=reports).errors == []
-
-
-def test_no_service_begins_without_data_that_a_silent_machine_may_have():
-    notes = {"name": "notes", "image": "x", "volumes": ["notes:/data"], "constraints": {"sticky": True}}
-    said = [report("there"), SILENT]
-    (problem,) = service_plan([notes], [], "g", reports=said).errors
-    assert problem.startswith("service notes may have data (notes) on silent, which did not answer: deploy when all")
-    assert service_plan([notes], [], "g", missing=("silent",)).errors == [problem]
-    begun = service_plan([notes], [], "g", reports=said, new_volumes=True)
-    assert begun.errors == []
-    # fleet would wait for the machine that had it before
-    assert "Sticky=anew" in begun.units[1]["content"]
-    later = service_plan([notes], stored(begun.units), "g", reports=said)
-    assert later.errors == []
-    assert "Sticky=true" in later.units[1]["content"]
-
-
-def test_data_that_would_stay_behind_are_told_of_once():
-    notes = {"name": "notes", "image": "x", "volumes": ["notes:/data", "/srv:/srv"]}
-    first = service_plan([notes], [], "g")
-    (doubt,) = first.warnings
-    assert doubt.startswith(
-        "service notes leaves its data (notes) behind when its machine is lost: set constraints.sticky"
-    )
-    assert service_plan([notes], stored(first.units), "g").warnings == []
-    for more in ({"constraints": {"sticky": False}}, {"global": True}, {"volumes": ["/srv:/srv"]}):
-        assert service_plan([{**notes, **more}], [], "g").warnings == []
-
-
-@pytest.mark.parametrize(
-    ("beside", "volumes"),
-    [
-        ({"volumes": ["more:/m:ro"]}, ["more", "notes"]),
-        (
-            {"arguments": ["--mount=type=volume,source=disk,target=/d,volume-driver=local,volume-opt=o=bind"]},
-            ["disk", "notes"],
-        ),
-        (
-            {"arguments": ["--mount=type=volume,source=far,target=/d,volume-driver=local,volume-opt=type=nfs"]},
-            ["notes"],
-        ),
-        ({"volumes": ["/srv:/srv"]}, ["notes"]),
-    ],
-)
-def test_data_of_what_runs_beside_a_service_count(beside: dict[str, t.Any], volumes: list[str]) -> None:
-    notes = {"name": "notes", "image": "x", "volumes": ["notes:/data"], "constraints": {"sticky": True}}
-    save = {"name": "save", "image": "x", "constraints": {"machine_of": "notes@1.service"}, **beside}
-    assert sorted(data.local_volumes([described(notes), described(save)])) == volumes
-    planned = service_plan([notes, save], [], "g", reports=[report("there", volumes=(volumes[0],))])
-    assert "DataOn=there\n" in planned.units[1]["content"]
 
 
 def test_the_least_that_can_be_said() -> None:

@@ -170,11 +170,11 @@ class Histories(RuleBasedStateMachine):
         self.world.volumes |= {one.key: replace(one, leftovers={}) for one in aborted(volumes, "it was cut")}
 
     @precondition(lambda self: self.world.volumes)
-    @rule(which=st.integers(0, 9), target=machines)
-    def begin_move(self, which: int, target: str) -> None:
+    @rule(which=st.integers(0, 9), to=machines)
+    def begin_move(self, which: int, to: str) -> None:
         volumes = [self.world.volumes[key] for key in sorted(self.world.volumes)]
         with contextlib.suppress(RefusedError):
-            self.begin(self.users().plan_move(volumes[which % len(volumes)], target))
+            self.begin(self.users().plan_move(volumes[which % len(volumes)], to))
 
     @precondition(lambda self: any(one.token for one in self.world.volumes.values()))
     @rule(fails=st.sampled_from([False, False, True]))

@@ -20,6 +20,7 @@ from support.compose_files import Files, without_defaults
 from support.planning import after, report, service_plan
 
 from flotilla.common.machine_requests import Image, Listener
+from flotilla.common.volumes import Volume
 from flotilla.deploy.compose import install
 from flotilla.deploy.compose.keys import KEYS, above
 from flotilla.deploy.stored import command_of
@@ -295,7 +296,7 @@ def test_a_service_in_the_network_of_another_runs_beside_it_with_its_names(files
     vpn, web = (units[f"shop-{name}@1.service"]["content"] for name in ("vpn", "web"))
     assert "shop-vpn@1.service" in units["shop-web@1.service"]["after"]
     assert {"PartOf=shop-vpn@1.service", "MachineOf=shop-vpn@1.service"} <= {*web.splitlines()}
-    assert {"Wants=shop-web@1.service", "Sticky=true"} <= {*vpn.splitlines()}
+    assert {"Wants=shop-web@1.service", "Data=shop_data"} <= {*vpn.splitlines()}
     assert "UpdateBy" not in vpn
     # the port is that of the one that starts last
     assert [command_of(text)[0].split()[2] for text in (vpn, web)] == ["up", "up:80"]
@@ -427,18 +428,49 @@ services:
 """
     plan, described = files.read(text), files.described(text)
     assert described["db"]["volumes"] == ["shop_db_var-lib-postgresql-data:/var/lib/postgresql/data"]
-    assert [name for name, service in described.items() if "constraints" in service] == ["db"]
+    assert {unit["name"] for unit in plan.planned.units if "\nData=" in unit["content"]} == {
+        "shop-db@.service",
+        "shop-db@1.service",
+    }
     assert without_defaults(described["web"])["arguments"] == ["--volume=/app/node_modules", "--volume=/tmp"]
-    named, lost = plan.warnings
-    assert "services.db.volumes: /var/lib/postgresql/data is stored in the volume shop_db_var" in named
+    (lost,) = plan.warnings
     assert "services.many.volumes: data in /data is lost when a container is replaced" in lost
 
 
-def test_data_of_an_image_that_have_no_volume_are_told_of(files: Files) -> None:
-    text = "services: {db: {image: pg}, web: {image: x, environment: {URL: 'pg://db:5432'}}}"
-    said = {"pg": Image("", volumes=("/data",))}
-    assert "the image's data in /data is lost" in files.read(text, images=said).warnings[0]
-    assert files.read(text, "services: {db: {tmpfs: ['/data:size=1m']}}", images=said).warnings == []
+def test_the_volume_of_an_image_is_kept_as_an_anonymous_one_is(files: Files) -> None:
+    text, said = "services: {db: {image: pg}}", {"pg": Image("", volumes=("/data", "/tmp"))}
+    implied, written = (files.read(text, more, images=said) for more in ("{}", "services: {db: {volumes: [/data]}}"))
+    assert implied.planned.units == written.planned.units
+    assert "--volume=shop_db_data:/data " in implied.planned.units[1]["content"]
+    assert "Data=" not in str(files.read(text, "services: {db: {tmpfs: ['/data:size=1m']}}", images=said).planned.units)
+    (lost,) = files.read(text, "services: {db: {scale: 2}}", images=said).warnings
+    assert lost.startswith("service shop-db loses what it writes to /data at each start")
+
+
+def test_one_folder_is_one_folder(files: Files) -> None:
+    text = """
+services:
+  writer: {image: x, volumes: ['./site:/site']}
+  reader: {image: x, volumes: ['./site/:/www:ro']}
+  inner: {image: x, volumes: ['./site/a/b:/b']}
+"""
+    plan = files.read(text)
+    units = {unit["name"]: unit["content"] for unit in plan.planned.units}
+    assert "--volume=shop_site:/www:ro " in units["shop-reader@1.service"]
+    assert "--subfolder=shop_site:a/b:/b " in units["shop-inner@1.service"]
+    assert all(content.count("\nData=") == content.count("\nData=shop_site\n") == 1 for content in units.values())
+    # the inner one has data of its own already
+    own = files.read(text, volumes=[Volume("shop_site-a-b", "core-01", "shop", used=True)])
+    assert "--volume=shop_site-a-b:/b " in str(own.planned.units)
+
+
+def test_a_folder_with_a_database_is_not_left_behind_in_silence(files: Files) -> None:
+    (files.folder / "pgdata").mkdir()
+    (files.folder / "pgdata/page").write_bytes(b"\xff")
+    text = "services: {db: {image: x, volumes: ['./pgdata:/data']}}"
+    (error,) = files.read(text).errors
+    assert "bring it with 'flotilla volume cp ./pgdata shop_pgdata:'" in error
+    assert files.read(text, volumes=[Volume("shop_pgdata", "core-01", used=True)]).errors == []
 
 
 def test_a_service_that_a_proxy_listens_for_is_announced(files: Files) -> None:

@@ -195,10 +195,11 @@ def test_a_reader_of_the_socket_sees_all_replicas(files: Files) -> None:
 
 def test_a_reader_of_the_socket_moves_no_service_away_from_its_data(files: Files) -> None:
     text = f"services: {{{DATA}, proxy: {{image: x, {SOCKET}}}}}{VOLUMES}"
-    assert placement(files.read(text)) == {"a": "sticky", "b": "shop-a@1.service", "proxy": "shop-a@1.service"}
-    later = files.read(text, **after(files.read(f"services: {{{DATA}}}{VOLUMES}").planned))
-    assert placement(later) == {"a": "sticky", "b": "sticky", "proxy": "shop-a@1.service"}
-    assert files.read(text, **after(later.planned)).planned.plan.changes == ()
+    plan = files.read(text)
+    assert placement(plan) == {"a": "", "b": "shop-a@1.service", "proxy": "shop-a@1.service"}
+    names = re.findall(r"(?m)^Data=(.*)", content(plan, "shop-proxy"))
+    reports = [report("core-01", volumes=names[:1]), report("core-02", volumes=names[1:])]
+    assert "bring them together with 'flotilla volume move'" in files.read(text, reports=reports).errors[0]
 
 
 def test_services_join_the_reader_of_another_application_unless_they_have_data(files: Files) -> None:
@@ -207,7 +208,7 @@ def test_services_join_the_reader_of_another_application_unless_they_have_data(f
     plain = files.read(f"services: {{{web}}}{EXTERNAL}", **after(edge.planned))
     assert placement(plain) == {"web": "edge-proxy@1.service"}
     with_data = files.read(f"services: {{{web}, {DATA}}}{EXTERNAL}{VOLUMES}", **after(edge.planned))
-    assert placement(with_data) == {"a": "sticky", "b": "shop-a@1.service", "web": "shop-a@1.service"}
+    assert placement(with_data) == {"a": "", "b": "shop-a@1.service", "web": "shop-a@1.service"}
     assert "\nAffinity=edge\n" in content(with_data, "shop-a")
 
 
@@ -237,6 +238,6 @@ def test_a_reader_of_the_socket_goes_to_a_volume_that_a_machine_has_already(file
     there = after(files.read(f"services: {{{proxy}}}").planned)
     text = f"services: {{{proxy}, db: {{image: x, volumes: ['pg:/d']}}}}\nvolumes: {{pg: {{external: true}}}}"
     reports = [report("core-01"), report("core-02", volumes=("pg",))]
-    units = {one["name"]: one["content"] for one in files.read(text, **there, reports=reports).planned.units}
-    assert f"\nDataOn={reports[1].machine}\n" in units["shop-db@1.service"]
-    assert "\nMachineOf=shop-db@1.service\n" in units["shop-proxy@1.service"]
+    plan = files.read(text, **there, reports=reports)
+    assert [one.key for one in plan.planned.plan.volumes] == [("core-02", "pg")]
+    assert all("\nData=pg\n" in content(plan, name) for name in ("shop-db", "shop-proxy"))

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import pathlib
+import re
 import typing as t
 
 import pytest
@@ -135,6 +136,10 @@ def test_keys_with_a_counterpart(service: Service, described: Service) -> None:
     assert one(service) == {"restart": "on-failure", **described}
 
 
+def data_of(described: Service) -> list[str]:
+    return re.findall(r"(?m)^Data=(.*)", service_plan([{"name": "a", "image": "x", **described}]).units[1]["content"])
+
+
 def test_volumes_keep_a_service_where_its_data_are() -> None:
     mounts = [
         {"type": "volume", "source": "data", "target": "/d", "read_only": True},
@@ -143,9 +148,9 @@ def test_volumes_keep_a_service_where_its_data_are() -> None:
     volumes = {"data": {"name": "shop_data"}}
     described = one({"volumes": mounts}, volumes=volumes)
     assert described["volumes"] == ["shop_data:/d:ro", "/run/docker.sock:/run/docker.sock"]
-    assert described["constraints"] == {"sticky": True}
-    assert "constraints" not in one({"volumes": mounts[1:]})
-    assert one({"volumes": [{"type": "bind", "source": "/srv/a", "target": "/a"}]})["constraints"] == {"sticky": True}
+    assert data_of(described) == ["shop_data"]
+    assert data_of(one({"volumes": mounts[1:]})) == []
+    assert data_of(one({"volumes": [{"type": "bind", "source": "/srv/a/", "target": "/a"}]})) == ["/srv/a"]
 
 
 def test_a_volume_of_another_machine_keeps_nobody() -> None:
@@ -180,14 +185,14 @@ def test_services_that_share_a_volume_share_a_machine() -> None:
     follows = {"machine_of": "shop-migrate.service"}
     assert constraints(read(group)) == {
         "shop-web": follows,
-        "shop-migrate": {"sticky": True},
+        "shop-migrate": None,
         "shop-tail": follows,
         "shop-reader": follows,
         "shop-alone": None,
     }
-    # data are where the first of them has been all the time
+    # one that runs already goes on choosing
     later = constraints(read(group, known=services.Known(settled={"shop-web"})))
-    assert later["shop-web"] == {"sticky": True}
+    assert later["shop-web"] is None
     assert later["shop-migrate"] == {"machine_of": "shop-web@1.service"}
 
 
@@ -231,9 +236,9 @@ def test_a_folder_that_is_written_to_is_a_volume(tmp_path: pathlib.Path, content
     imported = read({"a": {"volumes": [{"type": "bind", "source": "./data", "target": "/d"}]}}, str(tmp_path))
     assert imported.errors == []
     assert imported.services[0]["volumes"] == ["shop_data:/d"]
-    assert imported.services[0]["constraints"] == {"sticky": True}
+    assert data_of(imported.services[0]) == ["shop_data"]
     assert [file["writable"] for file in imported.services[0].get("files", ())] == [True] * (content == b"text")
-    assert [told in warning for warning in imported.warnings] == [True] * bool(told)
+    assert [told in warning for warning in (*imported.warnings, *imported.uncopied.values())] == [True] * bool(told)
 
 
 def test_what_cannot_be_brought_along_is_refused(tmp_path: pathlib.Path) -> None:
@@ -256,7 +261,7 @@ def test_a_mode_is_a_text_or_with_older_docker_compose_a_number(mode: str | int)
 
 @pytest.mark.parametrize("source", ["/usr/local/app/data", "/usr/src/app/data", "/var/lib/docker/volumes/x/_data"])
 def test_data_among_folders_of_the_system(source: str) -> None:
-    assert one({"volumes": [{"type": "bind", "source": source, "target": "/a"}]})["constraints"] == {"sticky": True}
+    assert data_of(one({"volumes": [{"type": "bind", "source": source, "target": "/a"}]})) == [source]
 
 
 @pytest.mark.parametrize("source", ["/usr", "/usr/local/bin/x", "/usr/src", "/var/lib/docker/volumes"])
@@ -278,7 +283,6 @@ def test_only_published_ports_are_announced_whatever_the_image_exposes() -> None
     unit = service_plan(again.services).units[3]["content"]
     assert "container shop-db-%i up:80 " in unit, "a port that the image exposes may never be used"
     assert again.services[1]["restart"] == "always"
-    assert "the image's data in /data is lost when a container is replaced" in again.warnings[0]
 
 
 def test_a_port_that_somebody_has_already_is_refused() -> None:

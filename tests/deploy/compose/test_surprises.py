@@ -247,7 +247,7 @@ def test_the_stack_file_of_the_page_for_swarm(files: Files) -> None:
     agent, db, web = plan.services
     assert (web["replicas"], web["parallel"], web["networks"].keys()) == (4, 2, db["networks"].keys())
     assert web["constraints"] == {"spread_by": "rack", "max_per_machine": 2}
-    assert db["constraints"] == {"metadata": ["disk=ssd"], "sticky": True}
+    assert db["constraints"] == {"metadata": ["disk=ssd"]}
     assert db["files"] == web["files"] == [{"path": "/run/secrets/db_password", "content": "word", "mode": "0444"}]
     assert (agent["global"], agent["ports"]) == (True, ["9100:9100"])
     units = {unit["name"] for unit in stored(plan)}

@@ -26,6 +26,7 @@ from flotilla.fleetd.model import (
     encode_machine,
     encode_target,
 )
+from flotilla.fleetd.volumes.store import moved
 
 
 def quadlet(name: str, *lines: str, needs: str = "", desired: JobState = "launched") -> Unit:
@@ -44,8 +45,23 @@ def world(*units: Unit, podman: str = "5.4.2") -> World:
 
 DATA, NET = quadlet("data.volume"), quadlet("app.network")
 DB = quadlet("db.container", "Image=db", "Volume=data.volume:/data", "Network=app.network")
+CACHE = quadlet("db.container", "Image=db", "Volume=data.volume:/data", "Network=app.network", needs="Sticky=false")
 WEB = quadlet("web.container", "Image=web", "Network=app.network")
 OTHER = quadlet("other.container", "Image=other")
+
+
+def move(w: World, source: str, target: str) -> None:
+    """Move all volumes of a machine, as the leader does."""
+    group = [
+        replace(one, target=target, token="t", stopped=True) for one in w.volumes.values() if one.machine == source
+    ]
+    w.volumes |= {one.key: one for one in group}
+    w.settle()
+    assert not [name for (machine, name), copy in w.assigns.items() if machine == source and not copy.done]
+    w.volumes = {key: one for key, one in w.volumes.items() if key[0] != source} | {
+        one.key: one for one in moved(group)
+    }
+    w.settle()
 
 
 def test_a_container_comes_with_the_parts_that_it_names() -> None:
@@ -57,7 +73,7 @@ def test_a_container_comes_with_the_parts_that_it_names() -> None:
 
 
 def test_those_that_share_a_network_run_on_one_machine_and_move_together() -> None:
-    w = world(DATA, NET, DB, WEB, OTHER)
+    w = world(DATA, NET, CACHE, WEB, OTHER)
     assert w.where("db.container") == w.where("web.container") != w.where("other.container")
     lost = w.where("db.container")
     w.lose(lost)
@@ -65,7 +81,7 @@ def test_those_that_share_a_network_run_on_one_machine_and_move_together() -> No
     assert w.where("db.container") == w.where("web.container") not in ("", lost)
 
 
-def test_what_comes_again_goes_to_its_volume_and_may_leave_it() -> None:
+def test_what_comes_again_goes_to_its_volume_and_waits_for_it() -> None:
     w = world(DATA, NET, DB)
     home = w.where("db.container")
     del w.units["db.container"]
@@ -80,10 +96,13 @@ def test_what_comes_again_goes_to_its_volume_and_may_leave_it() -> None:
     other = next(machine for machine in w.machines if machine != home)
     w.moves["db.container"] = other
     w.settle()
-    assert w.where("db.container") == other
-    w.lose(other)
+    assert w.where("db.container") == home
+    w.lose(home)
     w.settle()
-    assert w.where("db.container") not in ("", other)
+    assert w.why("db.container") == f"sticks to machine {home}, which is not present"
+    w.units["db.container"] = CACHE
+    w.settle()
+    assert [key[0] for key in w.volumes] == [w.where("db.container")] != [home]
 
 
 def test_who_joins_moves_nobody() -> None:
@@ -175,8 +194,8 @@ def test_so_does_one_on_its_service(name: str, text: str) -> None:
 
 
 def test_a_timer_that_moves_waits_until_its_service_has_moved() -> None:
-    job = quadlet("dump.container", "Volume=data.volume:/data", desired="loaded")
-    w = world(DATA, NET, DB, job, plain("dump.timer", "[Timer]\nOnCalendar=daily"))
+    job = quadlet("dump.container", "Volume=data.volume:/data", needs="Sticky=false", desired="loaded")
+    w = world(DATA, NET, CACHE, job, plain("dump.timer", "[Timer]\nOnCalendar=daily"))
     home = w.where("dump.timer")
     w.machines[home] = replace(w.machines[home], draining=True)
     w.step()
@@ -221,8 +240,10 @@ def test_what_has_run_moves_with_the_others_and_does_not_run_again(name: str, dr
     w.settle()
     if drains:
         w.machines[home] = replace(w.machines[home], draining=True)
+        move(w, home, C)
     else:
         w.lose(home)
+        w.volumes.clear()
     w.settle()
     assert w.where("db.container") == w.where(name) not in ("", home)
     assert w.assigns[w.where(name), name].done
@@ -344,23 +365,32 @@ def test_a_renamed_unit_finds_the_data_also_after_they_have_moved() -> None:
     crowd(w, A)
     deploy(w, container("b", STORAGE[0]))
     assert w.where("b.container") == A
-    w.moves["b.container"] = C
-    w.settle()
+    destroy(w, *(name for name in list(w.units) if name.endswith(".service")))
+    move(w, A, C)
     destroy(w, "b.container")
     deploy(w, container("a", STORAGE[0]))
     assert w.where("a.container") == C
-    assert decode_target("k", encode_target(w.targets["a.container"])).volumes == ("volume db",)
 
 
-def test_a_running_unit_gets_no_empty_copy_of_a_volume_that_another_machine_has() -> None:
+def test_what_version_3_0_has_noted_of_a_destroyed_unit_becomes_a_record() -> None:
+    w = world()
+    w.targets["old.container"] = decode_target("k", encode_target(Target(data=C, volumes=("path /srv/db",))))
+    deploy(w, container("new", STORAGE[2]))
+    assert (w.where("new.container"), w.targets["old.container"].volumes) == (C, ())
+
+
+def test_a_volume_on_a_file_server_keeps_no_unit_on_its_machine() -> None:
+    w = world(quadlet("far.volume", "Type=nfs", "Device=host:/"), container("a", "Volume=far.volume:/data"))
+    w.lose(A)
+    w.settle()
+    assert (w.where("a.container"), w.volumes) == (B, {})
+
+
+def test_a_running_unit_goes_to_a_volume_that_another_machine_has() -> None:
     w = world(container("a", STORAGE[0]), container("b"))
     destroy(w, "a.container")
-    before = w.assigns[B, "b.container"]
     deploy(w, container("b", STORAGE[0]))
-    assert w.assigns[B, "b.container"] == before
-    assert w.why("b.container").startswith(f"cannot have volume db on machine {B}, as its data are on machine {A}")
-    deploy(w, container("b", STORAGE[0], needs=f"MachineID={A}"))
-    assert (w.where("b.container"), w.why("b.container")) == (A, "")
+    assert (w.machines_with("b.container"), list(w.volumes)) == ([A], [(A, "db")])
 
 
 def test_a_unit_waits_for_room_on_the_machine_with_its_data() -> None:
@@ -369,7 +399,7 @@ def test_a_unit_waits_for_room_on_the_machine_with_its_data() -> None:
     destroy(w, db.name)
     deploy(w, container("web", "PublishPort=80:80"))
     deploy(w, db)
-    assert w.why(db.name) == f"has its data on machine {A}, which runs web.container, which conflicts over port 80/tcp"
+    assert w.why(db.name) == f"sticks to machine {A}, which runs web.container, which conflicts over port 80/tcp"
     destroy(w, "web.container")
     assert w.where(db.name) == A
 
@@ -395,8 +425,12 @@ def test_units_with_data_on_two_machines_are_not_brought_together(line: str) -> 
     before = dict(w.assigns)
     deploy(w, container("b", "Volume=b:/b", line))
     assert w.assigns == before
-    assert w.why("b.container").startswith(f"cannot run beside a.container, whose data are on machine {A}")
+    assert (w.why("a.container"), w.why("b.container")[:7]) == ("", "cannot ")
+    assert "flotilla volume move" in w.why("b.container")
     deploy(w, container("b", "Volume=b:/b", line, needs=f"MachineID={A}"))
+    assert w.assigns == before
+    w.volumes = {(A, one.name): replace(one, machine=A, previous=(B,)) for one in w.volumes.values()}
+    w.settle()
     assert w.where("a.container") == w.where("b.container") == A
 
 

@@ -230,13 +230,14 @@ def _with_data_elsewhere(group: list[Unit], places: _Places) -> dict[str, str]:
 
     The group stays with the data of the unit that has run unchanged for longest.
     """
+    torn = {unit.name: error for unit in group if unit.needs.data and (error := places.homes.binding(unit).error)}
     owners = [unit for unit in group if places.data(unit)]
     if not owners:
-        return {}
+        return torn
     first = min(owners, key=lambda unit: (not places.machine(unit.name), unit.revision, unit.name))
     home = places.data(first)
     others = set(map(places.data, owners)) - {home}
-    return {
+    return torn | {
         unit.name: f"{CANNOT}run beside {first.name}, whose data are on machine {home}, without leaving the data on"
         f" machine {own}: give them different volumes and networks, or use 'flotilla volume move'"
         for unit in group

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
+from ...common.unit.resources import data_of
 from ...common.volumes import Home, Volume, VolumeIndex, covers, overlaps
 from ..model import INACTIVE, Target, Unit
 from .host import Host, group_of
@@ -66,12 +67,15 @@ class Homes:
         return any(machine == one.target or machine in one.leftovers for one in found)
 
 
-def _of_version_3_0(snapshot: Snapshot) -> Iterator[Change]:
-    """Yield the records for what version 3.0 has noted of Quadlets, also of those that were destroyed."""
+def _of_earlier_versions(snapshot: Snapshot) -> Iterator[Change]:
+    """Yield the records for Quadlets that ran before version 3.1, also for those that were destroyed."""
     made = set(snapshot.volumes)
-    for name, target in sorted(snapshot.targets.items()):
+    for name, target in snapshot.targets.items():
         names = {text.partition(" ")[2] for text in target.volumes if target.data}
-        if new := tuple(Volume(one, target.data) for one in sorted(names) if (target.data, one) not in made):
+        if not target.data and (copy := snapshot.assigns.get((target.machine, name))):
+            names.update(data_of(name, copy.options))
+        machine = target.last_machine
+        if new := tuple(Volume(one, machine) for one in sorted(names) if (machine, one) not in made):
             made.update(one.key for one in new)
             yield Change(name, volumes=new)
 
@@ -81,7 +85,7 @@ def record_changes(snapshot: Snapshot, homes: Homes, placed: Mapping[str, str]) 
 
     Of units that share a new volume the first one decides, and the others follow in the next plan.
     """
-    if changes := tuple(_of_version_3_0(snapshot)):
+    if changes := tuple(_of_earlier_versions(snapshot)):
         return changes
     units = [snapshot.units[name] for name in placed]
     staying = [unit for unit in snapshot.units.values() if unit.needs.data and not unit.needs.may_leave_data]

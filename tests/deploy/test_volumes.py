@@ -1,0 +1,175 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Which data a deployment needs, which records it makes, and which edits it refuses."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from support.planning import Planned, StillCluster, plan_sources, report, service_plan
+
+from flotilla.common.machine_requests import ForeignContainer, Listener
+from flotilla.common.volumes import Volume
+from flotilla.deploy.application import Sources
+from flotilla.deploy.plan import Policy, plan_rollback
+
+NOTES: dict[str, Any] = {"name": "notes", "image": "x", "volumes": ["notes:/data"]}
+SILENT = report("silent", unreachable="no answer")
+BOTH = [report("one"), report("two")]
+RECORD = Volume("notes", "one", "shop", used=True)
+
+
+def data(plan: Planned) -> dict[str, list[str]]:
+    """The values of Data= by service."""
+    assert plan.errors == []
+    return {
+        re.split("[@.]", one["name"])[0]: re.findall(r"(?m)^Data=(.*)", one.get("content", "")) for one in plan.units
+    }
+
+
+def running(services: list[dict[str, Any]], machine: str = "one") -> dict[str, Any]:
+    """The arguments of service_plan for a cluster that runs these services."""
+    first = service_plan(services, reports=BOTH)
+    stored = [{**unit, "machine": machine} for unit in first.units]
+    return {"stored": stored, "current": first.plan.release, "reports": BOTH}
+
+
+def test_data_that_a_machine_has_get_a_record_and_the_units_do_not_depend_on_it() -> None:
+    found = service_plan([NOTES], reports=[report("one"), report("two", volumes=("notes",)), SILENT])
+    assert found.plan.volumes == (Volume("notes", "two", "shop"),)
+    assert found.units == service_plan([NOTES]).units
+    (error,) = service_plan([NOTES], reports=[report(name, volumes=("notes",)) for name in ("one", "two")]).errors
+    assert error.startswith("service notes cannot tell which notes it means, that on machine one or two")
+
+
+def test_machines_are_asked_for_folders_too() -> None:
+    service = {**NOTES, "volumes": ["/srv/notes/:/data", "/srv/media:/media:ro", "/etc/app:/app"]}
+    plan = service_plan([service], reports=[report("one"), report("two", volumes=("/srv/notes",))])
+    assert plan.inspection is not None
+    assert (plan.inspection.folders, [one.key for one in plan.plan.volumes]) == (
+        ("/srv/notes",),
+        [("two", "/srv/notes")],
+    )
+
+
+def test_no_service_begins_without_data_that_a_silent_machine_may_have() -> None:
+    (error,) = service_plan([NOTES], reports=[BOTH[0], SILENT]).errors
+    assert error.startswith("service notes may have data (notes) on silent, which did not answer: deploy when all")
+    assert service_plan([NOTES], missing=("silent",)).errors == [error]
+    assert service_plan([NOTES], reports=[BOTH[0], SILENT], new_volumes=True).errors == []
+    assert service_plan([NOTES], reports=[BOTH[0], SILENT], volumes=[RECORD]).errors == []
+
+
+@pytest.mark.parametrize(
+    "more", [{"constraints": {"sticky": False}}, {"backup": {"target": "/srv", "password": "x", "restore": True}}]
+)
+def test_data_that_may_be_left_behind_refuse_nothing(more: dict[str, Any]) -> None:
+    for reports in ([report(name, volumes=("notes",)) for name in ("one", "two")], [BOTH[0], SILENT]):
+        plan = service_plan([{**NOTES, **more}], reports=reports)
+        assert (plan.errors, "\nSticky=false\n" in plan.units[1]["content"]) == ([], True)
+
+
+def test_a_unit_from_before_the_records_has_its_data_where_it_ran_even_if_that_machine_is_away() -> None:
+    before = running([NOTES], machine="dead")
+    before["stored"] = [
+        {**one, "content": one["content"].replace("Data=notes", "Sticky=true")} for one in before["stored"]
+    ]
+    plan = service_plan([NOTES], **before, missing=("dead",))
+    assert (plan.errors, [one.key for one in plan.plan.volumes]) == ([], [("dead", "notes")])
+    assert "which is not present" in service_plan([{**NOTES, "name": "renamed"}], **before, missing=("dead",)).errors[0]
+
+
+@pytest.mark.parametrize(
+    ("beside", "names"),
+    [
+        ({"volumes": ["more:/m:ro"]}, ["more", "notes"]),
+        ({"arguments": ["--mount=type=volume,source=disk,target=/d,volume-opt=o=bind"]}, ["disk", "notes"]),
+        ({"arguments": ["--mount=type=volume,source=far,target=/d,volume-opt=type=nfs"]}, ["notes"]),
+        ({"volumes": ["/srv:/srv", "/srv/a:/a"]}, ["/srv", "notes"]),
+    ],
+)
+def test_data_of_what_runs_beside_a_service_count(beside: dict[str, Any], names: list[str]) -> None:
+    save = {"name": "save", "image": "x", "constraints": {"machine_of": "notes@1.service"}, **beside}
+    assert data(service_plan([NOTES, save, {"name": "alone", "image": "x"}])) == {
+        "notes": names,
+        "save": names,
+        "alone": [],
+    }
+
+
+def test_who_reads_a_folder_runs_where_it_is_written() -> None:
+    writer = {"name": "writer", "image": "x", "volumes": ["/srv/media/new:/new"]}
+    reader = {"name": "reader", "image": "x", "volumes": ["/srv/media:/media:ro"]}
+    assert data(service_plan([writer, reader])) == {"writer": ["/srv/media/new"], "reader": ["/srv/media/new"]}
+    assert data(service_plan([reader])) == {"reader": []}
+
+
+def test_replicas_have_their_own_data_unless_another_service_shares_them() -> None:
+    many = {**NOTES, "replicas": 2}
+    assert "SeparateData=true" in service_plan([many]).units[1]["content"]
+    assert "SeparateData" not in str(service_plan([many, {**NOTES, "name": "worker"}]).units)
+
+
+@pytest.mark.parametrize("name", ["notes", "renamed"])
+def test_an_empty_volume_does_not_take_the_place_of_one_with_data(name: str) -> None:
+    edited, there = [{**NOTES, "name": name, "volumes": ["other:/data"]}], {**running([NOTES]), "volumes": [RECORD]}
+    (error,) = service_plan(edited, **there).errors
+    assert "would start with an empty other at /data, and leave its data in notes" in error
+    assert service_plan(edited, **there, new_volumes=True).errors == []
+    assert service_plan(edited, **{**there, "volumes": [RECORD, replace(RECORD, name="other")]}).errors == []
+
+
+def test_another_machine_is_refused_while_the_data_are_not_there() -> None:
+    pinned = {**NOTES, "constraints": {"machine_id": "two"}}
+    for there in (running([NOTES]), {"reports": BOTH}):
+        assert "flotilla volume move notes" in service_plan([pinned], **there, volumes=[RECORD]).errors[0]
+    both = [pinned, {**NOTES, "name": "first", "constraints": {"machine_id": "one"}}]
+    assert [one.key for one in service_plan(both, reports=BOTH, volumes=[RECORD]).plan.volumes] == [("two", "notes")]
+
+
+def test_the_volume_of_another_application_has_to_be_declared_as_external() -> None:
+    there = {"stored": running([NOTES])["stored"], "reports": BOTH, "volumes": [RECORD], "name": "blog"}
+    reader = {**NOTES, "name": "reader"}
+    assert "which belongs to the application shop" in service_plan([reader], **there).errors[0]
+    shared = service_plan([{**reader, "external_volumes": ["notes"]}], **there)
+    assert (shared.errors, shared.plan.volumes, shared.plan.release.volumes) == ([], (), ())
+    assert service_plan([reader], **{**there, "stored": []}).plan.volumes == (replace(RECORD, application="blog"),)
+
+
+def test_no_rollback_goes_to_a_release_that_cannot_follow_a_volume() -> None:
+    there = running([NOTES])
+    old = replace(there["current"], description=there["current"].description.replace('"data": ["notes"], ', ""))
+    for record, refused in ((RECORD, False), (replace(RECORD, previous=("two",)), True)):
+        state = StillCluster(there["stored"], BOTH, volumes=[record]).state("shop")
+        assert bool(plan_rollback(old, state).errors) is refused
+        assert not plan_rollback(there["current"], state).errors
+
+
+def adoption(adopt: bool, **cluster: Any) -> Planned:
+    service = {"name": "shop-db", "image": "x", "volumes": ["shop_rows:/rows", "shop_data:/d"], "ports": ["81:80"]}
+    old = ForeignContainer("shop-db-1", ("shop_data",), "shop", "db", True, {"/rows": "/opt/rows", "/d": "shop_data"})
+    having = report("two", volumes=("shop_data",), containers=(old,), listeners=(Listener(81, container=old.name),))
+    still = StillCluster(**{"reports": [report("one"), having], **cluster})
+    return plan_sources(Sources("shop", services=[service]), still, policy=Policy(adopt=adopt))
+
+
+def test_a_takeover_stops_copies_and_only_then_removes() -> None:
+    assert "--adopt" in adoption(adopt=False).errors[0]
+    plan = adoption(adopt=True)
+    assert (plan.errors, {one.machine for one in plan.plan.volumes}) == ([], {"two"})
+    first, last = (one for one in plan.cluster.requests if one.machines == ("two",))
+    assert (first.stop_containers, [(one.source, one.name) for one in first.volume_tasks]) == (
+        ("shop-db-1",),
+        [("/opt/rows", "shop_rows")],
+    )
+    assert (first.remove_containers, last.remove_containers) == ((), ("shop-db-1",))
+
+
+def test_a_takeover_uses_no_copy_of_an_earlier_try_and_is_not_skipped_in_silence() -> None:
+    assert "which exists" in adoption(adopt=True, volumes=[Volume("shop_rows", "two", "shop")]).errors[0]
+    assert "no machine has containers" in adoption(adopt=True, reports=BOTH).errors[0]

@@ -1,0 +1,100 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What a machine does with folders: the check before a start, and the installation of a copy."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from flotilla.client.errors import CtlError
+from flotilla.common.machine_requests import VolumeTask
+from flotilla.node import storage, volume_tasks
+from flotilla.node.container.subfolders import open_below
+from flotilla.node.storage import Marker, Storage
+
+
+@pytest.fixture
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setattr(storage, "FOLDER_MARKERS", tmp_path / "markers")
+    monkeypatch.setattr(volume_tasks, "STATE", tmp_path / "state")
+    monkeypatch.setattr(volume_tasks, "_stop", lambda _kind, _name: None)
+    monkeypatch.setattr(Storage, "containers", lambda _self, writable: ())
+    return tmp_path / "data"
+
+
+def refusal(folder: Path, generation: int = 2) -> str:
+    try:
+        volume_tasks.check(VolumeTask("check", str(folder), generation))
+    except CtlError as error:
+        return str(error)
+    return ""
+
+
+def test_only_data_of_the_recorded_generation_pass(folder: Path) -> None:
+    assert "is gone" in refusal(folder)
+    folder.mkdir()
+    assert "is empty" in refusal(folder)
+    for marker, said in ((Marker(1), "older"), (Marker(2, complete=False), "incomplete")):
+        Storage(str(folder)).mark(marker)
+        assert said in refusal(folder)
+    Storage(str(folder)).mark(Marker(2))
+    assert refusal(folder) == "", "a queue may be empty"
+
+
+def test_data_that_a_person_has_put_back_pass(folder: Path) -> None:
+    folder.mkdir()
+    (folder / "file").touch()
+    assert (refusal(folder), Storage(str(folder)).marker().generation) == ("", 2)
+
+
+def test_a_folder_whose_disk_is_not_mounted_does_not_pass(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    folder.mkdir()
+    with monkeypatch.context() as mounted:
+        mounted.setattr(os.path, "ismount", lambda path: path == folder)
+        Storage(str(folder)).mark(Marker(2))
+    assert "its file system is not mounted" in refusal(folder)
+
+
+def test_a_copy_replaces_no_files(folder: Path) -> None:
+    (Storage(str(folder)).incoming().create() / "new").touch()
+    folder.mkdir()
+    (folder / "old").touch()
+    with pytest.raises(CtlError, match="nothing is copied over them"):
+        Storage(str(folder)).install(Marker(2, "t"))
+    (folder / "old").unlink()
+    Storage(str(folder)).install(Marker(2, "t"))
+    assert (os.listdir(folder), Storage(str(folder)).incoming().path) == (["new"], None)
+
+
+@pytest.mark.parametrize(
+    ("marker", "stays"), [(Marker(3, "t"), False), (Marker(3, "other"), True), (Marker(1, "t"), True), (None, True)]
+)
+def test_only_a_folder_that_the_move_has_made_is_discarded(folder: Path, marker: Marker | None, stays: bool) -> None:
+    folder.mkdir()
+    if marker:
+        Storage(str(folder)).mark(marker)
+    volume_tasks.discard(VolumeTask("discard", str(folder), 2, "t"))
+    assert folder.exists() is stays
+
+
+@pytest.mark.parametrize("name", ["", "-x", "a/b", "/srv/../etc", "/", "/a\nb"])
+def test_what_is_no_name(name: str) -> None:
+    with pytest.raises(CtlError, match="neither the name of a volume nor an absolute path"):
+        Storage(name)
+
+
+def test_no_link_is_followed_into_a_subfolder_or_for_a_copy(folder: Path, tmp_path: Path) -> None:
+    folder.mkdir()
+    os.close(open_below(str(folder), "a/b"))
+    assert (folder / "a/b").is_dir()
+    (folder / "link").symlink_to(tmp_path)
+    for path in ("link", "link/data", "a/../.."):
+        with pytest.raises(OSError, match="no link is followed"):
+            open_below(str(folder), path)
+    with pytest.raises(CtlError, match="symbolic link"):
+        _ = Storage(str(folder / "link")).folder
