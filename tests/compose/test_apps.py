@@ -49,7 +49,7 @@ class Application:
 
 
 APPLICATIONS = {
-    "blog": Application(8080, "wordpress:6.8-apache", "wordpress:6.9-apache"),
+    "blog": Application(8080, "wordpress:6.8-apache", "wordpress:6.9-apache", keeps_data=True),
     "counter": Application(8089, '"1"', '"2"', file="app/app.py", home=HERE.parents[1] / "examples"),
     "documents": Application(8085, "s4.9", "s4.10", keeps_data=True),
     "feeds": Application(8081, "2.2.9", "2.2.10"),

@@ -50,7 +50,7 @@ def test_only_new_settings_of_backups_are_checked_and_no_password_travels() -> N
         [db],
         stored=first.units,
         current=Release(files=(f"shop/db-backup@{VERSION}",)),
-        volumes=[Volume("db", "core-01", "shop")],
+        volumes=[Volume("data", "core-01", "shop")],
     )
     assert again.cluster.requests == []
     assert planned([db], reports=[report("one", errors=("wrong password",))]).errors == ["wrong password"]

@@ -12,7 +12,6 @@ import os
 import shutil
 import subprocess
 import tarfile
-import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -156,17 +155,16 @@ def test_a_folder_with_a_name(lab: Lab, tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("photos")
-def test_all_of_it_runs_again_when_its_machine_dies(lab: Lab) -> None:
+def test_all_of_it_waits_for_its_machine_and_runs_elsewhere_once_its_data_are_given_up(lab: Lab) -> None:
     lost = lab.addresses.index(addresses_of_units(lab, lab.hosts[0])["photos-server.container"])
     witness = lab.hosts[lost - 1]
     lab.kill(lab.hosts[lost])
-    begun = time.monotonic()
+    wait("the loss", 60, lambda: "sticks to machine" in lab.fleetctl("list-unit-files --fields=reason", witness))
+    assert not addresses_of_units(lab, witness)
+    volumes = json.loads(lab.on(witness, "flotilla volume ls --format=json"))
+    lab.on(witness, f"flotilla volume rm --yes {' '.join(one['name'] for one in volumes)}")
     wait("the application's page", 60, lambda: page(lab))
     wait("all containers", 30, lambda: len(addresses_of_units(lab, witness)) == CONTAINERS)
-    # hosts have the monotonic clock of this machine
-    place = lab.hosts[lab.addresses.index(addresses_of_units(lab, witness)["photos-server.container"])]
-    moments = lab.on(place, "systemctl show -P ActiveEnterTimestampMonotonic 'photos-*'").split()
-    print(f"all {CONTAINERS} containers run elsewhere after {max(map(int, moments)) / 1e6 - begun:.1f} s")
     lab.revive()
 
 
@@ -204,7 +202,7 @@ def test_jobs_builds_and_pods_of_kubernetes(lab: Lab, tmp_path: Path) -> None:
     lab.on(host, f"timeout 120 fleetctl drain {before} && fleetctl undrain {before}")
     assert place_of(lab, "db.container") != before
     lab.on(place_of(lab, "db.container"), "systemctl is-active dump.timer && systemctl start dump.service")
-    assert inside(lab, "db.container", "ls /rows") == "dumped"
+    assert inside(lab, "db.container", "ls /rows").split() == ["dumped", "migrated"]
 
     (tmp_path / "tool.build").write_text(BUILD % "second")
     lab.play("quadlets.yml", quadlets=str(tmp_path))

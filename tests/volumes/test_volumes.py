@@ -77,6 +77,7 @@ def shop(lab: Lab, tmp_path: Path) -> Iterator[Shop]:
     lab.revive()
     lab.fleetctl(f"undrain --no-block {' '.join(lab.hosts)}")
     made.flotilla("down")
+    lab.on_all("docker ps --all --quiet | xargs -r docker rm --force")
     for one in json.loads(lab.on(lab.hosts[0], "flotilla volume ls --format=json")):
         made.flotilla("volume", "rm", "--yes", one["name"], f"--machine={one['machine']}")
     lab.on_all("rm -rf /srv/shop /opt/shop /var/tmp/filler; docker volume ls --quiet | xargs -r docker volume rm")

@@ -130,9 +130,10 @@ class MachineRequest:
     :ivar environment_of: an application whose replicas with outdated environment files are to be listed
     :ivar all_backups: whether to check the backups of replicas that are on other machines, too
     :ivar folders: paths of which to tell whether they hold anything
-    :ivar stop_containers: names of containers to stop before ``volume_tasks``; no unit may have made them
-    :ivar start_containers: the same, to start
-    :ivar remove_containers: the same, to remove without their volumes
+    :ivar stop_containers: names of containers to stop before ``volume_tasks``, and to rename, as a replica may
+        need the name; no unit may have made them
+    :ivar restore_containers: those that get their names back, each with whether to start it
+    :ivar remove_containers: those to remove, without their volumes
     :ivar volume_tasks: done in their order, up to the first that fails
     """
 
@@ -152,7 +153,7 @@ class MachineRequest:
     remove_volumes: tuple[str, ...] = ()
     folders: tuple[str, ...] = ()
     stop_containers: tuple[str, ...] = ()
-    start_containers: tuple[str, ...] = ()
+    restore_containers: Mapping[str, bool] = field(default_factory=dict)
     remove_containers: tuple[str, ...] = ()
     volume_tasks: tuple[VolumeTask, ...] = ()
 
@@ -162,7 +163,7 @@ class MachineRequest:
         actions = {task.action for task in self.volume_tasks}
         if actions & {RECEIVE, COPY}:
             return COPY_SECONDS
-        containers = self.stop_containers or self.start_containers or self.remove_containers
+        containers = self.stop_containers or self.restore_containers or self.remove_containers
         slow = (self.pull, self.fetch, self.deliver, self.backups, self.remove_volumes, containers)
         if any(slow) or actions - {INSPECT, MARK, CHECK}:
             return SLOW_SECONDS

@@ -4,8 +4,9 @@
 
 """Takes an application over from docker compose on one of the machines, with its data.
 
-:func:`plan_takeover` is pure. The containers of docker compose are stopped, and removed only once the release is up.
-Their folders and anonymous volumes are copied and stay as they are; named volumes are used where they are.
+:func:`plan_takeover` is pure. The containers of docker compose are stopped and renamed, and removed only once the
+release is up. Their folders and anonymous volumes are copied and stay as they are; named volumes are used where they
+are.
 """
 
 from __future__ import annotations
@@ -121,7 +122,7 @@ def taking_over(cluster: Cluster, takeover: Takeover) -> Iterator[None]:
     token = os.urandom(8).hex()
     tasks = tuple(VolumeTask(COPY, name, 1, token, source=source) for source, name in takeover.copies)
     try:
-        if why := _ask(cluster, takeover, MachineRequest(stop_containers=takeover.running, volume_tasks=tasks)):
+        if why := _ask(cluster, takeover, MachineRequest(stop_containers=takeover.containers, volume_tasks=tasks)):
             raise RefusedError([f"{takeover.host}: {why}"])
         yield
     except (RefusedError, ReleaseFailedError) as error:
@@ -141,7 +142,8 @@ def _bring_back(cluster: Cluster, takeover: Takeover, error: CtlError) -> str:
     try:
         for _source, name in takeover.copies:
             cluster.remove_volume(takeover.machine, name)
-        why = _ask(cluster, takeover, MachineRequest(start_containers=takeover.running))
+        containers = {name: name in takeover.running for name in takeover.containers}
+        why = _ask(cluster, takeover, MachineRequest(restore_containers=containers))
     except CtlError as second:
         why = str(second)
     return f"docker compose's containers on {takeover.host} {f'stay stopped: {why}' if why else 'run as before.'}"

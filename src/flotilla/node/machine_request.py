@@ -16,7 +16,7 @@ import re
 import shutil
 import socket
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -33,6 +33,8 @@ from .storage import Storage
 PROGRAMS = {"haproxy": "haproxy", "lego": "lego", "restic": "restic"}
 UNITS = Path("/run/fleet/units")
 INVOCATIONS = Path("/run/systemd/units")
+#: The end of the name of a container whose application the cluster is taking over.
+REPLACED = ".replaced"
 CONTAINER = "/usr/lib/flotilla/container"
 #: Tables of nftables that are ours, or in which the network service can let its packets through.
 _OPEN_TABLES = re.compile(r"flotilla.*|netavark|docker-bridges|filter|nat|mangle|raw")
@@ -141,22 +143,36 @@ def _remove_volume(name: str) -> Iterator[str]:
         yield f"cannot remove the volume {name}: {reason(done)}"
 
 
-def _control(verb: str, names: Sequence[str]) -> Iterator[str]:
-    """Stop, start or remove containers that no unit has made."""
-    foreign = [one.name for one in _foreign(_inspect(names))]
-    if foreign and (done := run("docker", verb, "--", *foreign)).returncode:
-        yield f"cannot {verb} {', '.join(foreign)}: {reason(done)}"
+def _replace_containers(request: MachineRequest) -> None:
+    """Stop, remove or bring back containers that no unit has made. Each step may be repeated. Raises CtlError."""
+
+    def present(names: Iterable[str]) -> list[str]:
+        both = (name.removesuffix(REPLACED) + suffix for name in names for suffix in ("", REPLACED))
+        return [one.name for one in _foreign(_inspect(sorted(set(both))))]
+
+    if names := present(request.stop_containers):
+        output("docker", "stop", "--", *names)
+        for name in (one for one in names if not one.endswith(REPLACED)):
+            output("docker", "rename", name, name + REPLACED)
+    if names := present(request.remove_containers):
+        output("docker", "rm", "--", *names)
+    for name in (one for one in present(request.restore_containers) if one.endswith(REPLACED)):
+        output("docker", "rename", name, name.removesuffix(REPLACED))
+    if names := present(name for name, starts in request.restore_containers.items() if starts):
+        output("docker", "start", "--", *names)
 
 
 def _work_on_volumes(session: Session, request: MachineRequest) -> tuple[list[VolumeReport], list[str]]:
     """Return the reports of the request's tasks, and errors."""
-    errors = [*_control("stop", request.stop_containers), *_control("rm", request.remove_containers)]
-    reports: list[VolumeReport] = []
-    if request.volume_tasks and not errors:
-        from .volume_tasks import carry_out  # it loads much that other requests do not need
+    try:
+        _replace_containers(request)
+    except CtlError as error:
+        return [], [str(error)]
+    if not request.volume_tasks:
+        return [], []
+    from .volume_tasks import carry_out  # it loads much that other requests do not need
 
-        reports, errors = carry_out(session, request.volume_tasks)
-    return reports, [*errors, *_control("start", request.start_containers)]
+    return carry_out(session, request.volume_tasks)
 
 
 def _unhealthy_units() -> tuple[str, ...]:
