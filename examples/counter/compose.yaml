@@ -37,6 +37,7 @@ services:
 
   cache:
     image: redis:8-alpine
+    tmpfs: [/data]  # a cache: without this its VOLUME would keep it on one machine
 
 configs:
   site:

@@ -181,10 +181,13 @@ def revive(lab: Lab, victim: str) -> None:
     lab.on(victim, "until docker info >/dev/null 2>&1; do sleep 0.2; done", timeout=60)
 
 
-def measure_floor(lab: Lab, copies: int, options: str = "") -> float:
-    """Seconds that docker itself takes for so many containers with these options, two at a time on each host."""
+def measure_floor(lab: Lab, copies: int, options: str = "", before: str = "") -> float:
+    """Seconds that docker itself takes for so many containers with these options, two at a time on each host.
+
+    :arg before: a command that runs each "docker run"
+    """
     each = -(-copies // len(lab.hosts))
-    run = f"docker run --detach {options} flotilla-bench:1 /bin/busybox sleep 1000000"
+    run = f"{before} docker run --detach {options} flotilla-bench:1 /bin/busybox sleep 1000000"
     begun = time.monotonic()
     lab.on_all(f"seq {each} | xargs --max-procs=2 --replace {run}", timeout=_WAIT)
     seconds = time.monotonic() - begun

@@ -27,6 +27,7 @@ from bench_failover import _IMAGE
 from meter import OUTPUT, PROGRAMS, BenchError, Done, Lab, Progress, main, measured_play, metered_lab, write_results
 
 # isort: split
+from localhosts.packages import ROLES
 from support import docker_compose, peers
 
 BEFORE = os.environ.get("BEFORE", "051072ef")
@@ -36,11 +37,13 @@ COPIES = 100
 #: What is measured and what it is compared with, and the goal for the ratio.
 GOALS = {
     "fresh": (f"site.yml on fresh hosts, s; {BEFORE}", "at most 1.25"),
+    "packages": (f"  floor: {BEFORE}'s, and apt alone for the packages added since, s; {BEFORE}", ""),
     "unchanged": (f"site.yml unchanged, s; {BEFORE}", "at most 1.1"),
     "memory": (f"PSS that 5 applications of 3 services add to a machine, MiB; {BEFORE}", "at most 0.2"),
     "rows": (f"their rows of list-units; {BEFORE}", "15 rows"),
     "copies": (f"{COPIES} containers until running, first try, s; docker run", "at most 1.2"),
-    "floor": ("as many by docker run in a user-defined network, s; docker run", ""),
+    "network": ("  as many by docker run in a user-defined network, s; docker run", ""),
+    "floor": ("  floor: the same as systemd units, and a play that changes nothing, s; docker run", ""),
     "throughput": ("MB/s by name; by the container's address", "at least 0.95"),
     "name": ("from a service's being up elsewhere until its name answers, s", "at most 0.3 s"),
 }
@@ -85,10 +88,24 @@ def copies(lab: Lab, ours: Values, beside: Values) -> None:
     ours["copies"].append(bench_deploy.deploy(lab, LOG, bench_deploy.services(copies=COPIES)).spent.wall)
     if bench_deploy.running(lab) != COPIES:
         raise BenchError(f"fewer than {COPIES} containers run, though the play says that all are up: see {LOG}")
+    play = bench_deploy.deploy(lab, LOG, bench_deploy.services(copies=COPIES)).spent.wall
     bench_deploy.deploy(lab, LOG, [])
-    beside["copies"] = beside["floor"] = [bench_deploy.measure_floor(lab, COPIES)]
+    beside["copies"] = beside["network"] = beside["floor"] = [bench_deploy.measure_floor(lab, COPIES)]
     lab.on_all("docker network create floor")
-    ours["floor"].append(bench_deploy.measure_floor(lab, COPIES, "--network=floor"))
+    ours["network"].append(bench_deploy.measure_floor(lab, COPIES, "--network=floor"))
+    as_unit = "systemd-run --quiet --collect --service-type=oneshot"
+    ours["floor"].append(play + bench_deploy.measure_floor(lab, COPIES, "--network=floor", as_unit))
+
+
+def added_packages(lab: Lab) -> float:
+    """Return the seconds that apt takes for the packages which hosts of the earlier commit lack."""
+    begun = time.monotonic()
+    lab.on_all(
+        f"DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends {' '.join(ROLES)}"
+    )
+    seconds = time.monotonic() - begun
+    lab.on_all("systemctl disable --now haproxy")
+    return seconds
 
 
 def names(lab: Lab, ours: Values, beside: Values) -> None:
@@ -145,6 +162,7 @@ def bench() -> None:
                 found["fresh"].append(play("site.yml").spent.wall)
             runs = in_turns({BEFORE: partial(then, "site.yml"), "now": partial(now, "site.yml")}, LOG)
             beside["unchanged"], ours["unchanged"] = ([spent.wall for spent in side] for side in runs.values())
+            beside["packages"], ours["packages"] = beside["fresh"], [beside["fresh"][0] + added_packages(old)]
             footprint(old, then, beside)
         progress.say(f"{BEFORE}: {dict(beside)}")
         copies(new, ours, beside)

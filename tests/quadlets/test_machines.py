@@ -159,7 +159,7 @@ def test_all_of_it_waits_for_its_machine_and_runs_elsewhere_once_its_data_are_gi
     lost = lab.addresses.index(addresses_of_units(lab, lab.hosts[0])["photos-server.container"])
     witness = lab.hosts[lost - 1]
     lab.kill(lab.hosts[lost])
-    wait("the loss", 60, lambda: "sticks to machine" in lab.fleetctl("list-unit-files --fields=reason", witness))
+    wait("the loss", 60, lambda: "sticks to machine" in lab.fleetctl("list-unit-files --fields=unit,reason", witness))
     assert not addresses_of_units(lab, witness)
     volumes = json.loads(lab.on(witness, "flotilla volume ls --format=json"))
     lab.on(witness, f"flotilla volume rm --yes {' '.join(one['name'] for one in volumes)}")
