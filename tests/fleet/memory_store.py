@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, replace
+from unittest import mock
 
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import EtcdError
@@ -15,6 +16,7 @@ from flotilla.fleetd.api.registry import Event, UnitView
 from flotilla.fleetd.engine.rebalance import Move
 from flotilla.fleetd.model import JobState, Machine, Target, Unit, UnitState
 from flotilla.fleetd.remote_exec import Answer, Request
+from flotilla.fleetd.volumes.store import VolumeStore
 
 MACHINES = tuple(
     Machine(
@@ -41,6 +43,7 @@ class MemoryStore:
         self.units: dict[str, Unit] = {}
         self.targets: dict[str, Target] = {}
         self.published: dict[tuple[str, str], UnitState] = {}
+        self.volumes = mock.AsyncMock(VolumeStore)
         self.outage = ""
         self.contention = 0
         self.revision = 1

@@ -65,7 +65,11 @@ def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> None:
             "Name": f"/{name}",
             "State": {"Running": True},
             "Config": {"Labels": labels},
-            "Mounts": [{"Name": "data", "RW": True}, {"Name": "read", "RW": False}, {"RW": True}],
+            "Mounts": [
+                {"Name": "data", "Destination": "/a", "RW": True},
+                {"Name": "read", "Destination": "/b", "RW": False},
+                {"Source": "/srv", "Destination": "/c", "RW": True},
+            ],
             "NetworkSettings": {"Ports": {"80/tcp": [{"HostPort": str(port)}], "53/udp": [{"HostPort": "53"}]}},
         }
 
@@ -74,6 +78,8 @@ def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> None:
     play("ss", """echo 'LISTEN 0 511 [::]:80 [::]:* users:(("nginx",pid=7,fd=6))'""")
     report = answer(resources=True)
     assert report.volumes == ("data",)
-    assert report.containers == (ForeignContainer("theirs", ("data",)),)
+    assert report.containers == (
+        ForeignContainer("theirs", ("data",), running=True, mounts={"/a": "data", "/b": "read", "/c": "/srv"}),
+    )
     held = (Listener(80, "nginx"), Listener(8080, container="theirs"), Listener(8081, container="ours"))
     assert report.listeners == held

@@ -403,7 +403,7 @@ class Daemon:
     def _own_socket(self) -> socket.socket:
         """The API's socket when systemd hands none over: 0660, group fleet where there is one."""
         path = Path(self.config.socket)
-        with contextlib.suppress(FileNotFoundError):
+        with contextlib.suppress(FileNotFoundError):  # the first start has none
             path.unlink()
         item = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         old = os.umask(0o117)
@@ -413,24 +413,24 @@ class Daemon:
             raise StartError(f"cannot listen on {path}: {exc}") from None
         finally:
             os.umask(old)
-        with contextlib.suppress(KeyError, PermissionError):
+        with contextlib.suppress(KeyError, PermissionError):  # then only root may use it
             os.chown(path, -1, grp.getgrnam("fleet").gr_gid)
         return item
 
     async def _shut_down(self) -> None:
         """``systemctl stop`` drains the machine, as upstream did; a restart leaves everything running."""
         drain = await self._is_final_stop()
-        with contextlib.suppress(e.EtcdError):
+        with contextlib.suppress(e.EtcdError):  # the lease ends by itself
             await self.engine.resign()
         if not drain:
             log.info("stopping without touching any unit")
-            with contextlib.suppress(e.EtcdError, LeaseLost):
+            with contextlib.suppress(e.EtcdError, LeaseLost):  # the next fleetd registers anew
                 await self.presence.outlast_restart()
             return
         log.info("draining: stopping all units of this machine")
         if not await self.agent.drain(DRAIN_SECONDS):
             log.warning("some units did not stop in %.0f s: %s", DRAIN_SECONDS, ", ".join(sorted(self.agent.local)))
-        with contextlib.suppress(e.EtcdError):
+        with contextlib.suppress(e.EtcdError):  # the lease ends by itself
             await self.presence.withdraw()
 
     async def _is_final_stop(self) -> bool:

@@ -158,7 +158,8 @@ def _start_daemon(task: VolumeTask, folder: Path) -> int:
     options = ("--daemon", "--no-detach", f"--config={settings}", f"--address={address}", f"--port={port}")
     output(*_as_unit("serve", task.name), "rsync", *options)
     end = time.monotonic() + 20
-    while time.monotonic() < end:  # it has no way to tell that it is up
+    while time.monotonic() < end:
+        # it has no way to tell that it is up
         with contextlib.suppress(ConnectionRefusedError), socket.create_connection((address, port), 5):
             return port
         time.sleep(0.02)

@@ -26,8 +26,8 @@ def _from_cluster(before: list[str], verb: str) -> list[str]:
     """Return applications after -p, and else the services of the application that the words before the verb mean."""
     wants_application = before[-1] in ("-p", "--project-name")
     head = before[: before.index(verb)] if verb else before[:-1]
-    # a shell offers nothing where the cluster cannot be asked
     with (
+        # a shell offers nothing where the cluster cannot be asked
         contextlib.suppress(CtlError, UsageError),
         contextlib.closing(Context(parser().parse_known_args([*head, "ls"])[0])) as context,
     ):

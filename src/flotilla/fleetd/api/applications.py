@@ -126,7 +126,7 @@ class Applications:
         for volume in submission.volumes:
             check_volume(volume.machine, volume.name)
         try:
-            application = await self.store.submit(name, submission, self._registry.volumes.record)
+            application = await self.store.submit(name, submission)
         except ConflictError as error:
             raise ApiError(409, str(error)) from None
         CONNECTION.get().what += f" release={application.base[0]} author={quote(submission.status.author)}"

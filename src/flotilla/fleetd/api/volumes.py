@@ -50,7 +50,7 @@ class Volumes:
         """Make the record of data that a client has brought to a machine."""
         volume = await record_body(request, Volume)
         _named(volume.machine, volume.name)
-        await self._registry.volumes.record([volume])
+        await self._registry.volumes.record(volume)
         return web.Response(status=204)
 
     async def delete(self, request: web.Request) -> web.Response:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import Any, cast
@@ -23,12 +23,12 @@ from ...common.releases import (
     certificates_group,
 )
 from ...common.unit.records import BUILT
-from ...common.volumes import Volume
 from ..engine.host import release_order
 from ..engine.image import Image
 from ..engine.notices import missed
 from ..files import FileStore, is_versioned
 from ..model import LAUNCHED, decode_all, decode_record, encode_record
+from ..volumes.store import record_volumes
 from . import history, observe
 
 _KINDS = ("unit", "target", "state", "presence", "metadata", "drain", "application")
@@ -136,13 +136,8 @@ class ReleaseStore:
         result = await self.etcd.txn([e.if_mod(key, application.revision), *guards], [own, *more])
         return replace(application, revision=result.revision) if result.succeeded else None
 
-    async def submit(
-        self, name: str, submission: Submission, record: Callable[[Sequence[Volume]], Awaitable[None]]
-    ) -> Application:
-        """Store a release for the leader to roll out, and return the new history. Raises :class:`ConflictError`.
-
-        :param record: writes the records of the volumes that the submission names
-        """
+    async def submit(self, name: str, submission: Submission) -> Application:
+        """Store a release for the leader to roll out, and return the new history. Raises :class:`ConflictError`."""
         while True:
             image = await self._image()
             application, current = await self._current(image, name)
@@ -151,7 +146,7 @@ class ReleaseStore:
             _check_versions(image)
             _check_base(application, submission)
             await self._check_files(submission)
-            await record(submission.volumes)
+            await record_volumes(self.etcd, self.keys, submission.volumes)
             release = history.with_inherited_watch(submission.release, application, current)
             status = replace(submission.status, created=int(time.time()), monitor=release.monitor)
             new = history.with_new_release(application, status)

@@ -40,6 +40,18 @@ async def write_records(
     return result.revision if result.succeeded else 0
 
 
+async def record_volumes(client: e.Etcd, keys: Keys, volumes: Iterable[Volume]) -> None:
+    """Make records of data that are on machines. One that exists only gets the application, if that is given."""
+    for volume in volumes:
+        first = Volume(volume.name, volume.machine, volume.application, used=volume.used, size=volume.size)
+        while True:
+            image = Image(keys, filter(None, [await client.get(keys.volume(*volume.key))]))
+            known = image.volumes.get(volume.key)
+            new = replace(known, application=volume.application or known.application) if known else first
+            if new == known or await write_records(client, image, [new]):
+                break
+
+
 def _moving(plan: MovePlan) -> list[Volume]:
     token = secrets.token_hex(8)
     return [replace(one, target=plan.target, token=token, stopped=False, error="") for one in plan.volumes]
@@ -62,16 +74,8 @@ class VolumeStore:
         users = Users(image)
         return sorted(map(users.status, image.volumes.values()), key=lambda one: (one.volume.name, one.host))
 
-    async def record(self, volumes: Iterable[Volume]) -> None:
-        """Make records of data that are on machines. One that exists only gets the application, if that is given."""
-        for volume in volumes:
-            while True:
-                image = await self._image(["volume"])
-                known = image.volumes.get(volume.key)
-                first = Volume(volume.name, volume.machine, volume.application, used=volume.used, size=volume.size)
-                new = replace(known, application=volume.application or known.application) if known else first
-                if new == known or await write_records(self._etcd, image, [new]):
-                    break
+    async def record(self, volume: Volume) -> None:
+        await record_volumes(self._etcd, self._keys, [volume])
 
     async def move(self, request: MoveRequest) -> MovePlan:
         """Begin a move, which the leader carries out. One that is under way already is returned as it is."""

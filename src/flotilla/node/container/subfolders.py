@@ -24,7 +24,8 @@ _FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 
 
 def _output(*words: str, keep: tuple[int, ...] = ()) -> str:
-    done = subprocess.run(words, capture_output=True, text=True, pass_fds=keep, check=False)  # judged below
+    # the exit status is judged below
+    done = subprocess.run(words, capture_output=True, text=True, pass_fds=keep, check=False)
     if done.returncode:
         raise OSError(done.stderr.strip() or f"{words[0]} has failed")
     return done.stdout.strip()
