@@ -202,7 +202,7 @@ test-trixie: venv base ## all Molecule scenarios on hosts with Debian 13: about 
 	$(BIN)/molecule test --all
 
 .PHONY: test-upgrade
-test-upgrade: venv base ## three hosts with the previous release and a service are upgraded, and no container restarts: about five minutes
+test-upgrade: venv base ## three hosts with the previous release and a service are upgraded, and no container restarts; the same from 2.1: about ten minutes
 	$(BIN)/pytest -rP tests/upgrade
 
 .PHONY: test-in-use

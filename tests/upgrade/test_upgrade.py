@@ -26,6 +26,8 @@ from support.wait import wait
 
 VERSION = yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
 PREVIOUS = yaml.safe_load((ROOT / "changelogs/previous-release.yml").read_text())["commit"]
+#: Release 2.1.0, the last one without the cluster's network.
+BEFORE_THE_NETWORK = "4b19019d8faf8eff39a7c0ece50e72a14d33ecf4"
 SHOP = Path(__file__).with_name("shop.yml")
 PASSWORD = secrets.token_hex(8)
 STOCK = secrets.token_hex(8)
@@ -50,10 +52,8 @@ with socket.socket(socket.AF_UNIX) as api:
 """
 
 
-@pytest.fixture
-def previous(tmp_path: Path) -> Path:
-    """The sources of the previous release, from git's history."""
-    commit = os.environ.get("UPGRADE_FROM", PREVIOUS)
+def sources(commit: str, tmp_path: Path) -> Path:
+    """The sources of a release, from git's history."""
     archive, tree = tmp_path / "previous.tar", tmp_path / "previous"
     _, error = done("git", "archive", "--output", str(archive), commit, timeout=120, check=False)
     assert not error, f"commit {commit} is not in this clone; in a shallow one, run 'git fetch --unshallow': {error}"
@@ -88,8 +88,9 @@ def fleet_versions(lab: Lab) -> set[str]:
     return {version for text in said.values() for version in text.split()}
 
 
-def test_an_upgrade_restarts_nothing_and_the_move_fails_no_request(previous: Path, lab: Lab, tmp_path: Path) -> None:
-    installed = install(tmp_path / "collections", previous)
+def upgrade_in_use(commit: str, lab: Lab, tmp_path: Path) -> tuple[Path, dict[str, str]]:
+    """Run the shop on an earlier release, and upgrade. Returns the installed collection, and what has been started."""
+    installed = install(tmp_path / "collections", sources(commit, tmp_path))
     lab.play("site.yml", tree=installed)
     lab.play(SHOP, tree=installed, version="one", password=PASSWORD)
     lab.on(lab.hosts[0], "cat >plain.service && fleetctl start plain.service", stdin=UNIT)
@@ -111,6 +112,27 @@ def test_an_upgrade_restarts_nothing_and_the_move_fails_no_request(previous: Pat
     assert lab.on_all(STARTS) == starts
     assert lab.fleetctl("list-units") == units
     assert lab.etcdctl("get --print-value-only /shop/stock").strip() == STOCK
+    return installed, starts
+
+
+def test_an_upgrade_restarts_nothing_and_volumes_get_their_records(lab: Lab, tmp_path: Path) -> None:
+    installed, _starts = upgrade_in_use(os.environ.get("UPGRADE_FROM", PREVIOUS), lab, tmp_path)
+    (store,) = lab.active("store@1.service")
+    lab.play(SHOP, tree=installed, version="two", password=PASSWORD)
+    wait_for_the_shop(lab, "two")
+    assert unchanged(lab.play(SHOP, tree=installed, version="two", password=PASSWORD))
+    assert store in lab.on(store, "flotilla volume ls")
+
+    target = lab.others(store)[0]
+    lab.on(store, f"flotilla volume move store {target}")
+    assert lab.active("store@1.service") == [target]
+    wait_for_the_shop(lab, "two")
+    lab.on(store, "flotilla -p shop rollback 1")
+    wait_for_the_shop(lab, "one")
+
+
+def test_a_cluster_moves_to_the_network_without_a_failed_request(lab: Lab, tmp_path: Path) -> None:
+    installed, starts = upgrade_in_use(BEFORE_THE_NETWORK, lab, tmp_path)
 
     # Until the one explicit step, all runs on as it is.
     assert "flotilla.cluster.network" in lab.play(SHOP, tree=installed, fails=True, version="two", password=PASSWORD)

@@ -292,7 +292,7 @@ _ACTIONS: dict[str, Callable[[VolumeTask], VolumeReport]] = {
 
 def carry_out(session: Session, tasks: Sequence[VolumeTask]) -> tuple[list[VolumeReport], list[str]]:
     """Return the reports of the tasks up to the first that fails, and its error."""
-    actions = {**_ACTIONS, requests.RESTORE: partial(restore, session)}
+    actions: dict[str, Callable[[VolumeTask], VolumeReport]] = {**_ACTIONS, requests.RESTORE: partial(restore, session)}
     reports = []
     for task in tasks:
         try:
