@@ -105,7 +105,8 @@ class VolumeStore:
         while not (image := await self._image()).is_gone(machine):
             plans, refused = Users(image).plan_drain(machine)
             groups = [*map(_moving, plans), *([one] for one in refused)]
-            if all([await write_records(self._etcd, image, group) for group in groups]):
+            revisions = [await write_records(self._etcd, image, group) for group in groups]
+            if all(revisions):
                 return
 
     async def remove(self, machine: str, name: str) -> None:

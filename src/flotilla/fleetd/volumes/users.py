@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -104,8 +104,8 @@ class Users:
             trial.add(name, needs)
         return ""
 
-    def _obstacles(self, volumes: Collection[Volume], names: Collection[str]) -> Iterator[str]:
-        image, first = self._image, next(iter(volumes))
+    def _obstacles(self, volumes: Sequence[Volume], names: Collection[str]) -> Iterator[str]:
+        image, first = self._image, volumes[0]
         if image.is_gone(first.machine):
             yield f"its machine {image.host_name(first.machine)} is not present: bring it back"
         for one in volumes:
