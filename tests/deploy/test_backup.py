@@ -50,7 +50,7 @@ def test_a_timer_beside_the_replica_saves_its_data() -> None:
 
 def test_a_replica_stays_with_its_data_unless_it_restores_them() -> None:
     stays, moves = units()["db@1.service"], units(backup={**BACKUP, "restore": True})["db@1.service"]
-    assert (stays["X-Fleet", "Data"], stays.get(("X-Fleet", "Sticky"))) == (["db"], None)
+    assert (stays["X-Fleet", "Data"], stays.get(("X-Fleet", "Sticky"))) == (["db"], ["true"])
     assert stays["Service", "ExecStop"] == ["-/usr/lib/flotilla/container --stop db-%i 10"]
     assert moves["X-Fleet", "Sticky"] == ["false"]
     assert moves["Service", "ExecStopPost"][1] == "/usr/local/bin/fleetctl volumes leave db@%i.service db-%i db:/data"

@@ -121,7 +121,17 @@ def test_an_empty_volume_does_not_take_the_place_of_one_with_data(name: str) -> 
     (error,) = service_plan(edited, **there).errors
     assert "would start with an empty other at /data, and leave its data in notes" in error
     assert service_plan(edited, **there, new_volumes=True).errors == []
-    assert service_plan(edited, **{**there, "volumes": [RECORD, replace(RECORD, name="other")]}).errors == []
+    assert service_plan(edited, **{**there, "volumes": [RECORD, Volume("other", "one", used=True)]}).errors == []
+
+
+@pytest.mark.parametrize(("left", "said"), [([RECORD], "the older notes"), ([], "an empty notes")])
+def test_no_rollback_returns_to_a_volume_that_was_left(left: list[Volume], said: str) -> None:
+    first, there = running([NOTES]), running([{**NOTES, "volumes": ["other:/data"]}])
+    records = [*left, replace(RECORD, name="other")]
+    state = StillCluster(there["stored"], BOTH, current=there["current"], volumes=records).state("shop")
+    (error,) = plan_rollback(first["current"], state).errors
+    assert f"would start with {said} at /data" in error
+    assert said in service_plan([NOTES], **there, volumes=records).errors[0]
 
 
 def test_another_machine_is_refused_while_the_data_are_not_there() -> None:

@@ -98,3 +98,12 @@ def test_no_link_is_followed_into_a_subfolder_or_for_a_copy(folder: Path, tmp_pa
             open_below(str(folder), path)
     with pytest.raises(CtlError, match="symbolic link"):
         _ = Storage(str(folder / "link")).folder
+
+
+def test_a_copy_keeps_one_name_of_each_file_for_the_next_pass(folder: Path) -> None:
+    folder.mkdir()
+    (folder / "a").write_text("old")
+    for name in "bc":
+        (folder / name).hardlink_to(folder / "a")
+    volume_tasks._unlink_shared(folder)
+    assert [one.stat().st_nlink for one in folder.iterdir()] == [1]

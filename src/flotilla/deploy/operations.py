@@ -136,8 +136,8 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
 
     Raises RefusedError if a machine cannot tell: its data would stay, and come back with a later deployment.
     """
-    described(state)
     shared = {name for held in all_claims(state.other_units) for name in (*held.volumes, *held.read_volumes)}
+    shared |= described(state).external
     reports = cluster.ask(MachineRequest(resources=True)) if state.release.volumes else []
     if reports and (silent := [*state.missing, *(report.name for report in reports if report.unreachable)]):
         raise RefusedError(

@@ -309,8 +309,7 @@ def _own_volumes(deployment: Deployment) -> set[str]:
         names_of_volumes |= {
             name.replace("%i", str(number)) for name in (*held.volumes, *held.read_volumes) for number in numbers
         }
-    external = {*deployment.external_volumes, *(name for one in deployment.services for name in one.external_volumes)}
-    return {name for name in names_of_volumes if "/" not in name} - external
+    return {name for name in names_of_volumes if "/" not in name} - deployment.external
 
 
 def plan_removal(state: ClusterState, policy: Policy) -> ReleasePlan:
@@ -339,7 +338,8 @@ def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
 def _data_errors(target: Deployment | None, state: ClusterState) -> list[str]:
     """Return why the services of an earlier release would not find their data."""
     if target and any(service.data for service in target.services):
-        return VolumePlanner(target, state, None, new_volumes=False).plan().errors
+        planner = VolumePlanner(target, state, None, new_volumes=False)
+        return list(dict.fromkeys([*planner.plan().errors, *planner.replaced(planner.unknown())]))
     has_data = target is None or any(map(own_data, target.services))
     moved = [one.name for one in state.volumes if one.application == state.application.name and one.previous]
     hint = "deploy that version from its files"

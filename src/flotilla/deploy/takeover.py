@@ -97,7 +97,11 @@ def plan_takeover(
     targets = [target for _source, target in copies]
     if errors := [
         f"{source} would be copied to the volume {target}, which "
-        + ("exists: remove it with 'flotilla volume rm'" if target in existing else "stands for another folder, too")
+        + (
+            "exists: remove it with 'flotilla volume rm' or 'docker volume rm'"
+            if target in existing
+            else "stands for another folder, too"
+        )
         for source, target in copies
         if target in existing or targets.count(target) > 1
     ]:
@@ -123,17 +127,24 @@ def taking_over(cluster: Cluster, takeover: Takeover) -> Iterator[None]:
     tasks = tuple(VolumeTask(COPY, name, 1, token, source=source) for source, name in takeover.copies)
     try:
         if why := _ask(cluster, takeover, MachineRequest(stop_containers=takeover.containers, volume_tasks=tasks)):
-            raise RefusedError([f"{takeover.host}: {why}"])
+            raise CtlError(f"{takeover.host}: {why}")
+    except (CtlError, KeyboardInterrupt) as error:
+        raise CtlError(f"{str(error) or 'Interrupted.'}\n{_bring_back(cluster, takeover, error)}") from None
+    try:
         yield
     except (RefusedError, ReleaseFailedError) as error:
         raise CtlError(f"{error}\n{_bring_back(cluster, takeover, error)}") from None
     except UnreachableError as error:
         raise UnreachableError(f"{error}\ndocker compose's containers on {takeover.host} may be stopped.") from None
+    except (CtlError, KeyboardInterrupt) as error:
+        hint = "run the same command again; 'flotilla history' tells whether the cluster has the release"
+        stay = f"docker compose's containers on {takeover.host} stay stopped, as NAME.replaced: {hint}"
+        raise CtlError(f"{str(error) or 'Interrupted.'}\n{stay}") from None
     if why := _ask(cluster, takeover, MachineRequest(remove_containers=takeover.containers)):
         raise CtlError(f"The release is up, but docker compose's stopped containers are left on {takeover.host}: {why}")
 
 
-def _bring_back(cluster: Cluster, takeover: Takeover, error: CtlError) -> str:
+def _bring_back(cluster: Cluster, takeover: Takeover, error: BaseException) -> str:
     """Return what has become of docker compose's containers after a failure."""
     if isinstance(error, ReleaseFailedError) and error.status.state != ROLLED_BACK:
         return (

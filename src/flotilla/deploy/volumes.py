@@ -10,7 +10,7 @@ start a service without the data that it has had.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from ..common.machine_requests import MachineReport
@@ -64,7 +64,7 @@ class VolumePlanner:
         self._deployment, self._state, self._reports, self._new_volumes = deployment, state, reports, new_volumes
         self._stored = {unit.name: unit for unit in state.own_units}
         self._plan = VolumePlan()
-        self._external = {*deployment.external_volumes, *(n for s in deployment.services for n in s.external_volumes)}
+        self._external = deployment.external
         self._needed = {
             expand(name, unit): service
             for service in deployment.services
@@ -105,8 +105,9 @@ class VolumePlanner:
             for unit in _units(service) if service.data else ():
                 self._place(service, unit)
         self._check_owners()
+        if not self._new_volumes:
+            self._plan.errors += self.replaced(new if self._reports is not None else set())
         if self._reports is not None and not self._new_volumes:
-            self._plan.errors += self._replaced(new)
             self._plan.errors += [text for name, text in self._deployment.uncopied.items() if name in new]
         errors, warnings = (map(self._state.with_names, some) for some in (self._plan.errors, self._plan.warnings))
         return VolumePlan(self._plan.records, list(dict.fromkeys(errors)), list(dict.fromkeys(warnings)))
@@ -196,9 +197,15 @@ class VolumePlanner:
             elif not owners and len(found) == 1:
                 self._add([replace(found[0], application=self._deployment.name)])
 
-    def _replaced(self, new: set[str]) -> Iterator[str]:
-        """Yield an error for each new volume at a folder where a service, or one of its image, has had data so far."""
+    def replaced(self, new: Collection[str]) -> Iterator[str]:
+        """Yield an error for each folder at which a service, or one of its image, would lose the data that it has.
+
+        That is for one of the ``new`` volumes, and for one that the application has used and left. A copy has no
+        application until it is deployed.
+        """
+        left = {one.name for one in self._state.volumes if one.application == self._deployment.name and one.used}
         before = Deployment.from_json(self._state.release.description) or Deployment("")
+        left -= {expand(name, one.unit("1")) for one in before.services for name in data.own_data(one)}
         filled = {one.name for one in (*self._earlier, *(one for one in self._state.volumes if one.used))}
         for service in self._deployment.services:
             same = before.service(service.name)
@@ -215,10 +222,10 @@ class VolumePlanner:
                 if not (mount.read_only or old.may_leave_data)
             }
             for mount in data.local_mounts(service):
-                if mount.target in had and (name := expand(mount.source, service.unit("1"))) in new:
-                    old_name = had[mount.target]
+                if mount.target in had and (name := expand(mount.source, service.unit("1"))) in {*new, *left}:
+                    old_name, kind = had[mount.target], "an empty" if name in new else "the older"
                     yield (
-                        f"service {service.name} would start with an empty {name} at {mount.target}, and leave its data"
+                        f"service {service.name} would start with {kind} {name} at {mount.target}, and leave its data"
                         f" in {old_name}: keep that name, or stop it and run 'flotilla volume cp {old_name}: {name}:',"
-                        f" or {NEW_VOLUMES}"
+                        f" or deploy its file and {NEW_VOLUMES}"
                     )

@@ -153,6 +153,9 @@ def _replace_containers(request: MachineRequest) -> None:
     if names := present(request.stop_containers):
         output("docker", "stop", "--", *names)
         for name in (one for one in names if not one.endswith(REPLACED)):
+            # docker would start it at its next start, beside the service that has its volumes by then
+            if _inspect([name])[0]["HostConfig"]["RestartPolicy"]["Name"] == "always":
+                run("docker", "update", "--restart=unless-stopped", name)  # podman 4 cannot, and starts nothing itself
             output("docker", "rename", name, name + REPLACED)
     if names := present(request.remove_containers):
         output("docker", "rm", "--", *names)

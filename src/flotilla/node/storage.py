@@ -34,12 +34,14 @@ class Marker:
     :ivar token: of the last move or copy that they were part of
     :ivar complete: false from the moment that a copy takes their place until it is on the disk
     :ivar mount_point: of the file system that a folder was on
+    :ivar restorer: the unit that has last been told to restore them; others wait until it has
     """
 
     generation: int
     token: str = ""
     complete: bool = True
     mount_point: str = ""
+    restorer: str = ""
 
 
 def digest(name: str) -> str:

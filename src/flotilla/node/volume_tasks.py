@@ -96,6 +96,12 @@ def _rsync(name: str, *arguments: str, allowed: Sequence[int] = (0,)) -> None:
         raise CtlError(f"cannot copy {name}: {said}")
 
 
+def _unlink_shared(folder: Path) -> None:
+    """Leave one name of each file in a copy. rsync --inplace would write through links that the source has split."""
+    # a file whose other names are gone has one link, and stays
+    output("find", str(folder), "-type", "f", "-links", "+1", "-delete")
+
+
 def _check_space(incoming: Storage, name: str, size: int) -> None:
     free, needed = shutil.disk_usage(incoming.folder).free, size - incoming.size() + RESERVE
     if free < needed:
@@ -120,6 +126,10 @@ def mark(task: VolumeTask) -> VolumeReport:
     return VolumeReport(task.name, storage.path is not None, storage.is_empty(), storage.size(MEASURE_SECONDS))
 
 
+def _is_restoring(unit: str) -> bool:
+    return bool(unit and replica.read_record(replica.RECORDS / f"{unit}.json").restore)
+
+
 def _require_current(storage: Storage, generation: int) -> None:
     name, marker = storage.name, storage.marker()
     hint = (
@@ -132,18 +142,24 @@ def _require_current(storage: Storage, generation: int) -> None:
         raise CtlError(f"{name} has had data on this machine, and is {'empty' if storage.path else 'gone'}: {hint}")
     if marker and (marker.generation < generation or not marker.complete):
         raise CtlError(f"{name} is an older or incomplete copy on this machine: {hint}")
+    if marker and _is_restoring(marker.restorer):
+        raise CtlError(f"{name} is being restored by {marker.restorer}: wait for that")
 
 
 def check(task: VolumeTask) -> VolumeReport:
-    """Fail unless the data are there, and not older than the record; or a unit is about to restore them."""
+    """Fail unless the data are there, and not older than the record; or the unit is about to restore.
+
+    :param task: is ``final`` if the unit writes to the volume, and so has it in its backups
+    """
     storage = Storage(task.name)
-    if any(replica.read_record(replica.RECORDS / f"{unit}.json").restore for unit in task.units):
-        storage.create()
-    else:
-        _require_current(storage, task.generation)
-        if storage.marker():
-            return VolumeReport(task.name, exists=True)
-    storage.mark(Marker(task.generation))
+    if restorer := next(filter(_is_restoring, task.units), ""):
+        if task.final:
+            storage.create()
+            storage.mark(Marker(task.generation, restorer=restorer))
+        return VolumeReport(task.name, exists=True)
+    _require_current(storage, task.generation)
+    if not storage.marker():
+        storage.mark(Marker(task.generation))
     return VolumeReport(task.name, exists=True)
 
 
@@ -210,6 +226,7 @@ def receive(task: VolumeTask) -> VolumeReport:
             _check_space(incoming, task.name, task.size)
         password = _private_file(task.name, "password", f"{task.password}\n")
         options = (f"--password-file={password}", "--compress", "--compress-choice=lz4", "--contimeout=20")
+        _unlink_shared(folder)
         source = f"rsync://flotilla@{task.peer}:{task.port}/volume/"
         _rsync(task.name, *options, source, f"{folder}/", allowed=(0,) if task.final else (0, _VANISHED))
         if task.final:

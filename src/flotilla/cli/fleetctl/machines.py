@@ -65,7 +65,7 @@ def drain(session: Session, arguments: list[str]) -> int:
         _name_volumes(session, machine)
     relocation = Relocation(session.client, _after(session, machines, draining=True))
     for machine in machines:
-        session.client.set_drain(machine, True, move_volumes=not session.options.on("keep-volumes"))
+        session.client.set_drain(machine, True, not session.options.on("keep-volumes"), machines)
     if session.options.on("no-block"):
         for machine in machines:
             out(f"Triggered drain of machine {session.machine_legend(machine)}")

@@ -145,7 +145,8 @@ def _data(service: Service) -> list[tuple[str, str]]:
         return [("Sticky", "true")] if service.sticks else []
     options = [("Data", name) for name in service.data]
     options += [("SeparateData", "true")] if service.separate_data else []
-    return [*options, ("Sticky", "false")] if service.may_leave_data else options
+    # true is for a leader of version 3.0, which knows no Data=
+    return [*options, ("Sticky", "false" if service.may_leave_data else "true")]
 
 
 def _fleet(service: Service) -> list[tuple[str, str]]:

@@ -56,6 +56,11 @@ class Deployment:
     def service(self, name: str) -> Service | None:
         return next((service for service in self.services if service.name == name), None)
 
+    @property
+    def external(self) -> set[str]:
+        """The names of all volumes that it declares as somebody else's."""
+        return {*self.external_volumes, *(name for one in self.services for name in one.external_volumes)}
+
     def to_json(self) -> str:
         """Return it as a release stores it: without secrets, contents of files, and arguments of builds."""
         services = [

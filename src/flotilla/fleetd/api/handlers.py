@@ -17,6 +17,7 @@ from ...common.unit.name import is_machine_id, quote
 from ..engine.notices import Notice, show
 from ..model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError, encode_backup
 from ..remote_exec import Request, RequestError, command
+from ..volumes.users import RefusedError
 from . import schema
 from .answers import ApiError, has_reason, json_answer, machine_json, page_answer, state_json, unit_json
 from .connections import CONNECTION
@@ -231,7 +232,10 @@ class Handlers:
         if draining and not is_machine_id(machine):  # one that is switched off may be told not to come back
             await self._present(machine)
         if draining and request.query.get("volumes") == "move":
-            await self.registry.volumes.drain(machine)  # first, so that their units run on during the first copy
+            try:  # first, so that their units run on during the first copy
+                await self.registry.volumes.drain(machine, request.query.getall("with", []))
+            except RefusedError as error:
+                raise ApiError(409, str(error)) from None
         await self.registry.set_drain(machine, draining)
         return web.Response(status=204)
 

@@ -50,6 +50,13 @@ class Homes:
         """
         wanted = sorted((one for one in units if one.needs.data and one.desired != INACTIVE), key=lambda one: one.name)
         homes = {unit.name: self.binding(unit) for unit in wanted}
+        # a volume that has moved away from a replica's machine may be that of another replica
+        owned = {(group_of(name), self._last_machine(name)) for name in homes}
+        for unit in wanted:
+            name, home = unit.name, homes[unit.name]
+            is_followed = home.machine and home.machine != self._last_machine(name)
+            if is_followed and unit.needs.separate_data and (group_of(name), home.machine) in owned:
+                homes[name] = Home()
         taken = {(group_of(name), home.machine) for name, home in homes.items()}
         for unit in wanted:
             if unit.needs.separate_data and not unit.needs.may_leave_data and not self._last_machine(unit.name):

@@ -134,11 +134,13 @@ class Move:
         if not tasks:
             return ()
         report = await self._watching(self._ask(machine, MachineRequest(volume_tasks=tuple(tasks))))
+        host = self._engine.image.host_name(machine)
         if report.failure:
-            host = self._engine.image.host_name(machine)
             raise MoveError(
                 f"{host} did not answer: {report.failure}" if report.unreachable else f"{host}: {report.failure}"
             )
+        if len(report.volume_reports) != len(tasks):  # version 3.0 ignores them
+            raise MoveError(f"{host} runs a fleet that is too old to move volumes: run site.yml")
         return report.volume_reports
 
     async def _copy(self, final: bool) -> Sequence[VolumeReport]:

@@ -100,9 +100,16 @@ class VolumeStore:
             if not group or await write_records(self._etcd, image, aborted(group, "the move was cancelled")):
                 return
 
-    async def drain(self, machine: str) -> None:
-        """Begin the moves that empty a machine. The records of what cannot move get the reason."""
+    async def drain(self, machine: str, others: Iterable[str] = ()) -> None:
+        """Begin the moves that empty a machine. The records of what cannot move get the reason.
+
+        :param others: ids of machines that are about to be drained, too
+        """
         while not (image := await self._image()).is_gone(machine):
+            if coming := [one.name for one in image.volumes.values() if one.target == machine]:
+                hint = f"wait for that, or end it with 'flotilla volume move --cancel {coming[0]}'"
+                raise RefusedError(f"{coming[0]} is moving to {image.host_name(machine)}: {hint}")
+            image.draining.update(dict.fromkeys(others, "{}"))
             plans, refused = Users(image).plan_drain(machine)
             groups = [*map(_moving, plans), *([one] for one in refused)]
             revisions = [await write_records(self._etcd, image, group) for group in groups]
