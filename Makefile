@@ -153,8 +153,12 @@ test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of
 	$(BIN)/pytest -v tests/network
 
 .PHONY: test-volumes
-test-volumes: venv base ## volumes that move under writes, are lost, copied and taken over, with docker and podman: about ten minutes
+test-volumes: venv base ## volumes that move, are lost, copied and taken over; standby copies; Patroni (POWER_CUTS=2): about 25 minutes
 	$(BIN)/pytest -v -rP tests/volumes
+
+.PHONY: bench-volumes
+bench-volumes: venv base ## PostgreSQL with 1 GB under writes: a move, a failover, and what a standby costs: about ten minutes
+	$(BIN)/pytest -s tests/bench/bench_volumes.py
 
 .PHONY: test-quadlets
 test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets, and a folder of them on three hosts: about five minutes

@@ -18,24 +18,10 @@
   changed_when: true
   when: fleet_accept_registry | default(true) | bool
 
-- name: accept_registry | Wait until the machine is in the fleet
-  flotilla.cluster.fleet_machine:
-  register: __accept_machine
-  until: __accept_machine.machine is defined
-  retries: 30
-  delay: 2
-  # reported by the next task, with the fix
-  failed_when: false
+- name: accept_registry | Wait for fleet
+  ansible.builtin.import_tasks: await_machine.yml
   when:
     # the command has a duration only where it ran
     - __accept_done.delta | default(none) is not none
-    - not ansible_check_mode
-
-- name: accept_registry | Fail if the machine has not come back
-  ansible.builtin.fail:
-    msg: >-
-      etcd is up, but fleet on {{ inventory_hostname }} has not joined it: {{ __accept_machine.msg }}. Run site.yml, which
-      starts fleet and gives each machine the etcd user that these data may lack.
-  when:
-    - __accept_machine is not skipped
-    - __accept_machine.machine is not defined
+    # these get their users of etcd next
+    - not __machines_are_new | default(false)

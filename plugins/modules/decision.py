@@ -27,7 +27,7 @@ options:
     description: What to decide about.
     type: str
     choices:
-      [cloud_config, demo, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace,
+      [cloud_config, demo, disaster_recovery, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace,
        etcd_restore, etcd_scale, etcd_token, etcd_upgrade, from_git, groups, netboot, packages, python, quadlets,
        reboot, reset, revocation, rotation, secret_encryption, secret_recovery, secret_rotation,
        service_packages, site, status, untracked, volume_restore]

@@ -82,8 +82,20 @@ volumes:
       description: The id of the machine that it is moving to, or empty.
       type: str
       sample: ""
+    standby:
+      description: The name of the host that has its standby copy, or empty.
+      type: str
+      sample: core-02
+    last_standby_copy:
+      description: When that copy was made, in ISO 8601, or empty.
+      type: str
+      sample: "2026-12-20T10:41:07+00:00"
+    loss:
+      description: What a failover of the last day has lost, or empty.
+      type: str
+      sample: ""
     error:
-      description: Why its last move has failed, or empty.
+      description: Why its last move or standby copy has failed, or empty.
       type: str
       sample: ""
 """

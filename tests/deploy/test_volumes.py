@@ -183,3 +183,38 @@ def test_a_takeover_stops_copies_and_only_then_removes() -> None:
 def test_a_takeover_uses_no_copy_of_an_earlier_try_and_is_not_skipped_in_silence() -> None:
     assert "which exists" in adoption(adopt=True, volumes=[Volume("shop_rows", "two", "shop")]).errors[0]
     assert "no machine has containers" in adoption(adopt=True, reports=BOTH).errors[0]
+
+
+def test_a_standby_has_all_data_of_its_application_and_fences_their_services() -> None:
+    services = [{**NOTES, "standby": "2m"}, {"name": "files", "image": "x", "volumes": ["files:/f"]}]
+    plan = service_plan([*services, {"name": "web", "image": "x"}], reports=BOTH)
+    assert data(plan) == {"notes": ["files", "notes"], "files": ["files", "notes"], "web": []}
+    fenced = {
+        one["name"] for one in plan.units if "OnPartition=stop" in one["content"] and "StandbySec=120" in one["content"]
+    }
+    assert {name.partition("@")[0] for name in fenced} == {"notes", "files"}
+
+
+@pytest.mark.parametrize(
+    ("more", "said"),
+    [
+        ({"standby": "5s"}, "from 10s to 24h"),
+        ({"volumes": ["/srv/notes:/data"]}, "is a folder of the machine"),
+        ({"volumes": []}, "no service has a volume"),
+        ({"external_volumes": ["notes"]}, "is external"),
+        ({"constraints": {"machine_id": "one"}}, "no other machine"),
+        ({"constraints": {"sticky": False}}, "leave its data behind"),
+    ],
+)
+def test_what_can_have_no_standby(more: dict[str, Any], said: str) -> None:
+    assert said in service_plan([{**NOTES, "standby": "1m", **more}], reports=BOTH).errors[0]
+
+
+def test_a_standby_needs_a_second_machine_and_volumes_of_its_own() -> None:
+    protected = {**NOTES, "standby": "1m"}
+    assert "needs a second machine" in service_plan([protected], reports=BOTH[:1]).errors[0]
+    there = {"stored": running([protected])["stored"], "reports": BOTH, "volumes": [RECORD], "name": "blog"}
+    assert (
+        "shop uses notes too"
+        in service_plan([{**NOTES, "name": "reader", "external_volumes": ["notes"]}], **there).errors[0]
+    )

@@ -24,7 +24,10 @@ from flotilla.common import codec
 from flotilla.common.machine_requests import (
     CHECK,
     DISCARD,
+    ENTER_POOL,
+    KEEP_ASIDE,
     MARK,
+    PROMOTE,
     RECEIVE,
     Image,
     MachineReport,
@@ -157,12 +160,25 @@ class ReleaseCluster:
                 await asyncio.sleep(0.02)
             if kind in self.failures or (task.action == CHECK and task.name not in here):
                 return MachineReport(errors=(self.failures.get(kind, f"{task.name} is gone"),))
+            if task.action in (ENTER_POOL, PROMOTE, KEEP_ASIDE):
+                reports.append(self._with_snapshots(letter, task))
+                continue
             if task.action == MARK or (task.action == RECEIVE and task.final):
                 here.add(task.name)
             elif task.action == DISCARD and task.generation:
                 here.discard(task.name)
             reports.append(VolumeReport(task.name, task.name in here, task.name not in here, 2**20))
         return MachineReport(volume_reports=tuple(reports))
+
+    def _with_snapshots(self, letter: str, task: VolumeTask) -> VolumeReport:
+        here = self.volumes[letter]
+        if task.action == KEEP_ASIDE:
+            here ^= {task.name, f"{task.name}.{task.token}"}
+            return VolumeReport(f"{task.name}.{task.token}", exists=True)
+        if task.action == PROMOTE:
+            here.update(task.volumes)
+        done = {(letter, PROMOTE, False), (letter, ENTER_POOL, True)}
+        return VolumeReport(task.name, exists=bool(done.intersection(self.tasks)))
 
     async def execute(self, machine: str, request: Request) -> AsyncIterator[Answer]:
         """What the machines answer."""

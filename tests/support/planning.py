@@ -16,7 +16,7 @@ from flotilla.common import codec, releases
 from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
 from flotilla.common.network import ApplicationNetwork
 from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit, Submission
-from flotilla.common.volumes import Volume
+from flotilla.common.volumes import Volume, VolumeStatus
 from flotilla.deploy.application import Application, Sources
 from flotilla.deploy.apply import Options, apply
 from flotilla.deploy.errors import RefusedError
@@ -107,6 +107,9 @@ class StillCluster(Cluster):
         return [
             one for request in requests for one in self.reports if one.machine in (request.machines or [one.machine])
         ]
+
+    def volume_statuses(self) -> Sequence[VolumeStatus]:
+        return ()
 
     def store_files(self, application: str, files: Sequence[FileContent]) -> None:
         self.files += [file for file in files if file not in self.files]

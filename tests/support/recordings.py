@@ -34,7 +34,9 @@ ROLE = "flotilla.cluster.service"
 #: What the examples ask their users for.
 VARIABLES = {
     "domain": "shop.example",
-    "service_compose_variables": {"COUNTER_PASSWORD": "example"},
+    "service_compose_variables": dict.fromkeys(
+        ("COUNTER_PASSWORD", "PG_PASSWORD", "PG_REPLICATION_PASSWORD"), "example"
+    ),
     "shop_acme_url": "https://acme.example/directory",
     "pki_host_directory": "/etc/flotilla/pki",
     "shop_password": "example",

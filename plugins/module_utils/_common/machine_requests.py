@@ -61,11 +61,17 @@ class ImageDelivery:
 
 INSPECT, MARK, CHECK, SERVE, RECEIVE = "inspect", "mark", "check", "serve", "receive"
 COPY, INSTALL, DISCARD, RESTORE = "copy", "install", "discard", "restore"
+EXPECT_RESTORE, KEEP_ASIDE = "expect-restore", "keep-aside"
+#: These are about all volumes of the application that the task names.
+ENTER_POOL, SEND_SNAPSHOT, RECEIVE_SNAPSHOT = "enter-pool", "send-snapshot", "receive-snapshot"
+PROMOTE, DROP_SNAPSHOTS = "promote", "drop-snapshots"
 
 
 @dataclass(frozen=True)
 class VolumeTask:
-    """What a machine is to do with a volume or folder. ``node/volume_tasks.py`` describes each ``action``.
+    """What a machine is to do with a volume or folder.
+
+    ``node/volume_tasks.py`` and ``node/snapshot_tasks.py`` describe each ``action``.
 
     :ivar generation: that of its record
     :ivar token: of the move or the copy that the task is part of
@@ -77,6 +83,9 @@ class VolumeTask:
     :ivar source: the volume or folder to copy on the machine itself; for a restore the time, in ISO 8601
     :ivar units: that use it
     :ivar backups: what the other machine has noted of their backups, by unit
+    :ivar volumes: the application's, each with its generation; 0 for one that nothing has used yet
+    :ivar snapshot: the name of the one to send, receive or promote
+    :ivar keep: names of older snapshots that have to stay
     """
 
     action: str
@@ -92,6 +101,9 @@ class VolumeTask:
     source: str = ""
     units: tuple[str, ...] = ()
     backups: Mapping[str, str] = field(default_factory=dict)
+    volumes: Mapping[str, int] = field(default_factory=dict)
+    snapshot: str = ""
+    keep: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -161,7 +173,7 @@ class MachineRequest:
     def seconds(self) -> int:
         """How long a machine may take to answer."""
         actions = {task.action for task in self.volume_tasks}
-        if actions & {RECEIVE, COPY}:
+        if actions & {RECEIVE, COPY, ENTER_POOL, SEND_SNAPSHOT, RECEIVE_SNAPSHOT}:
             return COPY_SECONDS
         containers = self.stop_containers or self.restore_containers or self.remove_containers
         slow = (self.pull, self.fetch, self.deliver, self.backups, self.remove_volumes, containers)

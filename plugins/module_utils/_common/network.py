@@ -21,6 +21,12 @@ CONTROL_SOCKET = "/run/flotilla-network.sock"
 CERTIFICATES = "/run/flotilla-network/certificates"
 #: Queries to port 53 of the resolver arrive here, so that port 53 stays free for the machine and its containers.
 RESOLVER_PORT = 61953
+#: Connections to port 2379 of the resolver's address arrive here, at the gateway to the applications' keys in etcd.
+ETCD_GATEWAY_PORT = 61979
+ETCD_NAME = "etcd.flotilla.internal"
+ETCD_ENDPOINT = f"http://{ETCD_NAME}:2379"
+#: Each application has its keys below this, its name and a slash.
+APPLICATION_KEYS = "/flotilla/applications/"
 #: The numbers that services can have. A service's address is the beginning of the services' range plus its number.
 SERVICE_NUMBERS = range(256, 65535)
 MOVE_OVER = "run the playbook flotilla.cluster.network"
@@ -106,6 +112,7 @@ class NetworkService:
     :ivar dns: the servers that are asked for all other names; empty for those of the machine
     :ivar resolver_lines: further lines of its ``/etc/resolv.conf``, ``search`` and ``options``
     :ivar socket_unit: its unit, if it reads the engine's socket and so sees the containers of one machine only
+    :ivar etcd: whether it reaches its application's keys in etcd
     """
 
     name: str
@@ -118,6 +125,7 @@ class NetworkService:
     dns: tuple[str, ...] = ()
     resolver_lines: tuple[str, ...] = ()
     socket_unit: str = ""
+    etcd: bool = False
 
 
 @dataclass(frozen=True)

@@ -6,10 +6,11 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from .volumes import MovePlan, VolumeStatus
+from .volumes import MovePlan, StandbyStatus, VolumeStatus
 
 
 class MoveFailedError(Exception):
@@ -38,7 +39,7 @@ def choose(statuses: Sequence[VolumeStatus], name: str, machine: str, applicatio
 
 def describe(status: VolumeStatus) -> dict[str, Any]:
     """Return a volume as programs get it; the module ``volume_info`` documents the keys."""
-    volume = status.volume
+    volume, standby = status.volume, status.standby or StandbyStatus()
     return {
         "name": volume.name,
         "application": volume.application,
@@ -50,7 +51,10 @@ def describe(status: VolumeStatus) -> dict[str, Any]:
         "units": list(status.units),
         "last_backup": status.backup,
         "moving_to": volume.target,
-        "error": volume.error,
+        "standby": standby.host,
+        "last_standby_copy": time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(standby.time)) * bool(standby.host),
+        "error": volume.error or standby.error,
+        "loss": volume.loss,
     }
 
 

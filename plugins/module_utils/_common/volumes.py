@@ -11,6 +11,7 @@ describes what users see.
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -21,6 +22,12 @@ from .unit.records import CANNOT
 VOLUME_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}|(/[^/\x00-\x1f]+)+")
 #: Bytes a second for the estimate of a move's pause: a slow disk, and a link of one gigabit.
 _SLOW_COPY = 50e6
+#: Where a move takes the data from if not from their machine.
+STANDBY, BACKUP = "standby", "backup"
+#: The beginning of a token in ``Volume.leftovers`` for data that are kept, under their name and that token.
+ASIDE = "aside-"
+#: Seconds after which the leader tries a standby copy again.
+STANDBY_RETRY = 15.0
 
 
 @dataclass(frozen=True)
@@ -37,6 +44,10 @@ class Volume:
     :ivar stopped: whether that move has made its first copy, so that the units which use it have to stop
     :ivar error: why its last move failed
     :ivar leftovers: ids of the machines that may still have a copy from a move, each with that move's token
+    :ivar origin: STANDBY or BACKUP if that move does not copy it from its machine
+    :ivar until: for BACKUP, the time of the newest backup to take, in ISO 8601; "" for any
+    :ivar loss: what its last failover has lost, for a day
+    :ivar loss_time: when that was, in seconds since the epoch
     """
 
     name: str
@@ -51,10 +62,59 @@ class Volume:
     stopped: bool = False
     error: str = ""
     leftovers: Mapping[str, str] = field(default_factory=dict)
+    origin: str = ""
+    until: str = ""
+    loss: str = ""
+    loss_time: int = 0
 
     @property
     def key(self) -> tuple[str, str]:
         return self.machine, self.name
+
+
+@dataclass(frozen=True)
+class StoredSnapshot:
+    """The newest snapshot of an application's volumes that a machine has. On any but ``source`` it is a standby copy.
+
+    :ivar name: begins with a number that grows; "" until the first one has arrived
+    :ivar time: when it was asked for, in seconds since the epoch
+    :ivar source: the id of the machine on which it was made
+    :ivar generations: of the volumes in it, by name
+    :ivar late: whether they have been in use for much longer than their interval since, so that no failover is made
+    :ivar error: on the volumes' machine, why the last copy has failed
+    """
+
+    application: str
+    machine: str
+    name: str = ""
+    time: float = 0.0
+    source: str = ""
+    generations: Mapping[str, int] = field(default_factory=dict)
+    late: bool = False
+    error: str = ""
+
+    @property
+    def key(self) -> tuple[str, str]:
+        return self.machine, self.application
+
+    def is_of(self, group: Sequence[Volume]) -> bool:
+        """Whether it was made of just these volumes, since they have come to their machine."""
+        return self.source == group[0].machine and self.generations == {one.name: one.generation for one in group}
+
+
+@dataclass(frozen=True)
+class StandbyStatus:
+    """The standby copy of a volume. ``host`` is "" and ``time`` 0 while there is none."""
+
+    host: str = ""
+    time: float = 0.0
+    late: bool = False
+    error: str = ""
+
+
+def time_text(seconds: float) -> str:
+    """Return a time since the epoch for people."""
+    return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(seconds))
 
 
 @dataclass(frozen=True)
@@ -67,6 +127,7 @@ class VolumeStatus:
     :ivar writers: those of them that write to it, as far as they belong to an application
     :ivar saved_by: the one whose backups have it, or ""
     :ivar backup: when the newest of those was made, in ISO 8601; "" if there is none
+    :ivar standby: None if its application asks for none
     """
 
     volume: Volume
@@ -76,10 +137,13 @@ class VolumeStatus:
     writers: tuple[str, ...] = ()
     saved_by: str = ""
     backup: str = ""
+    standby: StandbyStatus | None = None
 
     @property
     def at_risk(self) -> str:
         """What would be lost with its machine, in a few words."""
+        if self.standby and self.standby.host:
+            return f"changes since {time_text(self.standby.time)} (standby on {self.standby.host})"
         return f"changes since {self.backup[:16].replace('T', ' ')} UTC" if self.backup else "everything"
 
 
@@ -90,12 +154,17 @@ class VolumeList:
 
 @dataclass(frozen=True)
 class MoveRequest:
-    """Asks to move a volume, with all that have to stay beside it. ``target`` is a machine's id, or "" for any."""
+    """Asks to move a volume, with all that have to stay beside it. ``target`` is a machine's id, or "" for any.
+
+    With ``origin`` and ``until``, as in :class:`Volume`, what their machine has is given up.
+    """
 
     name: str
     machine: str
     target: str = ""
     dry_run: bool = False
+    origin: str = ""
+    until: str = ""
 
 
 @dataclass(frozen=True)
@@ -106,6 +175,7 @@ class MovePlan:
     units: tuple[str, ...] = ()
     target: str = ""
     host: str = ""
+    by_snapshots: bool = False
 
     @property
     def longest_pause(self) -> int:

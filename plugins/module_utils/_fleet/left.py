@@ -9,6 +9,7 @@ from __future__ import annotations
 import typing as t
 
 from .._common.config import normal_prefix
+from .._common.network import APPLICATION_KEYS
 from .._common.unit.name import is_machine_id
 from .._etcd.auth import Names, Step
 from .._etcd.client import prefix_end, request_delete, request_range, unmodified
@@ -20,7 +21,7 @@ if t.TYPE_CHECKING:
 
 
 #: Keys that tell which machines are present, and those that nobody else removes.
-KINDS = ("presence/", "drain/", "metadata/", "peer/", "endpoints/")
+KINDS = ("presence/", "drain/", "metadata/", "peer/", "endpoints/", "snapshot/")
 
 #: Options of what removes users of machines that left; C(machines) are those that stay.
 LEFT_ARGUMENTS: dict[str, t.Any] = {
@@ -69,7 +70,7 @@ def read_left(client: EtcdClient, machines: t.Iterable[str], prefix: str, names:
     roles, others = _left_behind(names.roles, stay), set()
     for role in sorted(roles):
         permissions = client.call("/auth/role/get", {"role": role}).objects("perm")
-        if not all(item.octets("key").startswith(below.encode()) for item in permissions):
+        if not all(item.octets("key").startswith((below.encode(), APPLICATION_KEYS.encode())) for item in permissions):
             others.add(role)
     return Left(Names(roles - others, _left_behind(names.users, stay) - others), below, keys)
 

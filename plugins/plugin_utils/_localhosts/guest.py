@@ -254,6 +254,8 @@ def start(cluster: Cluster, host: Host, mtu: int, files: Path | None = None) -> 
         "--system-call-filter=add_key keyctl bpf",
         # Docker's overlay file system cannot lie on another overlay.
         f"--bind={place.disk / 'docker'}:/var/lib/docker",
+        # A standby copy needs btrfs in a file.
+        *(f"--bind={path}" for path in sorted(Path("/dev").glob("loop*")) if not path.is_dir()),
         "--boot",
     ]
     groups = [str(path) for path in place.cgroups]

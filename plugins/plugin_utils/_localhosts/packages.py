@@ -36,6 +36,7 @@ SYSTEM = (
 
 #: What the roles install: downloaded in the layer ``cached``, installed in the layer ``installed``.
 ROLES = (
+    "btrfs-progs",
     "busybox-static",
     "ca-certificates",
     "conntrack",
@@ -50,6 +51,7 @@ ROLES = (
     "python3-cryptography",
     "python3-dbus-fast",
     "python3-dnspython",
+    "python3-h2",
     "python3-requests",
     "python3-yaml",
     "restic",

@@ -13,6 +13,7 @@ import re
 import typing as t
 
 from ...module_utils._common import config
+from ...module_utils._common.network import APPLICATION_KEYS
 from ...module_utils._fleet.users import machine_role
 from ...module_utils._host.credentials import ETCD_CREDENTIALS, FILES, FILES_KEY, OTHER_FILES_KEYS
 from .._variables import defaults
@@ -110,10 +111,13 @@ API = (
     "release/",
     "network/",
     "volume/",
+    "snapshot/",
 )
 # with playbooks/reboot.yml: its lock, and which machines it has drained
 REBOOT = {"access": "readwrite", "key": "/flotilla/reboot/", "prefix": True}
 UNITS = {"access": "readwrite", "key": "/_coreos.com/keys/", "prefix": True}
+# what a machine's gateway does for applications with "etcd: true"
+APPLICATIONS = {"access": "readwrite", "key": APPLICATION_KEYS, "prefix": True}
 MACHINE = ("presence/{id}", "state/{id}/", "announce/{id}/", "ask/{id}/", "answer/{id}/", "peer/{id}", "endpoints/{id}")
 
 
@@ -139,8 +143,8 @@ def roles(
     """
     normal = config.normal_prefix(prefix)
     own = [_role(machine_role(one), normal, (key.format(id=one) for key in MACHINE)) for one in sorted(machines)]
-    for item in own if units else ():
-        item["permissions"].append(UNITS)
+    for item in own:
+        item["permissions"] += [APPLICATIONS, *([UNITS] if units else [])]
     api = _role("fleet-api", normal, API)
     api["permissions"].append(REBOOT)
     return [_role("fleet-engine", normal, ENGINE), api, *own]

@@ -15,6 +15,7 @@ from ...module_utils._common import codec
 from ...module_utils._common.network import (
     BRIDGE,
     CONTROL_SOCKET,
+    ETCD_GATEWAY_PORT,
     MESH,
     RESOLVER_PORT,
     SETTINGS_FILE,
@@ -217,6 +218,7 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
         "interface": MESH,
         "control_socket": CONTROL_SOCKET,
         "resolver": f"{own.resolver}:{RESOLVER_PORT}",
+        "etcd_gateway": f"{own.resolver}:{ETCD_GATEWAY_PORT}",
         "version": hashlib.sha256(controller.program("fleet").encode()).hexdigest()[:12],
     }
 

@@ -74,8 +74,8 @@ fleet_python: distribution
 # Packages of the distribution. They are installed when missing.
 fleet_packages:
 
-# Packages with the programs that applications need: for proxies, certificates and backups.
-fleet_service_packages: [haproxy, iproute2, lego, nftables, restic, rsync]
+# Packages with the programs that applications need: for proxies, certificates, backups and standby copies.
+fleet_service_packages: [btrfs-progs, haproxy, iproute2, lego, nftables, restic, rsync]
 
 # Seconds that fleet may take to start and to show this machine.
 fleet_ready_timeout: 60

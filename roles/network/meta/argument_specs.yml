@@ -56,7 +56,7 @@ argument_specs:
           Packages of the distribution. They are installed when missing.
         type: list
         elements: str
-        default: [conntrack, iproute2, iptables, nftables, python3-dnspython, wireguard-go, wireguard-tools]
+        default: [conntrack, iproute2, iptables, nftables, python3-dnspython, python3-h2, wireguard-go, wireguard-tools]
       network_ready_timeout:
         description: >-
           Seconds that a machine may take to join the network and to reach all others.

@@ -148,6 +148,12 @@ argument_specs:
           V(database=shop-db) gives one another name.
         type: list
         elements: str
+      etcd:
+        description: >-
+          Whether its containers get etcd's API, for configuration, locks and leader election, at the address in their
+          variables C(ETCD_ENDPOINTS) and C(ETCDCTL_ENDPOINTS). They see only the keys of their own deployment.
+        type: bool
+        default: false
       files:
         description: >-
           Passwords and other files in the containers. They are encrypted in the cluster, and in memory on the machine
@@ -260,6 +266,13 @@ argument_specs:
               then moves to another machine when its own dies, and loses what was written since that backup.
             type: bool
             default: false
+      standby:
+        description: >-
+          Interval, such as V(1m) or V(30s), at which all volumes of the deployment are copied to another machine. When
+          their machine dies, their services start there, and lose what was written since. They are stopped while their
+          machine is cut off, and so B(also while etcd has no quorum). The volumes are then on btrfs, where a database
+          commits more slowly.
+        type: str
       health:
         description: >-
           Health check. Without one, that of the image counts, or else C(wait_for_ports). An unhealthy new version is

@@ -174,7 +174,7 @@ class Cluster:
         if answer.get("code"):
             raise CtlError(f"unit {unit} did not come up after its restart: {str(answer.get('text')).strip()}")
 
-    def volumes(self) -> Sequence[VolumeStatus]:
+    def volume_statuses(self) -> Sequence[VolumeStatus]:
         return _decoded(VolumeList, self._send(Request("GET", "/volumes"))[0]).volumes
 
     def record_volume(self, volume: Volume) -> None:

@@ -26,6 +26,7 @@ from .follow import Observer, await_network, check_unlocked, follow, local_autho
 from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
 from .render import backup, files
 from .spec.deployment import Build, Deployment
+from .standby import await_standby
 from .takeover import Takeover, plan_takeover, taking_over
 
 #: How many machines fetch an image at a time, for each one that has it.
@@ -125,6 +126,8 @@ class _Run:
         self._cluster.store_files(self._name, certificates)
         self._restart_outdated(plan, status is not None)
         self._require_machines(plan, status is not None)
+        if any(service.standby for service in deployment.services):
+            await_standby(self._cluster, self._name, self._observer.note)
         return Outcome(self._state, plan, status, self._other_changes)
 
     # images

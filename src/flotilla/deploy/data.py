@@ -19,6 +19,7 @@ from ..common.machine_requests import Image
 from ..common.unit.records import SYSTEM_FOLDERS
 from ..common.volumes import is_folder, outermost, overlaps
 from .claims import Mount, docker_options, mounts_of
+from .spec import standby
 from .spec.deployment import Deployment
 from .spec.service import Service
 
@@ -92,6 +93,10 @@ def groups(services: Iterable[Service]) -> list[list[Service]]:
         if group_of[one.name] is not group_of[other.name] and _belong_together(one, other):
             merged = group_of[one.name] + group_of[other.name]
             group_of |= {member.name: merged for member in merged}
+    if standby.interval(singles):  # one snapshot has all data, from one moment
+        with_own = {id(group_of[one.name]): group_of[one.name] for one in singles if own_data(one)}
+        merged = [member for group in with_own.values() for member in group]
+        group_of |= {member.name: merged for member in merged}
     return list({id(group): group for group in group_of.values()}.values())
 
 
@@ -104,7 +109,7 @@ def with_data(services: Sequence[Service]) -> list[Service]:
 
     Each one of a group names all of the group's data, so that whichever comes first goes where they are.
     """
-    found = {}
+    found, seconds = {}, standby.interval(one for one in services if not one.is_global)
     for group in groups(services):
         own = {one.name: own_data(one) for one in group}
         given_up = {name for one in group if _may_leave(one) for name in own[one.name]}
@@ -113,8 +118,12 @@ def with_data(services: Sequence[Service]) -> list[Service]:
             others = (name.replace("%i", "1") for key, names in own.items() if key != service.name for name in names)
             numbered = {name.replace("%i", "1") for name in own[service.name] if "%i" in name}
             data = outermost([*own[service.name], *(name for name in others if name not in numbered)])
-            is_alone = len(group) == 1 and not (service.constraints.machine_id or service.constraints.machine_of)
+            is_alone = len(group) == 1 and not (
+                seconds or service.constraints.machine_id or service.constraints.machine_of
+            )
             is_separate = is_alone and (service.replicas or 1) > 1 and any("%i" not in name for name in data)
             if data:
-                found[service.name] = replace(service, data=data, separate_data=is_separate, may_leave_data=may_leave)
+                found[service.name] = replace(
+                    service, data=data, separate_data=is_separate, may_leave_data=may_leave, standby_seconds=seconds
+                )
     return [found.get(service.name, service) for service in services]

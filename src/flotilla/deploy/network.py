@@ -72,6 +72,8 @@ def _service_errors(service: Service) -> Iterator[str]:
         yield (
             "--network in arguments takes it out of the cluster's network: remove that, or announce, networks and uses"
         )
+    if service.etcd and mode_of(service) != "bridge":
+        yield "etcd knows a container by its own address in the cluster's network: remove etcd, or its network mode"
     if mode_of(service) == "host" and (service.networks or service.internal):
         yield "it is in the network of its machine, which has no names and no isolation: remove networks and internal"
 
@@ -101,6 +103,7 @@ def _described(service: Service, application: str) -> NetworkService:
         tuple(server for server in servers if not ip_address(server).is_loopback),
         tuple(lines),
         service.unit("1") if sees_one_machine else "",
+        service.etcd,
     )
 
 

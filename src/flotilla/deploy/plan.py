@@ -18,7 +18,7 @@ from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, Imag
 from ..common.unit.file import runs_once, serialize
 from ..common.unit.option import UnitOption
 from ..common.volumes import Volume
-from . import network, ordering, ports
+from . import network, ordering, ports, standby
 from .data import own_data
 from .render import files, proxy, replica, units
 from .spec.deployment import Deployment
@@ -40,6 +40,7 @@ _SHOWN_AS = {
     "data": "",
     "separate_data": "",
     "may_leave_data": "",
+    "standby_seconds": "standby",
 }
 
 
@@ -285,17 +286,19 @@ def plan_release(deployment: Deployment, known: Known, policy: Policy) -> Releas
     warnings += [*unknown, *network.out_of_sight(resolved, state), *network.limits(resolved, state)]
     planner = VolumePlanner(resolved, state, known.reports, policy.new_volumes)
     unknown_data, volumes = planner.unknown(), planner.plan()
+    without_standby, of_standby = standby.judge(resolved.services, state)
     return replace(
         plan,
         release=_with_certificates(replace(plan.release, monitor=monitor), deployment, state),
         errors=(
             *plan.errors,
             *volumes.errors,
+            *without_standby,
             *unresolved,
             *unreachable,
             *ports.clashes_with_others(deployment, state),
         ),
-        warnings=(*volumes.warnings, *warnings),
+        warnings=(*volumes.warnings, *of_standby, *warnings),
         volumes=tuple(volumes.records),
         unknown_data=tuple(unknown_data),
     )

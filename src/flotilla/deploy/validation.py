@@ -11,11 +11,11 @@ import re
 import typing as t
 from collections import Counter
 
-from ..common.network import RESOLVER_PORT
+from ..common.network import ETCD_GATEWAY_PORT, RESOLVER_PORT
 from ..common.releases import APPLICATION_NAME
 from ..common.reserved_ports import NAMES_PORT, REPLICA_PORTS
 from ..common.volumes import VOLUME_NAME
-from . import network
+from . import network, standby
 from . import ports as _ports
 from .data import own_data
 from .render import backup as _backup
@@ -268,6 +268,7 @@ def validate(deployment: Deployment, now: float) -> list[str]:
         own = _proxy.errors_of(proxy, now) + _metadata_errors("metadata", proxy.metadata)
         errors += [f"proxy {proxy.name}: {error}" for error in own]
     errors += network.errors(services) + namespaces.errors(services) + _order.errors(services)
+    errors += standby.errors(deployment)
     proxy_names = [proxy.name for proxy in proxies]
     errors += [
         f'proxy "{name}" has the name of a service or of another proxy: give it another one'
@@ -292,10 +293,10 @@ def _reserved_ports(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -
         if protocol == "tcp"
     ]
     return [
-        f"{who}: port {port} is reserved for the cluster ({RESOLVER_PORT}, {NAMES_PORT}, and {first} to {last}):"
-        " publish another one"
+        f"{who}: port {port} is reserved for the cluster ({RESOLVER_PORT}, {ETCD_GATEWAY_PORT}, {NAMES_PORT}, and"
+        f" {first} to {last}): publish another one"
         for who, port in published
-        if port in (RESOLVER_PORT, NAMES_PORT) or first <= port <= last
+        if port in (RESOLVER_PORT, ETCD_GATEWAY_PORT, NAMES_PORT) or first <= port <= last
     ]
 
 

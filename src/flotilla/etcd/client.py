@@ -383,6 +383,10 @@ class Etcd:
         cause = "" if last.code == e.EXHAUSTED else "etcd has no quorum, or cannot be reached from here: "
         raise e.Unreachable(f"{cause}{last}")
 
+    async def call(self, path: str, body: Json) -> Json:
+        """Make any call of etcd's JSON gateway, for a client whose answers may be from any revision."""
+        return await self._call(path, body, linearizable=False)
+
     async def get(self, key: str) -> e.KV | None:
         result = await self.range(key)
         return result.kvs[0] if result.kvs else None
@@ -481,16 +485,29 @@ class Etcd:
         :class:`Compacted`, list again. The member ends the stream itself when it has no leader any more.
         """
         while True:
-            async with aclosing(self._watch(prefix, revision)) as batches:
-                async for index, batch in batches:
-                    yield batch
+            body = {"create_request": {**e.key_range(prefix, e.prefix_end(prefix)), "start_revision": str(revision)}}
+            async with aclosing(self._watch(body)) as results:
+                async for index, result in results:
+                    if result.get("canceled"):
+                        compacted = f"compacted revision {result['compact_revision']}"
+                        raise e.Compacted(f"{self._endpoints[index]}: the watch starts before {compacted}")
+                    if not (result.get("created") or result.get("events")):
+                        continue
+                    yield (batch := _events(self._endpoints[index], result))
                     revision = max(revision, batch[-1].revision + 1 if batch else 0)
                     if index and not self.cluster.first:
                         break  # the nearest endpoint answers again
 
-    async def _watch(self, prefix: str, revision: int) -> AsyncGenerator[tuple[int, tuple[e.WatchEvent, ...]], None]:
-        """Batches, each with the number of the endpoint that sends them."""
-        body = {"create_request": {**e.key_range(prefix, e.prefix_end(prefix)), "start_revision": str(revision)}}
+    async def watch_answers(self, body: Json) -> AsyncGenerator[Json, None]:
+        """What etcd answers to any request for a watch. It ends as :meth:`watch` does, or with a compacted revision."""
+        async with aclosing(self._watch(body)) as results:
+            async for _index, result in results:
+                yield result
+                if result.get("canceled"):
+                    return
+
+    async def _watch(self, body: Json) -> AsyncGenerator[tuple[int, Json], None]:
+        """Answers, each with the number of the endpoint that sends them."""
         await self._prepare(_WATCH)
         last: e.EtcdError = e.Unreachable("no endpoint")
         token, late = self._token, False
@@ -506,8 +523,8 @@ class Etcd:
                 continue
             try:
                 async with response:
-                    async for batch in self._batches(endpoint, response):
-                        yield index, batch
+                    async for result in self._results(endpoint, response):
+                        yield index, result
             except e.EtcdError as exc:
                 if self._username and any(said in str(exc) for said in _UNKNOWN_TOKEN):
                     self._token, self._anonymous = "", False
@@ -536,9 +553,7 @@ class Etcd:
         _keep_tcp_alive(response)
         return response
 
-    async def _batches(
-        self, endpoint: str, response: aiohttp.ClientResponse
-    ) -> AsyncIterator[tuple[e.WatchEvent, ...]]:
+    async def _results(self, endpoint: str, response: aiohttp.ClientResponse) -> AsyncIterator[Json]:
         try:
             async for line in _lines(response):
                 answer = json.loads(line)
@@ -547,20 +562,20 @@ class Etcd:
                     raise self._error(endpoint, error if isinstance(error, dict) else answer)
                 result = answer.get("result", {})
                 self._check_header(endpoint, result, 0, linearizable=False)
-                if result.get("canceled"):
-                    self._raise_canceled(endpoint, result)
-                if result.get("created"):
-                    yield ()
-                if result.get("events"):
-                    yield tuple(map(e.event_of, result["events"]))
+                if result.get("canceled") and not int(result.get("compact_revision", 0)):
+                    raise e.EtcdError(
+                        f"{endpoint} cancelled the watch: {result.get('cancel_reason', 'no reason given')}"
+                    )
+                yield result
         except (TimeoutError, aiohttp.ClientError, OSError, ValueError) as exc:
             raise e.Unreachable(f"{endpoint} broke the watch: {str(exc) or type(exc).__name__}") from None
 
-    def _raise_canceled(self, endpoint: str, result: Json) -> None:
-        reason = str(result.get("cancel_reason", "no reason given"))
-        if int(result.get("compact_revision", 0)):
-            raise e.Compacted(f"{endpoint}: the watch starts before compacted revision {result['compact_revision']}")
-        raise e.EtcdError(f"{endpoint} cancelled the watch: {reason}")
+
+def _events(endpoint: str, result: Json) -> tuple[e.WatchEvent, ...]:
+    try:
+        return tuple(map(e.event_of, result.get("events", ())))
+    except ValueError as exc:
+        raise e.Unreachable(f"{endpoint} broke the watch: {exc}") from None
 
 
 async def _lines(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:

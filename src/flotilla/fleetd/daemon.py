@@ -261,6 +261,7 @@ class Daemon:
             self.state_files,
             count_units=lambda: len(self.agent.local),
             tell=lambda warnings: self.presence.tell_warnings(warnings, about="reboot"),
+            before_drain=self.registry.volumes.switch_over,
         )
 
     def _on_state(self, name: str, state: ActiveState) -> None:

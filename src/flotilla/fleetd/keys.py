@@ -9,7 +9,8 @@ from dataclasses import dataclass
 
 from ..common.config import DEFAULT_PREFIX
 
-OF_MACHINES = ("assign", "state", "metadata", "volume")  # kinds of keys that name a machine and then something of it
+#: Kinds of keys that name a machine and then something of it.
+OF_MACHINES = ("assign", "state", "metadata", "volume", "snapshot")
 
 
 @dataclass(frozen=True)
@@ -55,6 +56,9 @@ class Keys:
 
     def volume(self, machine: str, name: str = "") -> str:
         return f"{self.prefix}volume/{machine}/{name}"
+
+    def snapshot(self, machine: str, application: str) -> str:
+        return f"{self.prefix}snapshot/{machine}/{application}"
 
     def request(self, machine: str, number: str = "") -> str:
         return f"{self.prefix}ask/{machine}/{number}"

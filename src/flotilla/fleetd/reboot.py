@@ -13,7 +13,7 @@ import asyncio
 import datetime
 import logging
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal
@@ -22,7 +22,7 @@ from urllib.parse import urlsplit
 from .. import etcd as e
 from ..common.config import Window
 from .keys import Keys
-from .model import INACTIVE, Machine, RecordError, decode_backup, decode_target, decode_unit
+from .model import INACTIVE, Machine, RecordError, decode_backup, decode_target, decode_unit, decode_volume
 from .presence import now
 from .state_files import StateFiles
 from .systemd import Systemd, SystemdError
@@ -140,6 +140,8 @@ class Rebooter:
     tell: Callable[[tuple[str, ...]], None]
     in_fleet: bool = True
     """False on a member of etcd that is no machine: it has nothing to drain, and no presence."""
+    before_drain: Callable[[str], Awaitable[None]] | None = None
+    """Is given the machine's id."""
     _said: tuple[Step, str] = "rest", ""
     _waits_since: float = 0.0
 
@@ -200,6 +202,8 @@ class Rebooter:
             await self.etcd.txn([e.if_mod(LOCK, 0)], [e.op_put(LOCK, holder_name("fleetd", self.machine))])
         elif step == "drain":
             key = self.keys.drain(self.machine.id)
+            if self.before_drain:
+                await self.before_drain(self.machine.id)
             await self.etcd.txn([e.if_mod(key, 0)], [e.op_put(key, OWN_DRAIN)])
         elif step == "reboot":
             await self.systemd.reboot()
@@ -218,6 +222,9 @@ class Rebooter:
             place = decode_target(target.key, target.value).machine if target else ""
             if unit.desired != INACTIVE and unit.has_final_backup and place in ("", here):
                 found.append(f"{name} has data here that are in no backup{backup.error and f': {backup.error}'}")
+        for kv in (await self.etcd.prefix(self.keys.volume(here))).kvs:
+            if (volume := decode_volume(kv.key, *self.keys.split(kv.key)[1:], kv.value)).target:
+                found.append(f"{volume.name} is moving to another machine")
         return tuple(found)
 
     async def _missing(self) -> list[str]:

@@ -25,12 +25,13 @@ from ..client.errors import CtlError
 from ..client.session import Session, out
 from ..common import codec
 from ..common.machine_requests import ForeignContainer, Listener, MachineReport, MachineRequest, VolumeReport
+from ..common.volumes import is_folder
 from .images import images, pull
-from .programs import output, reason, run
+from .programs import output, run
 from .storage import Storage
 
-#: Programs that proxies and backups need, by the Debian packages that have them.
-PROGRAMS = {"haproxy": "haproxy", "lego": "lego", "restic": "restic"}
+#: Programs that proxies, backups and standby copies need, by the Debian packages that have them.
+PROGRAMS = {"haproxy": "haproxy", "lego": "lego", "restic": "restic", "btrfs-progs": "btrfs"}
 UNITS = Path("/run/fleet/units")
 INVOCATIONS = Path("/run/systemd/units")
 #: The end of the name of a container whose application the cluster is taking over.
@@ -138,9 +139,11 @@ def _backup_errors(session: Session, request: MachineRequest, files: Mapping[str
 
 
 def _remove_volume(name: str) -> Iterator[str]:
-    done = run("docker", "volume", "rm", "--", name)
-    if done.returncode and "no such volume" not in done.stderr.lower():
-        yield f"cannot remove the volume {name}: {reason(done)}"
+    try:
+        if not is_folder(name):
+            Storage(name).remove()
+    except (CtlError, OSError) as error:
+        yield f"cannot remove the volume {name}: {error}"
 
 
 def _replace_containers(request: MachineRequest) -> None:
@@ -173,9 +176,18 @@ def _work_on_volumes(session: Session, request: MachineRequest) -> tuple[list[Vo
         return [], [str(error)]
     if not request.volume_tasks:
         return [], []
-    from .volume_tasks import carry_out  # it loads much that other requests do not need
+    from . import snapshot_tasks, volume_tasks  # they load much that other requests do not need
 
-    return carry_out(session, request.volume_tasks)
+    actions = {**volume_tasks.actions(session), **snapshot_tasks.ACTIONS}
+    reports: list[VolumeReport] = []
+    for task in request.volume_tasks:
+        try:
+            if task.action not in actions:
+                raise CtlError(f"does not know how to {task.action} a volume: run site.yml")
+            reports.append(actions[task.action](task))
+        except (CtlError, OSError, ValueError) as error:
+            return reports, [str(error)]
+    return reports, []
 
 
 def _unhealthy_units() -> tuple[str, ...]:

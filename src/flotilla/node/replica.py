@@ -27,12 +27,15 @@ from ..common.sd_notify import notify
 from ..common.unit.records import FILES, SYSTEM_FOLDERS
 from . import restic
 from .restic import GOES_ON, OLD, REPLACED, Backup, Repository
+from .storage import inspect_volume
 
 UNITS = Path("/run/fleet/units")
 RECORDS = Path("/var/lib/flotilla/volumes")
 STATE = Path("/run/flotilla")
 _SETTINGS = re.compile(rf"^Backup=({FILES}/\S+)$", re.MULTILINE)
 _ANONYMOUS = re.compile("[0-9a-f]{64} ?$")
+#: In place of a backup's id, with a time in ISO 8601 behind it or none: the newest backup until then.
+NEWEST = "newest:"
 NEVER = datetime.fromtimestamp(0, UTC)
 MOUNTS = '{{or (index .Config.Labels "flotilla.unit") .Name}} {{json .Mounts}}'
 
@@ -385,9 +388,7 @@ def _place(source: str) -> tuple[str, bool]:
             raise CtlError(f"{source} is a file, and backups take folders: mount its folder, or add :ro")
         os.makedirs(source, exist_ok=True)
         return source, True
-    inspect = ["docker", "volume", "inspect", "--format={{.Mountpoint}}", source]
-    try:
-        return restic.run(inspect).strip(), False
-    except CtlError as exc:
-        restic.run(["docker", "volume", "create", source])
-        return restic.run(inspect).strip(), "no such volume" in str(exc).lower()
+    if known := inspect_volume(source):
+        return known["Mountpoint"], False
+    restic.run(["docker", "volume", "create", source])
+    return inspect_volume(source)["Mountpoint"], True

@@ -9,17 +9,21 @@ The marker of a volume lies beside its data in the engine's own folder, so it go
 
 from __future__ import annotations
 
+import ctypes
 import hashlib
 import json
 import os
+import re
 import shutil
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 from ..client.errors import CtlError
 from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.volumes import VOLUME_NAME, is_folder, overlaps
+from . import pool
 from .programs import output, reason, run
 
 FOLDER_MARKERS = Path("/var/lib/flotilla/volumes")
@@ -49,14 +53,39 @@ def digest(name: str) -> str:
     return hashlib.sha256(name.encode()).hexdigest()[:16]
 
 
+def inspect_volume(name: str) -> dict[str, Any]:
+    """Return what the engine knows of the volume with just this name; {} if there is none. Raises CtlError."""
+    done = run("docker", "volume", "inspect", "--", name)
+    # podman takes the name for the beginning of others (findings/podman-volume-name-prefix.sh)
+    if done.returncode and not re.search("no such volume|more than one result", done.stderr.lower()):
+        raise CtlError(f"cannot inspect the volume {name}: {reason(done)}")
+    return next((one for one in json.loads("[]" if done.returncode else done.stdout) if one["Name"] == name), {})
+
+
+def exchange(one: Path, other: Path) -> None:
+    """Swap what two paths stand for, in one step that is on the disk when this returns. Raises OSError."""
+    here, rename_exchange = -100, 2  # AT_FDCWD and RENAME_EXCHANGE of renameat2(2)
+    if ctypes.CDLL(None, use_errno=True).renameat2(here, bytes(one), here, bytes(other), rename_exchange):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), str(one))
+    output("sync", str(one.parent), str(other.parent))
+
+
 def _mount_point(path: Path) -> str:
     return str(next(one for one in (path, *path.parents) if os.path.ismount(one)))
+
+
+def _remove_entry(path: Path) -> None:
+    if path.is_symlink():
+        path.unlink()
+    elif path.exists():
+        shutil.rmtree(path)
 
 
 class Storage:
     """One volume or folder. All methods raise CtlError and OSError.
 
     :ivar path: where its data are; None if it does not exist
+    :ivar entry: where the engine has them, which for a volume in the pool is a link to ``path``
     :ivar is_plain: whether that is a folder of its own, and no device or other driver's mount
     """
 
@@ -65,6 +94,7 @@ class Storage:
             raise CtlError(f"{name!r} is neither the name of a volume nor an absolute path")
         self.name = name
         self.path: Path | None = None
+        self.entry = Path(name)
         self.is_plain = True
         self._look()
 
@@ -72,12 +102,30 @@ class Storage:
         if is_folder(self.name):
             self.path = Path(self.name) if os.path.exists(self.name) else None
             return
-        done = run("docker", "volume", "inspect", "--", self.name)
-        if done.returncode and "no such volume" not in done.stderr.lower():
-            raise CtlError(f"cannot inspect the volume {self.name}: {reason(done)}")
-        known = {} if done.returncode else json.loads(done.stdout)[0]
-        self.path = Path(known["Mountpoint"]) if known else None
+        known = inspect_volume(self.name)
+        self.entry = Path(known.get("Mountpoint", self.name))
+        self.path = self.entry if known else None
+        if known and self.entry.is_symlink() and (linked := self.entry.readlink()).is_relative_to(pool.POOL):
+            if not linked.exists():
+                pool.mount()
+            self.path = linked
         self.is_plain = known.get("Driver", "local") == "local" and "device" not in (known.get("Options") or {})
+
+    @property
+    def subvolume(self) -> Path | None:
+        """The one of the pool in which it lies, if any."""
+        return self.path.parent if self.path and self.path != self.entry else None
+
+    def link(self, folder: Path) -> None:
+        """Make a folder of the pool its data, and remove those that it has had."""
+        before, link = self.path if self.subvolume else None, self.entry.with_name("flotilla-link")
+        _remove_entry(link)
+        link.symlink_to(folder)
+        exchange(link, self.entry)
+        _remove_entry(link)
+        if before:
+            pool.remove_data(before)
+        self.path = folder
 
     @property
     def folder(self) -> Path:
@@ -114,9 +162,9 @@ class Storage:
         subfolders = f"/run/flotilla/subfolders/{self.name}"
 
         def is_it(source: str) -> bool:
-            is_part = overlaps(str(self.path), source) or overlaps(subfolders, source)
+            is_part = overlaps(str(self.entry), source) or source == str(self.path) or overlaps(subfolders, source)
             # monitoring agents mount / or /var/lib/docker
-            return is_part and (is_folder(self.name) or not str(self.path).startswith(f"{source.rstrip('/')}/"))
+            return is_part and (is_folder(self.name) or not str(self.entry).startswith(f"{source.rstrip('/')}/"))
 
         return tuple(
             sorted(
@@ -129,7 +177,7 @@ class Storage:
     def _marker_file(self) -> Path | None:
         if is_folder(self.name) or not self.is_plain:
             return FOLDER_MARKERS / f"{digest(self.name)}.marker"
-        return self.path.with_name("flotilla.json") if self.path else None
+        return self.entry.with_name("flotilla.json") if self.path else None
 
     def marker(self) -> Marker | None:
         """Return its marker; None if it has none, or a damaged one."""
@@ -155,6 +203,8 @@ class Storage:
 
     def has_lost_its_disk(self) -> bool:
         """Whether it is an empty folder on another file system than when it was marked."""
+        if self.subvolume and self.path:
+            return not self.path.exists()
         marker = self.marker() if is_folder(self.name) else None
         return marker is not None and self.is_empty() and marker.mount_point != _mount_point(Path(self.name))
 
@@ -175,11 +225,24 @@ class Storage:
         if self.path is not None and is_folder(self.name):
             shutil.rmtree(self.folder)
         elif self.path is not None:
-            # the engine makes no difference between running containers and those that have ended
-            self.path.mkdir(exist_ok=True)
+            self._release()
+            self.entry.mkdir(exist_ok=True)
             output("docker", "volume", "rm", "--", self.name)
         self.forget()
         self.path = None
+
+    def _release(self) -> None:
+        """Remove what keeps the engine from removing a volume: containers that a power cut has left, and a link."""
+        ended = ("--filter=label=flotilla", "--filter=status=exited", "--filter=status=created")
+        if ids := output("docker", "ps", "--all", "--quiet", f"--filter=volume={self.name}", *ended).split():
+            output("docker", "rm", *ids)
+        if self.subvolume and self.path:
+            if output("docker", "ps", "--all", "--quiet", f"--filter=volume={self.name}").strip():
+                raise CtlError(f"cannot remove {self.name}, which a container has mounted: remove that first")
+            self.forget()
+            pool.remove_data(self.path)
+            self.entry.unlink()
+            pool.trim()
 
     def incoming(self) -> Storage:
         """Return the place on the same file system at which a copy is made before it takes this one's name."""
@@ -201,6 +264,8 @@ class Storage:
         """Put the incoming copy in its place. An interruption leaves a marker that is not complete."""
         incoming = self.incoming()
         self.check_free()
+        if self.subvolume:
+            self.remove()
         self.create(like=incoming.folder)
         self.mark(replace(marker, complete=False))
         os.rename(incoming.folder, self.folder)

@@ -18,7 +18,7 @@ import os
 import shutil
 import socket
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
 from functools import partial
@@ -33,7 +33,7 @@ from ..common.volumes import is_folder, size_text
 from . import replica
 from .container.arguments import next_replica_port
 from .programs import mesh_address, output, run
-from .storage import Marker, Storage, digest
+from .storage import Marker, Storage, digest, exchange
 
 STATE = Path("/run/flotilla/transfers")
 #: Bytes that a machine keeps free beside a copy.
@@ -44,7 +44,7 @@ _RSYNC = (
     *("rsync", "--archive", "--hard-links", "--acls", "--xattrs", "--sparse", "--numeric-ids"),
     *("--no-devices", "--no-specials", "--delete", "--inplace", "--modify-window=-1", "--quiet"),
 )
-_VANISHED = 24  # rsync's status when files have gone while it ran
+VANISHED = 24  # rsync's status when files have gone while it ran
 _DAEMON = """\
 [volume]
 path = {path}
@@ -86,9 +86,10 @@ def _alone(name: str) -> Iterator[Storage]:
         yield Storage(name)
 
 
-def _rsync(name: str, *arguments: str, allowed: Sequence[int] = (0,)) -> None:
+def rsync(name: str, *arguments: str, allowed: Sequence[int] = (0,)) -> None:
     if not shutil.which("rsync"):
         raise CtlError("lacks rsync: run site.yml, which installs fleet_service_packages")
+    _unlink_shared(Path(arguments[-1]))
     # a unit that is stopped has succeeded for systemd, unless it is of this type
     done = run(*_as_unit("receive", name), "--service-type=oneshot", "--wait", "--pipe", *_RSYNC, *arguments)
     if done.returncode not in allowed:
@@ -130,7 +131,7 @@ def _is_restoring(unit: str) -> bool:
     return bool(unit and replica.read_record(replica.RECORDS / f"{unit}.json").restore)
 
 
-def _require_current(storage: Storage, generation: int) -> None:
+def require_current(storage: Storage, generation: int) -> None:
     name, marker = storage.name, storage.marker()
     hint = (
         f"bring the data back ('flotilla volume restore {name}', or 'cp'), or begin without them:"
@@ -157,7 +158,7 @@ def check(task: VolumeTask) -> VolumeReport:
             storage.create()
             storage.mark(Marker(task.generation, restorer=restorer))
         return VolumeReport(task.name, exists=True)
-    _require_current(storage, task.generation)
+    require_current(storage, task.generation)
     if not storage.marker():
         storage.mark(Marker(task.generation))
     return VolumeReport(task.name, exists=True)
@@ -182,11 +183,24 @@ def _start_daemon(task: VolumeTask, folder: Path) -> int:
     raise CtlError(f"rsync does not serve {task.name}: see 'journalctl -u flotilla-serve-{digest(task.name)}'")
 
 
+def require_unwritten(storage: Storage) -> None:
+    if writers := storage.containers(writable=True):
+        raise CtlError(
+            f"runs {', '.join(writers)}, which writes to {storage.name} and is no unit that uses it: stop it"
+        )
+
+
+def hand_over(storage: Storage, generation: int, token: str) -> None:
+    """Note that a volume to which nothing writes gets its last copy for the move with this token."""
+    require_unwritten(storage)
+    storage.mark(Marker((storage.marker() or Marker(generation or 1)).generation, token))
+
+
 def serve(task: VolumeTask) -> VolumeReport:
     """Let the target of a move read the volume. For the last copy no container may write to it."""
     storage = Storage(task.name)
     if task.generation:
-        _require_current(storage, task.generation)
+        require_current(storage, task.generation)
     if storage.path is None:  # nothing has used it yet
         return VolumeReport(task.name)
     folder, since = storage.folder, int(time.time()) - 2
@@ -194,21 +208,36 @@ def serve(task: VolumeTask) -> VolumeReport:
         # Pages that a database has mapped are written out, so that its next change of them gives the file a new time.
         output("sync", "--file-system", str(folder))
         return VolumeReport(task.name, True, size=storage.size(), port=_start_daemon(task, folder), since=since)
-    if writers := storage.containers(writable=True):
-        raise CtlError(f"runs {', '.join(writers)}, which writes to {task.name} and is no unit that uses it: stop it")
-    storage.mark(Marker((storage.marker() or Marker(task.generation or 1)).generation, task.token))
-    files = {unit: replica.RECORDS / f"{unit}.json" for unit in task.units}
-    backups = {unit: file.read_text() for unit, file in files.items() if file.exists()}
-    return VolumeReport(task.name, True, port=_start_daemon(task, folder), backups=backups)
+    hand_over(storage, task.generation, task.token)
+    return VolumeReport(task.name, True, port=_start_daemon(task, folder), backups=backup_records(task.units))
 
 
-def _take_over_backups(task: VolumeTask) -> None:
+def write_backup_record(unit: str, record: Mapping[str, object]) -> None:
+    replica.RECORDS.mkdir(mode=0o700, parents=True, exist_ok=True)
+    write_atomic(replica.RECORDS / f"{unit}.json", json.dumps(record), 0o600)
+
+
+def backup_records(units: Sequence[str]) -> dict[str, str]:
+    """Return what this machine has noted of these units' backups, for the machine that gets their volumes."""
+    files = {unit: replica.RECORDS / f"{unit}.json" for unit in units}
+    return {unit: file.read_text() for unit, file in files.items() if file.exists()}
+
+
+def take_over_backups(units: Sequence[str], records: Mapping[str, str]) -> None:
     """The backups of a replica go on as one series, and none that was made so far is newer than these data."""
-    for unit, text in task.backups.items():
-        if unit in task.units:
-            record = {**asdict(replica.Record()), **json.loads(text), "seen": datetime.now(UTC).isoformat()}
-            replica.RECORDS.mkdir(mode=0o700, parents=True, exist_ok=True)
-            write_atomic(replica.RECORDS / f"{unit}.json", json.dumps(record), 0o600)
+    for unit in set(units).intersection(records):
+        seen = datetime.now(UTC).isoformat()
+        write_backup_record(unit, {**asdict(replica.Record()), **json.loads(records[unit]), "seen": seen})
+
+
+def expect_changes(folder: Path, since: int) -> None:
+    """Have the next copy compare the content of the files that were written to since a time, in seconds.
+
+    Size and time may stay as they are while such a file changes.
+    """
+    changed = ("-type", "f", "-newermt", f"@{since}")
+    output("find", str(folder), *changed, "-exec", "touch", "--no-dereference", "--date=@0", "{}", "+")
+    output("sync", "--file-system", str(folder))
 
 
 def receive(task: VolumeTask) -> VolumeReport:
@@ -226,17 +255,13 @@ def receive(task: VolumeTask) -> VolumeReport:
             _check_space(incoming, task.name, task.size)
         password = _private_file(task.name, "password", f"{task.password}\n")
         options = (f"--password-file={password}", "--compress", "--compress-choice=lz4", "--contimeout=20")
-        _unlink_shared(folder)
         source = f"rsync://flotilla@{task.peer}:{task.port}/volume/"
-        _rsync(task.name, *options, source, f"{folder}/", allowed=(0,) if task.final else (0, _VANISHED))
+        rsync(task.name, *options, source, f"{folder}/", allowed=(0,) if task.final else (0, VANISHED))
         if task.final:
-            _take_over_backups(task)
+            take_over_backups(task.units, task.backups)
             storage.install(Marker(task.generation, task.token))
         else:
-            # Size and time may stay as they are while such a file changes, so the last copy has to compare its content.
-            changed = ("-type", "f", "-newermt", f"@{task.since}")
-            output("find", str(folder), *changed, "-exec", "touch", "--no-dereference", "--date=@0", "{}", "+")
-            output("sync", "--file-system", str(folder))
+            expect_changes(folder, task.since)
     return VolumeReport(task.name, exists=True)
 
 
@@ -250,7 +275,7 @@ def copy(task: VolumeTask) -> VolumeReport:
         incoming = storage.incoming()
         origin, folder = source.folder, incoming.create()
         _check_space(incoming, task.name, size := source.size())
-        _rsync(task.name, "--ignore-times", f"{origin}/", f"{folder}/")
+        rsync(task.name, "--ignore-times", f"{origin}/", f"{folder}/")
         storage.install(Marker(task.generation, task.token))
     return VolumeReport(task.name, exists=True, size=size)
 
@@ -273,6 +298,8 @@ def discard(task: VolumeTask) -> VolumeReport:
         storage.incoming().remove()
         marker = storage.marker()
         if task.generation and marker and marker.token == task.token:
+            if _is_restoring(marker.restorer):
+                write_backup_record(marker.restorer, asdict(replica.Record()))
             if not is_folder(task.name) or marker.generation > task.generation:
                 storage.remove()
             storage.forget()
@@ -295,30 +322,53 @@ def restore(session: Session, task: VolumeTask) -> VolumeReport:
     return VolumeReport(task.name, text=replica.described(backup, now))
 
 
-_ACTIONS: dict[str, Callable[[VolumeTask], VolumeReport]] = {
-    requests.INSPECT: inspect,
-    requests.MARK: mark,
-    requests.CHECK: check,
-    requests.SERVE: serve,
-    requests.RECEIVE: receive,
-    requests.COPY: copy,
-    requests.INSTALL: install,
-    requests.DISCARD: discard,
-}
+def expect_restore(task: VolumeTask) -> VolumeReport:
+    """Make an empty volume, which the task's unit fills from its newest backup until a time before anything starts."""
+    with _alone(task.name) as storage:
+        storage.check_free()
+        storage.create()
+        (unit,) = task.units
+        write_backup_record(unit, asdict(replica.Record(restore=f"{replica.NEWEST}{task.source}")))
+        storage.mark(Marker(task.generation, task.token, restorer=unit))
+    return VolumeReport(task.name, exists=True)
 
 
-def carry_out(session: Session, tasks: Sequence[VolumeTask]) -> tuple[list[VolumeReport], list[str]]:
-    """Return the reports of the tasks up to the first that fails, and its error."""
-    actions: dict[str, Callable[[VolumeTask], VolumeReport]] = {**_ACTIONS, requests.RESTORE: partial(restore, session)}
-    reports = []
-    for task in tasks:
-        try:
-            if task.action not in actions:
-                raise CtlError(f"does not know how to {task.action} a volume: run site.yml")
-            reports.append(actions[task.action](task))
-        except (CtlError, OSError, ValueError) as error:
-            return reports, [str(error)]
-    return reports, []
+def keep_aside(task: VolumeTask) -> VolumeReport:
+    """Rename a volume that another machine has taken over without its last changes, and report the new one.
+
+    A folder keeps its files.
+    """
+    with _alone(task.name) as storage:
+        if is_folder(task.name):
+            storage.forget()
+            return VolumeReport(task.name)
+        if users := storage.containers(writable=False):
+            raise CtlError(f"still runs {', '.join(users)} with {task.name}")
+        aside = Storage(f"{task.name}.{task.token}")
+        if not storage.is_empty():
+            aside.check_free()
+            aside.create(like=storage.folder)
+            exchange(storage.entry, aside.entry)
+        Storage(task.name).remove()
+        aside = Storage(aside.name)
+    return VolumeReport(aside.name, exists=aside.path is not None, size=aside.size(MEASURE_SECONDS))
+
+
+def actions(session: Session) -> dict[str, Callable[[VolumeTask], VolumeReport]]:
+    """Return the function for each action. All raise CtlError, OSError and ValueError."""
+    return {
+        requests.INSPECT: inspect,
+        requests.MARK: mark,
+        requests.CHECK: check,
+        requests.SERVE: serve,
+        requests.RECEIVE: receive,
+        requests.COPY: copy,
+        requests.INSTALL: install,
+        requests.DISCARD: discard,
+        requests.RESTORE: partial(restore, session),
+        requests.EXPECT_RESTORE: expect_restore,
+        requests.KEEP_ASIDE: keep_aside,
+    }
 
 
 def volume_archive(_session: Session, arguments: list[str]) -> int:

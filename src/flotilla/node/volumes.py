@@ -29,6 +29,7 @@ from ..common.sd_notify import notify
 from . import restic
 from .replica import (
     MOUNTS,
+    NEWEST,
     Replica,
     children,
     chosen,
@@ -114,7 +115,14 @@ def _restore_if_needed(replica: Replica, state: BackupState) -> None:
         tell(f"starts with the data of this machine, as its backups cannot be read: {exc}")
         return
     newer = backup = replica.lacks(backups)
-    if record.restore:
+    if record.restore.startswith(NEWEST):
+        until = record.restore.removeprefix(NEWEST)
+        backup = chosen(backups, datetime.fromisoformat(until) if until else datetime.max.replace(tzinfo=UTC))
+        if backup is None:
+            raise CtlError(
+                f"{replica.unit} has no backup until {until or 'now'}: choose one with 'flotilla volume restore'"
+            )
+    elif record.restore:
         backup = next((backup for backup in backups if backup.id == record.restore), None)
         if backup is None:
             raise CtlError(f"backup {record.restore} of {replica.unit} is gone: choose another with volume_restore.yml")

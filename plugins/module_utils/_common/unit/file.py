@@ -287,6 +287,7 @@ class Requirements:
     data: tuple[str, ...] = ()  # volumes and folders: it runs where the cluster's records have them
     separate_data: bool = False  # each unit of its group has its own under these names, on its own machine
     may_leave_data: bool = False  # it starts without them when their machine is lost or drained
+    standby: int = 0  # seconds between two copies of its application's data to another machine, 0: none
     data_on: str = ""  # id of the machine that had its data before the cluster
     begins_anew: bool = False  # it sticks, but does not look for the machine where it ran before it was taken back
     on_partition: str = "run"  # or "stop": at most one copy, whatever it costs
@@ -317,13 +318,14 @@ _ANEW = "anew"
 _DATA_ON = "DataOn"
 _DATA = "Data"
 _SEPARATE = "SeparateData"
+_STANDBY = "StandbySec"
 _START_FIRST = "StartFirst"
 _PARTITION = "OnPartition"
 _ROLLING = "RollingUpdate"
 _UPDATE = "UpdateBy"
 _OURS = (
     *(_MEMORY, _CPU, _SPREAD, _AFFINITY, _MOST, _STICKY, _DATA_ON, _DATA, _SEPARATE),
-    *(_START_FIRST, _PARTITION, _ROLLING, _UPDATE),
+    *(_STANDBY, _START_FIRST, _PARTITION, _ROLLING, _UPDATE),
 )
 _KNOWN = frozenset(_MACHINE_ID + _METADATA + _PEERS + _CONFLICTS + _REPLACES + _GLOBAL + _OURS)
 _TRUE = ("true", "yes", "1", "on", "t")
@@ -358,6 +360,7 @@ _READERS: dict[str, tuple[Callable[[str], object], str]] = {
     _MEMORY: (_size, "bytes, or a number with K, M, G or T"),
     _CPU: (_cpus, "a number of processors such as 0.5, or a percentage of one such as 50%"),
     _MOST: (_count, "a whole number"),
+    _STANDBY: (_count, "a whole number"),
     _ROLLING: (_count, "a whole number"),
     _STICKY: (_choice(*_TRUE, *_FALSE, _ANEW), f"true, false and {_ANEW}"),
     _SEPARATE: (_choice(*_TRUE, *_FALSE), "true and false"),
@@ -447,6 +450,7 @@ def _requirements(values: dict[str, list[str]]) -> Requirements:
         data=tuple(filter(None, (name.rstrip("/") for name in _merged(values, (_DATA,))))),
         separate_data=_read(values, _SEPARATE) in _TRUE,
         may_leave_data=_read(values, _STICKY) in _FALSE,
+        standby=cast("int", _read(values, _STANDBY) or 0),
         data_on=_last(values, _DATA_ON),
         start_first=_read(values, _START_FIRST) in _TRUE,
         on_partition=cast("str", _read(values, _PARTITION) or "run"),

@@ -152,9 +152,15 @@ def _add_volume(parent: argparse.ArgumentParser) -> None:
         "names", nargs="+", metavar="VOLUME"
     )
     restore = verb(
-        "restore", "restore a volume from its service's backups", "restore shop_data --time=2026-12-20T10:00"
+        "restore",
+        "restore a volume from its backups or standby copy, on another machine if its own is lost",
+        "restore shop_data --time=2026-12-20T10:00",
+        "volume_restore",
     )
-    restore.add_argument("name", metavar="VOLUME")
+    which = restore.add_mutually_exclusive_group(required=True)
+    which.add_argument("name", nargs="?", metavar="VOLUME")
+    which.add_argument("--lost", action="store_true", help="all volumes in use whose machine is away, or has lost them")
+    restore.add_argument("--standby", action="store_true", help="start from its standby copy, however old that is")
     restore.add_argument("--time", default="", help="take the newest backup until then (default: the newest)")
 
 

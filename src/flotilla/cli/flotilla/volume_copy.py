@@ -82,7 +82,7 @@ def _new_volume(context: Context, name: str, machine: str) -> Volume:
     """Return the record that a copy to this name fills: one that exists, or one for a machine, by its id, or any."""
     if not VOLUME_NAME.fullmatch(name):
         raise UsageError(f"{name!r} is neither the name of a volume nor an absolute path")
-    known = matching(context.cluster.volumes(), name, "")
+    known = matching(context.cluster.volume_statuses(), name, "")
     if elsewhere := [one.host for one in known if not one.volume.machine.startswith(machine)]:
         raise CtlError(f"{name} is on {elsewhere[0]} already: remove it first with 'flotilla volume rm {name}'")
     if known:
@@ -119,7 +119,7 @@ def _copy_in(context: Context, folder: Path, name: str, machine: str) -> None:
 
 def _source(context: Context, name: str, machine: str) -> tuple[str, str]:
     """Return machine and name of what is copied. On a machine that is given, the cluster need not know it."""
-    if machine and not matching(context.cluster.volumes(), name, machine, context.given_name):
+    if machine and not matching(context.cluster.volume_statuses(), name, machine, context.given_name):
         return machine, name
     return chosen(context, name, machine).volume.key
 

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""``flotilla volume``: ls, inspect, move, rm and restore. ``cp`` is in volume_copy.py."""
+"""``flotilla volume``: ls, inspect, move and rm. ``cp`` is in volume_copy.py, ``restore`` in volume_restore.py."""
 
 from __future__ import annotations
 
@@ -11,15 +11,14 @@ import time
 from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
-from datetime import datetime
 
 from ...client import wait
-from ...client.errors import CtlError, UsageError
+from ...client.errors import CtlError
 from ...client.session import err, out, tell
-from ...common.machine_requests import COPY_SECONDS, INSPECT, RESTORE, MachineRequest, VolumeReport, VolumeTask
+from ...common.machine_requests import INSPECT, MachineRequest, VolumeReport, VolumeTask
 from ...common.unit.progress import Goal
 from ...common.volume_moves import MoveFailedError, choose, describe, follow
-from ...common.volumes import MovePlan, MoveRequest, VolumeStatus, is_folder, size_text
+from ...common.volumes import MovePlan, MoveRequest, StandbyStatus, VolumeStatus, is_folder, size_text
 from ...deploy.follow import await_network
 from ..fleetctl import change
 from ..fleetctl.commands import COMMANDS
@@ -28,11 +27,13 @@ from .context import Context, confirm
 from .replicas import quietly
 from .show import print_records
 
+GONE = "it is gone from its machine"
+
 
 def chosen(context: Context, name: str, machine: str) -> VolumeStatus:
     """Return the volume that a name means, on the machine with this name or id if one is given. Raises CtlError."""
     try:
-        return choose(context.cluster.volumes(), name, machine, context.given_name)
+        return choose(context.cluster.volume_statuses(), name, machine, context.given_name)
     except LookupError as error:
         raise CtlError(str(error)) from None
 
@@ -45,7 +46,7 @@ def do(context: Context, machine: str, *tasks: VolumeTask) -> Sequence[VolumeRep
     return reports[0].volume_reports
 
 
-def _measured(context: Context, statuses: Sequence[VolumeStatus]) -> list[VolumeStatus]:
+def measured(context: Context, statuses: Sequence[VolumeStatus]) -> list[VolumeStatus]:
     """Return the volumes with their sizes of now, where their machines answer; else with the recorded ones."""
     tasks: dict[str, list[VolumeTask]] = {}
     for one in statuses:
@@ -55,13 +56,15 @@ def _measured(context: Context, statuses: Sequence[VolumeStatus]) -> list[Volume
     found = {
         (report.machine, one.name): one for report in context.cluster.ask(*requests) for one in report.volume_reports
     }
-    measured = []
+    found_now = []
     for status in statuses:
         report, volume = found.get(status.volume.key), status.volume
         if report and volume.used and not report.exists:
-            volume = replace(volume, error="it is gone from its machine")
-        measured.append(replace(status, volume=replace(volume, size=report.size) if report and report.size else volume))
-    return measured
+            volume = replace(volume, error=GONE)
+        found_now.append(
+            replace(status, volume=replace(volume, size=report.size) if report and report.size else volume)
+        )
+    return found_now
 
 
 def _state(context: Context, status: VolumeStatus) -> str:
@@ -75,7 +78,9 @@ def _state(context: Context, status: VolumeStatus) -> str:
 
 def ls_command(context: Context) -> int:
     name = context.given_name
-    statuses = _measured(context, [one for one in context.cluster.volumes() if name in ("", one.volume.application)])
+    statuses = measured(
+        context, [one for one in context.cluster.volume_statuses() if name in ("", one.volume.application)]
+    )
     rows = [
         [
             one.volume.name,
@@ -90,14 +95,18 @@ def ls_command(context: Context) -> int:
     headings = ["NAME", "APPLICATION", "MACHINE", "SIZE", "STATE", "LOST WITH ITS MACHINE"]
     print_records(context, [describe(one) for one in statuses], [headings, *rows])
     for one in statuses:
-        if one.volume.error and not context.as_json:
-            err(f"{one.volume.name} on {one.host}: {one.volume.error}")
+        standby = one.standby or StandbyStatus()
+        late = "its standby copy is too old for a failover" * standby.late
+        for text in (
+            filter(None, (one.volume.error, standby.error, late, one.volume.loss)) if not context.as_json else ()
+        ):
+            err(f"{one.volume.name} on {one.host}: {text}")
     return 0
 
 
 def inspect_command(context: Context) -> int:
     given = context.arguments
-    statuses = _measured(context, [chosen(context, name, given.machine) for name in given.names])
+    statuses = measured(context, [chosen(context, name, given.machine) for name in given.names])
     sys.stdout.write(to_json([describe(one) for one in statuses]))
     return 0
 
@@ -105,14 +114,16 @@ def inspect_command(context: Context) -> int:
 def _tell_plan(plan: MovePlan, status: VolumeStatus) -> None:
     for one in plan.volumes:
         tell(f"move  {one.name}  {size_text(one.size)}  {status.host} -> {plan.host}")
-    if plan.units:
+    if plan.units and plan.by_snapshots:
+        tell(f"{', '.join(plan.units)} will stop for the last snapshot: for about 2 s beside the restart.")
+    elif plan.units:
         tell(
             f"{', '.join(plan.units)} will run during the first copy, and stop for the last one: for about 2 s beside"
             f" the restart, and up to {plan.longest_pause} s if all files keep changing."
         )
 
 
-def _await_units(context: Context, names: Sequence[str]) -> int:
+def await_units(context: Context, names: Sequence[str]) -> int:
     """Return 0 once the units that are to run are up, and all machines lead to them."""
     context.set_flags(COMMANDS["start"].flags)
     units = context.session.client.units_named(set(names))
@@ -122,7 +133,7 @@ def _await_units(context: Context, names: Sequence[str]) -> int:
 
 def move_command(context: Context) -> int:
     given = context.arguments
-    (status,) = _measured(context, [chosen(context, given.name, given.machine)])
+    (status,) = measured(context, [chosen(context, given.name, given.machine)])
     name, source = status.volume.name, status.volume.machine
     if given.cancel:
         context.cluster.cancel_move(source, name)
@@ -133,8 +144,10 @@ def move_command(context: Context) -> int:
         out(f"{name} is on {status.host} already.")
         return 0
     plan = context.cluster.move_volume(MoveRequest(name, source, target, given.dry_run))
-    together = [one for one in context.cluster.volumes() if one.volume.key in {other.key for other in plan.volumes}]
-    sizes = {one.volume.key: one.volume.size for one in _measured(context, together)} if together[1:] else {}
+    together = [
+        one for one in context.cluster.volume_statuses() if one.volume.key in {other.key for other in plan.volumes}
+    ]
+    sizes = {one.volume.key: one.volume.size for one in measured(context, together)} if together[1:] else {}
     sizes[status.volume.key] = status.volume.size
     _tell_plan(replace(plan, volumes=tuple(replace(v, size=sizes.get(v.key, v.size)) for v in plan.volumes)), status)
     if given.dry_run:
@@ -152,13 +165,13 @@ def _follow_move(context: Context, plan: MovePlan, status: VolumeStatus) -> int:
 
     try:
         with closing(wait.Events(context.session.client)) as events:
-            follow(plan, context.cluster.volumes, lambda: events.pause({"volume"}, 5.0), on_stop)
+            follow(plan, context.cluster.volume_statuses, lambda: events.pause({"volume"}, 5.0), on_stop)
     except KeyboardInterrupt:
         err(f"\nThe cluster goes on with the move. To end it: flotilla volume move --cancel {name}")
         raise
     except MoveFailedError as error:
         raise CtlError(str(error)) from None
-    if failed := _await_units(context, plan.units):
+    if failed := await_units(context, plan.units):
         err(f"{name} is on {plan.host} now, but not all of its units are up.")
         return failed
     if status.volume.application and plan.units:
@@ -174,6 +187,8 @@ def _loss(status: VolumeStatus) -> str:
     """Return what the removal of a volume loses."""
     volume, said = status.volume, f"{status.volume.name} on {status.host} ({size_text(status.volume.size)})"
     anew = f"; {', '.join(status.units)} will start without them" if status.units else ""
+    if status.standby and status.standby.host:
+        anew += f"; its standby copy goes too, which 'flotilla volume restore --standby {volume.name}' would start from"
     if not status.present or is_folder(volume.name):
         return f"{said}: the cluster forgets its data, which stay on that machine's disk{anew}"
     backup = f"a backup of {status.backup[:10]} stays" if status.backup else "the cluster knows of no backup"
@@ -182,45 +197,11 @@ def _loss(status: VolumeStatus) -> str:
 
 def rm_command(context: Context) -> int:
     given = context.arguments
-    statuses = _measured(context, [chosen(context, name, given.machine) for name in given.names])
+    statuses = measured(context, [chosen(context, name, given.machine) for name in given.names])
     for status in statuses:
         err(_loss(status))
     confirm(context, "Remove?")
     for status in statuses:
         context.cluster.remove_volume(*status.volume.key)
         out(f"{status.volume.name} is removed.")
-    return 0
-
-
-def _moment(text: str) -> str:
-    try:
-        return datetime.fromisoformat(text).astimezone().isoformat() if text else ""
-    except ValueError:
-        raise UsageError(f"--time is {text!r}: give one such as 2026-12-20T10:00, or with its zone +01:00") from None
-
-
-def restore_command(context: Context) -> int:
-    given, client = context.arguments, context.session.client
-    moment, status = _moment(given.time), chosen(context, given.name, given.machine)
-    name, machine = status.volume.name, status.volume.machine
-    if not status.saved_by:
-        raise CtlError(f"no service that uses {name} has backups of it: bring data with 'flotilla volume cp'")
-    if not status.present:
-        hint = f"give up what it has with 'flotilla volume rm {name}', and run this again when the service is up"
-        raise CtlError(f"{name} is on {status.host}, which is not present: bring that back, or {hint}")
-    units = client.units_named(set(status.units))
-    if running := [one for one in status.writers if one != status.saved_by and units[one].desired_state == "launched"]:
-        raise CtlError(f"{', '.join(running)} writes to {name} too: first stop that with 'flotilla stop'")
-    task = VolumeTask(RESTORE, name, source=moment, units=(status.saved_by,))
-    (found,) = do(context, machine, task)
-    err(f"All volumes of {status.saved_by} get the data of {found.text}. What they have is saved as one more backup.")
-    confirm(context, "Restore?")
-    do(context, machine, replace(task, final=True))
-    if units[status.saved_by].desired_state != "launched":
-        out(f"{name} is restored when {status.saved_by} starts: run 'flotilla start'.")
-        return 0
-    context.cluster.restart(status.saved_by, machine, COPY_SECONDS)
-    # else one that was made later would be the newest, and come back with another machine
-    context.cluster.restart(status.saved_by.replace("@", "-backup@"), machine, COPY_SECONDS)
-    out(f"{name} has the data of {found.text}.")
     return 0

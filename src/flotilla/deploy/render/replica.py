@@ -9,6 +9,7 @@ import dataclasses
 import itertools
 import json
 
+from ...common.network import ETCD_ENDPOINT
 from ...common.unit.records import UNLIMITED_LINES
 from .. import claims
 from ..claims import Claims
@@ -63,7 +64,8 @@ def run_arguments(service: Service) -> list[str]:
     # an option of the program "container", which has to be the first
     arguments = [f"--join={service.name}" + ("" if mode == "bridge" else f":{mode}")]
     arguments += [f"--publish={port}" for port in _publish(service)]
-    arguments += [f"--env={key}={value}" for key, value in sorted(service.environment.items())]
+    of_etcd = dict.fromkeys(("ETCD_ENDPOINTS", "ETCDCTL_ENDPOINTS") if service.etcd else (), ETCD_ENDPOINT)
+    arguments += [f"--env={key}={value}" for key, value in sorted({**of_etcd, **service.environment}.items())]
     arguments += [f"--env-file={path}" for path in service.environment_files]
     arguments += [f"--volume={volume}" for volume in service.volumes]
     arguments += [_file_option(file) for file in service.placed_files]
@@ -145,6 +147,7 @@ def _data(service: Service) -> list[tuple[str, str]]:
         return [("Sticky", "true")] if service.sticks else []
     options = [("Data", name) for name in service.data]
     options += [("SeparateData", "true")] if service.separate_data else []
+    options += [("StandbySec", str(service.standby_seconds))] if service.standby_seconds else []
     # true is for a leader of version 3.0, which knows no Data=
     return [*options, ("Sticky", "false" if service.may_leave_data else "true")]
 
@@ -168,7 +171,7 @@ def _fleet(service: Service) -> list[tuple[str, str]]:
         options += [("Affinity", service.affinity)] if service.affinity and (service.replicas or 1) == 1 else []
         options += [("MaxPerMachine", str(constraints.max_per_machine))] if constraints.max_per_machine else []
         options += _data(service)
-        options += [("OnPartition", "stop")] if constraints.single else []
+        options += [("OnPartition", "stop")] if constraints.single or service.standby_seconds else []
         options += _moves(service)
     options += [("MemoryReservation", resources.memory.upper().rstrip("B"))] if resources.memory else []
     options += [("CPUReservation", f"{resources.cpus:g}")] if resources.cpus is not None else []
@@ -217,6 +220,9 @@ def render(service: Service, application: str) -> str:
     # The final backup, for the next machine. Unlike ExecStop, this also runs for a container that never became healthy.
     leaves = [("ExecStopPost", volumes_command("leave", service))] if service.backup and service.backup.restore else []
     update = ("ExecReload", f"{PROGRAM} --update {'instead' if alone else 'beside'} {grace}")
+    marks = [("Backup", service.backup_file)] if service.backup_file else []
+    # what a standby machine has to have
+    marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
     kind = [
         # a job has no time by which it must have ended
         ("Type", "oneshot" if service.ends else "notify"),
@@ -250,7 +256,7 @@ def render(service: Service, application: str) -> str:
                 ("TimeoutStopSec", str(grace + (FINAL_BACKUP_SECONDS if leaves else 20))),
             ],
             "X-Fleet": _fleet(service),
-            **own_section(application, name, held, *([("Backup", service.backup_file)] if service.backup_file else [])),
+            **own_section(application, name, held, *marks),
         }
     )
 

@@ -181,6 +181,11 @@ class Service:
         " V(database=shop-db) gives one another name.",
         default=(),
     )
+    etcd: bool = key(
+        "Whether its containers get etcd's API, for configuration, locks and leader election, at the address in their"
+        " variables C(ETCD_ENDPOINTS) and C(ETCDCTL_ENDPOINTS). They see only the keys of their own deployment.",
+        default=False,
+    )
     files: Sequence[File] = key(
         "Passwords and other files in the containers. They are encrypted in the cluster, and in memory on the"
         " machine that runs a replica. Changed content makes a new version, which is rolled out and rolled back like"
@@ -224,6 +229,13 @@ class Service:
         "Where, when and how its volumes are backed up with restic. Each replica has a repository of its own below"
         " C(target), which is created if missing.",
         default=None,
+    )
+    standby: str = key(
+        "Interval, such as V(1m) or V(30s), at which all volumes of the deployment are copied to another machine. When"
+        " their machine dies, their services start there, and lose what was written since. They are stopped while their"
+        " machine is cut off, and so B(also while etcd has no quorum). The volumes are then on btrfs, where a database"
+        " commits more slowly.",
+        default="",
     )
     health: Health | None = key(
         "Health check. Without one, that of the image counts, or else C(wait_for_ports). An unhealthy new version"
@@ -302,6 +314,8 @@ class Service:
     """Whether each replica has its own of these, on its own machine."""
     may_leave_data: bool = False
     """Whether it starts without them when their machine is lost or drained."""
+    standby_seconds: int = 0
+    """The shortest ``standby`` of its deployment, if it has ``data``."""
     pinned_image: str = ""
     """The digest or id that its containers run; "" if they run ``image`` by its name."""
     adopted: bool = False

@@ -236,6 +236,8 @@ class Handlers:
                 await self.registry.volumes.drain(machine, request.query.getall("with", []))
             except RefusedError as error:
                 raise ApiError(409, str(error)) from None
+        elif draining:
+            await self.registry.volumes.switch_over(machine)
         await self.registry.set_drain(machine, draining)
         return web.Response(status=204)
 

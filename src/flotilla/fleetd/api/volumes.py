@@ -12,7 +12,7 @@ from typing import TypeVar
 from aiohttp import web
 
 from ...common.unit.name import quote
-from ...common.volumes import MoveRequest, Volume, VolumeList
+from ...common.volumes import BACKUP, STANDBY, MoveRequest, Volume, VolumeList
 from ..volumes.users import RefusedError
 from .answers import ApiError
 from .bodies import check_volume, record_answer, record_body
@@ -60,6 +60,8 @@ class Volumes:
     async def post_move(self, request: web.Request) -> web.Response:
         wanted = await record_body(request, MoveRequest)
         _named(wanted.machine, wanted.name)
+        if wanted.origin not in ("", STANDBY, BACKUP):
+            raise ApiError(400, f"origin is {quote(wanted.origin)}: give {STANDBY} or {BACKUP}, or leave it out")
         return record_answer(await _unless_refused(self._registry.volumes.move(wanted)))
 
     async def delete_move(self, request: web.Request) -> web.Response:

@@ -36,7 +36,10 @@ from .transactions import Write, batches, describe, writes_of
 log = logging.getLogger(__name__)
 
 #: Kinds of keys whose change needs no new plan.
-NOT_FOR_PLACEMENT = ("announce", "ask", "answer", "notices", "application", "release", "peer", "endpoints", "network")
+NOT_FOR_PLACEMENT = (
+    *("announce", "ask", "answer", "notices", "application", "release"),
+    *("peer", "endpoints", "network", "snapshot"),
+)
 
 GATHER = 0.01  # seconds in which changes that come together are planned together
 PAUSE = 0.05  # least seconds between two plans: a lone change is planned at once, those that follow it closely together
@@ -360,6 +363,14 @@ class Engine:
         if waiting:
             self._wake_in(soonest)
         return waiting
+
+    def fenced_in(self, machine: str) -> float:
+        """Seconds until a missing machine counts as dead and has stopped its ``OnPartition=stop`` units; 0: it has."""
+        moment = presence_now()
+        missing = moment - self._lost.setdefault(machine, moment)
+        booted = [one.booted for one in self.image.presence.values()]
+        waits = boot_wait(booted, time.time(), missing), return_wait(self._steady(moment), missing)
+        return max(0.0, self.grace - missing, *waits)
 
     def _must_stop(self, name: str, target: Target, machine: str) -> bool:
         """What counts is what the machine was told, whatever has become of the unit since."""

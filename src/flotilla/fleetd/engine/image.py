@@ -13,7 +13,7 @@ from typing import Any
 from ... import etcd as e
 from ...common.backups import BackupState
 from ...common.releases import Application
-from ...common.volumes import Volume
+from ...common.volumes import StoredSnapshot, Volume
 from ..keys import OF_MACHINES, Keys
 from ..model import (
     Assignment,
@@ -59,6 +59,7 @@ class Image:
         self.moves: dict[str, str] = {}
         self.backups: dict[str, BackupState] = {}
         self.volumes: dict[tuple[str, str], Volume] = {}
+        self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
         self.applications: dict[str, Application] = {}
         self.places: dict[str, dict[str, str]] = {}
         """Below "" what machines are called that are missed when they are gone."""
@@ -77,6 +78,7 @@ class Image:
             "move": self.moves,
             "backup": self.backups,
             "volume": self.volumes,
+            "snapshot": self.snapshots,
             "application": self.applications,
             "notices": self.places,
         }
@@ -184,8 +186,14 @@ def _decode(kind: str, machine: str, name: str, kv: e.KV) -> object:
         return decode_backup(kv.key, kv.value, kv.mod)
     if kind == "volume":
         return decode_volume(kv.key, machine, name, kv.value)
-    if kind == "application":
-        return replace(decode_record(Application, kv.key, kv.value), revision=kv.mod)
+    if kind in ("application", "snapshot"):
+        return _decode_of_application(kind, machine, name, kv)
     if kind == "notices":
         return decode_places(kv.key, kv.value)
     return kv.value.decode("utf-8", "replace")
+
+
+def _decode_of_application(kind: str, machine: str, name: str, kv: e.KV) -> object:
+    if kind == "snapshot":
+        return replace(decode_record(StoredSnapshot, kv.key, kv.value), machine=machine, application=name)
+    return replace(decode_record(Application, kv.key, kv.value), revision=kv.mod)

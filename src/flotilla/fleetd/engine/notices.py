@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from ...common.releases import ROLLED_BACK
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
+from ...common.volumes import time_text
 from ..model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .image import Image
 
@@ -256,8 +257,19 @@ def of_backups(image: Image) -> Iterator[Notice]:
 
 
 def of_volumes(image: Image) -> Iterator[Notice]:
-    """Volumes that a drain has not brought away from their machine."""
+    """Volumes that a drain has not brought away, what failovers have lost, and standby copies that fail."""
+    for one in image.snapshots.values():
+        if one.error:
+            yield Notice("release", f"{one.application} standby", f"{one.application}: {one.error}", lasts=SOON)
+        if one.late:
+            text = (
+                f"the standby copy of {one.application} is of {time_text(one.time)}, too old for a failover: see"
+                " 'flotilla volume ls'"
+            )
+            yield Notice("release", f"{one.application} standby late", text)
     for (machine, name), volume in image.volumes.items():
+        if volume.loss:
+            yield Notice("release", f"{volume.application} failover", f"{volume.application} {volume.loss}")
         if volume.error and machine in image.draining and machine in image.presence:
             text = f"volume {name} stays on {image.host_name(machine)}, which is being drained: {volume.error}"
             yield Notice("machine", f"{machine} volume {name}", text, lasts=SOON)

@@ -28,6 +28,7 @@ from ... import etcd as e
 from ...common import codec
 from ...common.config import Config, ConfigError, load
 from ...common.network import (
+    ETCD_GATEWAY_PORT,
     READY,
     SETTINGS_FILE,
     Endpoints,
@@ -352,6 +353,20 @@ class NetworkDaemon:
         writer.write(json.dumps(answer).encode() + b"\n")
         writer.close()
 
+    async def _serve_etcd(self, listener: socket.socket) -> None:
+        server, tasks = None, set[asyncio.Task[None]]()
+        while True:
+            try:
+                connection, (address, _port) = await asyncio.get_running_loop().sock_accept(listener)
+                from ..etcd_gateway.server import Server  # it takes memory, and most machines never need it
+            except (OSError, ImportError) as error:
+                log.warning("cannot serve etcd to applications: %s", error)
+                await asyncio.sleep(1)
+                continue
+            server = server or Server(lambda source: self.view().etcd_user(source), self._registry.etcd)
+            tasks.add(task := asyncio.create_task(server.serve(connection, address)))
+            task.add_done_callback(tasks.discard)
+
     async def _serve(self, sockets: Sequence[socket.socket]) -> None:
         """Begin once it is known what runs; until then systemd holds queries and requests."""
         await _within(ETCD_SECONDS, self._registry.is_current.wait(), self._containers.is_known.wait())
@@ -361,6 +376,8 @@ class NetworkDaemon:
         for one in sockets:
             if one.family == socket.AF_UNIX:
                 works.append((await asyncio.start_unix_server(self._serve_request, sock=one)).serve_forever())
+            elif one.getsockname()[1] == ETCD_GATEWAY_PORT:
+                works.append(self._serve_etcd(one))
             elif one.type == socket.SOCK_STREAM:
                 works.append((await asyncio.start_server(resolver.serve_connection, sock=one)).serve_forever())
             else:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ...common.network import JOINING, Endpoint, NetworkService
+from ...common.network import ETCD_NAME, JOINING, Endpoint, NetworkService
 from .view import View
 
 
@@ -26,6 +26,8 @@ def addresses(view: View, client: Endpoint, name: str) -> list[str] | None:
 
     As in Swarm, ``tasks.SERVICE`` stands for the addresses of all replicas.
     """
+    if name == ETCD_NAME:
+        return [view.settings.resolver]
     names = view.names(client.service)
     if name in names:
         return [address for service in names[name] for address in _own_addresses(view, client, service)]

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from ...common.network import BRIDGE, MESH, RESOLVER_PORT
+from ...common.network import BRIDGE, ETCD_GATEWAY_PORT, MESH, RESOLVER_PORT
 from .view import View
 
 #: Tables of their own, as docker rewrites its tables and the host may have a firewall.
@@ -143,6 +143,8 @@ def _input(view: View) -> Iterator[str]:
     yield f"iifname != {_BRIDGE} accept"
     yield from _strangers(view)
     yield f"ip daddr {settings.resolver} {_DNS} {RESOLVER_PORT} accept"
+    if users := [address for address in view.local if view.etcd_user(address)]:
+        yield f"ip saddr {_set(users)} ip daddr {settings.resolver} tcp dport {ETCD_GATEWAY_PORT} accept"
     if settings.private_ports:
         yield f"tcp dport {_set(settings.private_ports)} goto refuse"
     yield from _permissions(view)  # for services in this machine's own network
@@ -174,6 +176,7 @@ def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
         "from_container": _from_container(view),
         "prerouting": [
             f"iifname {_BRIDGE} ip daddr {resolver} {_DNS} 53 dnat ip to {resolver}:{RESOLVER_PORT}",
+            f"iifname {_BRIDGE} ip daddr {resolver} tcp dport 2379 dnat ip to {resolver}:{ETCD_GATEWAY_PORT}",
             f"iifname {_BRIDGE} ip daddr {services} jump services",
         ],
         "output": [f"ip daddr {services} jump services"],

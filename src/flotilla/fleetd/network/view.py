@@ -102,6 +102,12 @@ class View:
         """
         return self.ready(service) or self._replicas(service, STARTING)
 
+    def etcd_user(self, address: str) -> str:
+        """Return the application of the local container with this address if its service has ``etcd``, else ""."""
+        service = self.local[address].service if address in self.local else ""
+        found = ((name, network.service(service)) for name, network in self.applications.items())
+        return next((name for name, one in found if one and one.etcd), "")
+
     def names(self, client: str) -> dict[str, list[NetworkService]]:
         """Map each name that a service resolves to the services behind it."""
         if client not in self._names:

@@ -6,6 +6,9 @@
 
 The record on the source counts until one transaction replaces it with that on the target. Whatever fails before, the
 data on the source are untouched, and their units start there again.
+
+A failover and a restore on another machine are moves whose data have another ``origin``. A move within one machine
+brings volumes into its pool, the file system with snapshots.
 """
 
 from __future__ import annotations
@@ -13,18 +16,26 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
 from ... import etcd as e
-from ...common.machine_requests import MARK, RECEIVE, SERVE, MachineRequest, VolumeReport, VolumeTask
-from ...common.network import Peer
-from ...common.volumes import Volume, covers, outermost
-from ..engine.engine import Engine
-from ..model import RecordError, decode_record
-from .store import Ask, aborted, moved, write_records
-from .users import Users
+from ...common.machine_requests import (
+    ENTER_POOL,
+    EXPECT_RESTORE,
+    MARK,
+    PROMOTE,
+    RECEIVE,
+    SERVE,
+    VolumeReport,
+    VolumeTask,
+)
+from ...common.volumes import BACKUP, StoredSnapshot, Volume, covers, outermost, time_text
+from .leader import Leader, WorkError, generations
+from .store import aborted, moved, write_records
+from .users import Protected, Users
 
 log = logging.getLogger(__name__)
 
@@ -33,71 +44,138 @@ T = TypeVar("T")
 STOP_SECONDS = 3900.0
 
 
-class MoveError(Exception):
-    """Why a move has to end."""
-
-
 class Move:
     """The move of the volumes whose records have this token."""
 
-    def __init__(self, engine: Engine, client: e.Etcd, ask: Ask, token: str) -> None:
-        self._engine, self._etcd, self._ask, self._token = engine, client, ask, token
+    def __init__(self, leader: Leader, token: str) -> None:
+        self._leader, self._engine, self._token = leader, leader.engine, token
         first = self._group()[0]
-        self._source, self._target = first.machine, first.target
+        self._source, self._target, self._origin = first.machine, first.target, first.origin
+        self._is_failover = bool(first.origin) and not first.stopped
+        """Whether the cluster has begun it, and no person."""
 
     def _group(self) -> list[Volume]:
-        return sorted((one for one in self._engine.image.volumes.values() if one.token == self._token), key=str)
+        return [one for _key, one in sorted(self._engine.image.volumes.items()) if one.token == self._token]
 
     async def run(self) -> None:
         """Carry it out or end it. Raises EtcdError, after which it can be run again."""
         try:
-            if not self._group()[0].stopped:
-                sizes = {one.name: one.size for one in await self._copy(final=False)}
-                await self._write(
-                    lambda group: [replace(one, stopped=True, size=sizes.get(one.name, one.size)) for one in group]
-                )
-            await self._watching(self._until_stopped())
-            await self._copy(final=True)
-            self._check_group()
-            await self._write(moved, remove=True)
+            if self._source == self._target:
+                await self._enter_pool()
+            else:
+                await (self._recover() if self._origin else self._move())
             log.info("move %s: the volumes are on machine %s", self._token, self._target)
-        except MoveError as error:
-            log.warning("move %s: %s", self._token, reason := str(error))
+        except WorkError as error:
+            log.warning("move %s: %s", self._token, error)
+            reason = "" if self._is_failover and not self._engine.image.is_gone(self._source) else str(error)
             await self._write(lambda group: aborted(group, reason))
 
-    async def _write(self, change: Callable[[list[Volume]], list[Volume]], remove: bool = False) -> None:
+    async def _move(self) -> None:
+        if not self._group()[0].stopped:
+            sizes = {one.name: one.size for one in await self._copy(final=False)}
+            await self._write(
+                lambda group: [replace(one, stopped=True, size=sizes.get(one.name, one.size)) for one in group]
+            )
+        await self._watching(self._until_stopped())
+        await self._copy(final=True)
+        self._check_group()
+        # the last snapshot is on both machines, so the source is the standby from the first moment
+        group, stored = self._group(), self._engine.image.snapshots.values()
+        next_generations = {one.name: one.generation + 1 for one in group}
+        last = [one for one in stored if group and one.machine in (self._source, self._target) and one.is_of(group)]
+        turned = [replace(one, source=self._target, generations=next_generations) for one in last]
+        await self._write(moved, remove=True, snapshots=turned)
+
+    async def _enter_pool(self) -> None:
+        await self._watching(self._until_stopped())
+        own = self._protected()
+        await self._do(
+            self._source, [VolumeTask(ENTER_POOL, own.application, final=True, volumes=generations(own.volumes))]
+        )
+        await self._write(lambda group: [replace(one, target="", token="", stopped=False) for one in group])
+
+    async def _recover(self) -> None:
+        """The target is made ready while the source's fence takes its time."""
+        image, loss = self._engine.image, ""
+        if self._origin == BACKUP:
+            users = Users(image)
+            tasks = [
+                VolumeTask(EXPECT_RESTORE, one.name, one.generation + 1, self._token, source=one.until, units=(saver,))
+                for one in self._group()
+                if (saver := users.status(one).saved_by) and users.status(one).backup
+            ]
+            await self._do(self._target, tasks)
+        else:
+            own = self._protected()
+            copy = self._leader.snapshot(self._target, own.application)
+            if not copy.is_of(own.volumes):
+                raise WorkError("its standby copy has other volumes")
+            await self._do(self._target, [replace(self._promotion(own), snapshot=copy.name)])
+            loss = (
+                f"has started on {image.host_name(self._target)} with its standby copy of {time_text(copy.time)};"
+                f" what it has written on {image.host_name(self._source)} since is kept there, as VOLUME.aside-*"
+            )
+        await self._watching(self._until_stopped())
+        await self._watching(self._until_fenced())
+        self._check_group()
+        is_absent = [e.if_create(image.keys.presence(self._source), 0)] * self._is_failover
+        await self._write(lambda group: moved(group, time.time(), loss), remove=True, guards=is_absent)
+
+    def _protected(self) -> Protected:
+        group = self._group()
+        if not group or (own := Users(self._engine.image).protection(group[0])) is None or own.volumes != tuple(group):
+            raise WorkError("its application has changed meanwhile: try again")
+        return own
+
+    def _promotion(self, own: Protected) -> VolumeTask:
+        volumes = {one.name: one.generation + 1 for one in own.volumes}
+        return VolumeTask(PROMOTE, own.application, token=self._token, volumes=volumes)
+
+    async def _write(
+        self,
+        change: Callable[[list[Volume]], list[Volume]],
+        remove: bool = False,
+        guards: Sequence[e.Json] = (),
+        snapshots: Sequence[StoredSnapshot] = (),
+    ) -> None:
         """Replace the records, unless the move has ended, and return when the engine knows of it."""
         engine = self._engine
         while group := self._group():
-            seen = engine.revision
-            revision = await write_records(self._etcd, engine.image, change(group), group * remove, [engine.guard])
+            if guards and (why := self._objection()):
+                raise WorkError(why)
+            seen, all_guards = engine.revision, [engine.guard, *guards]
+            revision = await write_records(
+                self._leader.etcd, engine.image, change(group), group * remove, all_guards, snapshots
+            )
             await engine.changed_since(revision - 1 if revision else seen)
             if revision:
                 return
         if remove:
-            raise MoveError("the move was cancelled")
+            raise WorkError("the move was cancelled")
+
+    def _objection(self) -> str:
+        """Why the move cannot go on, or ""."""
+        if self._is_failover and not self._engine.image.is_gone(self._source):
+            return "its machine is back"
+        lost = self._leader.lost(self._target) if self._origin else self._leader.lost(self._source, self._target)
+        return lost or ("" if self._group() else "the move was cancelled")
 
     async def _watching(self, work: Awaitable[T]) -> T:
-        """Return the result of some work. Raises MoveError as soon as a machine is lost or the move is cancelled."""
-        task, engine = asyncio.ensure_future(work), self._engine
-        try:
-            while not task.done():
-                if lost := [one for one in (self._source, self._target) if engine.image.is_gone(one)]:
-                    raise MoveError(f"machine {engine.image.host_name(lost[0])} was lost")
-                if not self._group():
-                    raise MoveError("the move was cancelled")
-                change = asyncio.ensure_future(engine.changed_since(engine.revision))
-                try:
-                    await asyncio.wait([task, change], return_when=asyncio.FIRST_COMPLETED)
-                finally:
-                    change.cancel()
-            return task.result()
-        finally:
-            task.cancel()
+        return await self._leader.watching(work, self._objection)
+
+    async def _do(self, machine: str, tasks: Sequence[VolumeTask]) -> Sequence[VolumeReport]:
+        return await self._watching(self._leader.do(machine, tasks))
+
+    async def _until_fenced(self) -> None:
+        engine = self._engine
+        while engine.image.is_gone(self._source) and (seconds := engine.fenced_in(self._source)):  # noqa: ASYNC110 (a deadline)
+            await asyncio.sleep(seconds)
 
     def _running(self, names: Sequence[str]) -> list[str]:
         """A job that has run to completion keeps its assignment, and runs no more."""
         image = self._engine.image
+        if image.is_gone(self._source):
+            return []
         copies = {name: image.assigns.get((self._source, name)) for name in names}
         return [
             name
@@ -112,45 +190,27 @@ class Move:
                 while self._running(names):
                     await self._engine.changed_since(self._engine.revision)
         except TimeoutError:
-            raise MoveError(f"{', '.join(self._running(names))} did not stop") from None
+            raise WorkError(f"{', '.join(self._running(names))} did not stop") from None
 
     def _check_group(self) -> None:
         group, users = self._group(), Users(self._engine.image)
         if more := {other.name for one in group for other in users.group(one)} - {one.name for one in group}:
-            raise MoveError(f"its units have got {', '.join(sorted(more))} meanwhile: move it again")
+            raise WorkError(f"its units have got {', '.join(sorted(more))} meanwhile: move it again")
         if taken := [one.name for one in group if (self._target, one.name) in self._engine.image.volumes]:
-            raise MoveError(f"the target has got its own {taken[0]} meanwhile: choose another machine")
-
-    async def _address(self, machine: str) -> str:
-        kv = await self._etcd.get(self._engine.keys.peer(machine))
-        try:
-            if kv:
-                return decode_record(Peer, kv.key, kv.value).gateway
-        except (RecordError, ValueError) as error:
-            log.warning("%s", error)
-        raise MoveError(f"{self._engine.image.host_name(machine)} is not in the cluster's network: run site.yml")
-
-    async def _do(self, machine: str, tasks: Sequence[VolumeTask]) -> Sequence[VolumeReport]:
-        if not tasks:
-            return ()
-        report = await self._watching(self._ask(machine, MachineRequest(volume_tasks=tuple(tasks))))
-        host = self._engine.image.host_name(machine)
-        if report.failure:
-            raise MoveError(
-                f"{host} did not answer: {report.failure}" if report.unreachable else f"{host}: {report.failure}"
-            )
-        if len(report.volume_reports) != len(tasks):  # version 3.0 ignores them
-            raise MoveError(f"{host} runs a fleet that is too old to move volumes: run site.yml")
-        return report.volume_reports
+            raise WorkError(f"the target has got its own {taken[0]} meanwhile: choose another machine")
 
     async def _copy(self, final: bool) -> Sequence[VolumeReport]:
         """Bring the target's copy up to date, and return what the source has said of its volumes."""
-        group = self._group()
+        group, users = self._group(), Users(self._engine.image)
+        units, protected = users.of(group), users.protection(group[0]) if group else None
+        if protected and self._leader.snapshot(self._source, protected.application).is_of(group):
+            token, then = (self._token, self._promotion(self._protected())) if final else ("", None)
+            await self._watching(self._leader.send_snapshot(protected, self._target, units, token, then))
+            return ()
         names = outermost(one.name for one in group)
         own = {one.name: one for one in group if one.name in names}
-        units = Users(self._engine.image).of(group)
         common = VolumeTask("", "", token=self._token, password=secrets.token_hex(16), final=final, units=units)
-        source, target = await self._address(self._source), await self._address(self._target)
+        source, target = await self._leader.address(self._source), await self._leader.address(self._target)
         serves = [
             replace(common, action=SERVE, name=name, peer=target, generation=one.generation * one.used)
             for name, one in own.items()

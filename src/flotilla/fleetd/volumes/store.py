@@ -7,19 +7,23 @@
 from __future__ import annotations
 
 import secrets
+import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
 
 from ... import etcd as e
 from ...common.machine_requests import INSPECT, MachineReport, MachineRequest, VolumeTask
-from ...common.volumes import MovePlan, MoveRequest, Volume, VolumeStatus, is_folder
+from ...common.volumes import ASIDE, MovePlan, MoveRequest, StoredSnapshot, Volume, VolumeStatus, is_folder
 from ..engine.image import Image
 from ..keys import Keys
 from ..model import encode_record
 from .users import RefusedError, Users
 
 Ask = Callable[[str, MachineRequest], Awaitable[MachineReport]]
-_KINDS = ("unit", "target", "assign", "state", "presence", "metadata", "drain", "application", "backup", "volume")
+_KINDS = (
+    *("unit", "target", "assign", "state", "presence", "metadata"),
+    *("drain", "application", "backup", "volume", "snapshot"),
+)
 
 
 async def write_records(
@@ -28,6 +32,7 @@ async def write_records(
     new: Sequence[Volume] = (),
     gone: Sequence[Volume] = (),
     guards: Iterable[e.Json] = (),
+    snapshots: Iterable[StoredSnapshot] = (),
 ) -> int:
     """Write and remove records together, if none of them has changed since the image was read.
 
@@ -36,6 +41,7 @@ async def write_records(
     keys = image.keys
     operations = {keys.volume(*one.key): e.op_delete(keys.volume(*one.key)) for one in gone}
     operations |= {keys.volume(*one.key): e.op_put(keys.volume(*one.key), encode_record(one)) for one in new}
+    operations |= {keys.snapshot(*one.key): e.op_put(keys.snapshot(*one.key), encode_record(one)) for one in snapshots}
     result = await client.txn([*guards, *(e.if_mod(key, image.mod(key)) for key in operations)], [*operations.values()])
     return result.revision if result.succeeded else 0
 
@@ -52,9 +58,13 @@ async def record_volumes(client: e.Etcd, keys: Keys, volumes: Iterable[Volume]) 
                 break
 
 
-def _moving(plan: MovePlan) -> list[Volume]:
+def moving(plan: MovePlan, stopped: bool = False, origin: str = "", until: str = "") -> list[Volume]:
+    """Return the records with which a move begins."""
     token = secrets.token_hex(8)
-    return [replace(one, target=plan.target, token=token, stopped=False, error="") for one in plan.volumes]
+    return [
+        replace(one, target=plan.target, token=token, stopped=stopped, error="", origin=origin, until=until)
+        for one in plan.volumes
+    ]
 
 
 class VolumeStore:
@@ -82,14 +92,15 @@ class VolumeStore:
         while True:
             image = await self._image()
             users, volume = Users(image), _known(image, request.machine, request.name)
-            if volume.target and request.target in ("", volume.target):
+            if volume.target and request.target in ("", volume.target) and request.origin == volume.origin:
                 group = tuple(one for one in image.volumes.values() if one.token == volume.token)
                 return MovePlan(group, users.of(group), volume.target, image.host_name(volume.target))
-            plan = users.plan_move(volume, request.target)
+            plan = users.plan_move(volume, request.target, request.origin)
             if request.dry_run:
                 return plan
-            if await write_records(self._etcd, image, moving := _moving(plan)):
-                return replace(plan, volumes=tuple(moving))
+            records = moving(plan, bool(request.origin), request.origin, request.until)
+            if await write_records(self._etcd, image, records):
+                return replace(plan, volumes=tuple(records))
 
     async def cancel(self, machine: str, name: str) -> None:
         """End a volume's move, if it has one. Its units start again where they were."""
@@ -111,8 +122,16 @@ class VolumeStore:
                 raise RefusedError(f"{coming[0]} is moving to {image.host_name(machine)}: {hint}")
             image.draining.update(dict.fromkeys(others, "{}"))
             plans, refused = Users(image).plan_drain(machine)
-            groups = [*map(_moving, plans), *([one] for one in refused)]
+            groups = [*map(moving, plans), *([one] for one in refused)]
             revisions = [await write_records(self._etcd, image, group) for group in groups]
+            if all(revisions):
+                return
+
+    async def switch_over(self, machine: str) -> None:
+        """Begin the moves of a machine's applications to their standbys, as before a reboot."""
+        while (await self._image(["snapshot"])).snapshots:
+            plans = Users(image := await self._image()).plan_switchovers(machine)
+            revisions = [await write_records(self._etcd, image, moving(plan)) for plan in plans]
             if all(revisions):
                 return
 
@@ -157,14 +176,20 @@ def aborted(group: Iterable[Volume], error: str) -> list[Volume]:
             token="",
             stopped=False,
             error=error,
+            origin="",
+            until="",
             leftovers={**one.leftovers, one.target: one.token, one.machine: one.token},
         )
         for one in group
     ]
 
 
-def moved(group: Iterable[Volume]) -> list[Volume]:
-    """Return the records of a move whose target has all data."""
+def moved(group: Iterable[Volume], now: float = 0.0, loss: str = "") -> list[Volume]:
+    """Return the records of a move whose target has its data. What was not copied from the source is kept there.
+
+    :param now: seconds since the epoch
+    """
+    aside = ASIDE + time.strftime("%Y%m%dT%H%M%S", time.gmtime(now))
     return [
         Volume(
             one.name,
@@ -174,7 +199,9 @@ def moved(group: Iterable[Volume]) -> list[Volume]:
             one.used,
             one.size,
             tuple(sorted({*one.previous, one.machine} - {one.target})),
-            leftovers={**one.leftovers, one.machine: one.token},
+            leftovers={**one.leftovers, one.machine: aside if one.origin else one.token},
+            loss=loss or one.loss,
+            loss_time=int(now) if loss else one.loss_time,
         )
         for one in group
     ]

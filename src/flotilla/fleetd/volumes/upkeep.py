@@ -2,12 +2,13 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The leader's work on volumes: it runs moves, confirms and measures volumes, and removes what moves have left."""
+"""The leader's work on volumes: moves, standby copies, confirming and measuring, and removing what is left."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import time
 from collections.abc import Callable, Coroutine, Hashable, Iterator
 from dataclasses import replace
@@ -15,11 +16,13 @@ from functools import partial
 from typing import Any
 
 from ... import etcd as e
-from ...common.machine_requests import DISCARD, INSPECT, MARK, MachineRequest, VolumeReport, VolumeTask
-from ...common.volumes import Volume
+from ...common.machine_requests import DISCARD, INSPECT, KEEP_ASIDE, MARK, MachineRequest, VolumeReport, VolumeTask
+from ...common.volumes import ASIDE, STANDBY_RETRY, Volume
 from ..engine.engine import Engine
+from .leader import Leader, WorkError
 from .moves import Move
-from .store import Ask, write_records
+from .standby import OVERDUE, Standbys, is_overdue, may_fail_over, needless
+from .store import Ask, record_volumes, write_records
 from .users import Key, Users
 
 log = logging.getLogger(__name__)
@@ -27,7 +30,8 @@ log = logging.getLogger(__name__)
 GATHER = 0.05  # least seconds between two looks at the registry
 RETRY_SECONDS = 30.0
 MEASURE_SECONDS = 3600.0
-Work = Callable[[], Coroutine[Any, Any, None]]
+LOSS_SECONDS = 86400.0  # for which what a failover has lost is a notice
+Work = Callable[[], Coroutine[Any, Any, bool | None]]
 
 
 class VolumeUpkeep:
@@ -35,6 +39,10 @@ class VolumeUpkeep:
 
     def __init__(self, engine: Engine, client: e.Etcd, ask: Ask) -> None:
         self._engine, self._etcd, self._ask = engine, client, ask
+        self._leader = Leader(engine, client, ask)
+        self._standbys = Standbys(self._leader)
+        self._next_look = math.inf
+        """When a standby needs attention although nothing has changed (monotonic)."""
         self._rests: dict[Hashable, float] = {}
         """For each piece of work that was done or has failed, when it may be done again (monotonic)."""
 
@@ -58,7 +66,8 @@ class VolumeUpkeep:
 
     async def _pause(self, revision: int, tasks: list[asyncio.Task[None]]) -> None:
         change = asyncio.create_task(self._engine.changed_since(revision))
-        seconds = min(self._rests.values()) - time.monotonic() if self._rests else None
+        end = min([self._next_look, *self._rests.values()])
+        seconds = end - time.monotonic() if end < math.inf else None
         try:
             await asyncio.wait([change, *tasks], timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -66,8 +75,9 @@ class VolumeUpkeep:
 
     async def _do(self, name: Hashable, rest: float, work: Work) -> None:
         try:
-            await work()
-        except e.EtcdError as error:
+            if await work() is False:
+                rest = STANDBY_RETRY
+        except (e.EtcdError, WorkError) as error:
             log.warning("cannot work on volumes: %s", error)
             rest = min(rest, RETRY_SECONDS)
         except Exception:  # a bug must not end the leadership again and again
@@ -79,7 +89,10 @@ class VolumeUpkeep:
         """Yield each piece of work: what it is about, its name, the seconds until it may be repeated, and itself."""
         image = self._engine.image
         is_new = any(not one.used and not image.is_gone(one.machine) for one in image.volumes.values())
-        users = Users(image) if is_new else None
+        has_standby = bool(image.snapshots) or any(one.needs.standby for one in image.units.values())
+        users, self._next_look = Users(image) if is_new or has_standby else None, math.inf
+        if users and has_standby:
+            yield from self._standby_work(users)
         for key, volume in list(image.volumes.items()):
             if volume.token:
                 yield volume.token, volume.token, 1.0, partial(self._move, volume.token)
@@ -94,6 +107,34 @@ class VolumeUpkeep:
             elif (started := self._started(users, volume)) is not None:
                 yield key, (key, started), RETRY_SECONDS, partial(self._confirm, volume, bool(started))
 
+    def _standby_work(self, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+        image, standbys, now = self._engine.image, self._standbys, time.time()
+        for snapshot in needless(users, image):
+            yield (
+                ("standby", snapshot.application),
+                ("drop", snapshot.key),
+                RETRY_SECONDS,
+                partial(standbys.drop, snapshot),
+            )
+        for name, own in users.protected.items():
+            if any(one.token for one in own.volumes):
+                continue
+            if image.is_gone(own.machine):
+                if may_fail_over(own, users, image):
+                    yield ("failover", name), ("failover", name), 5.0, partial(standbys.fail_over, name)
+                continue
+            self._next_look = min(self._next_look, time.monotonic() + OVERDUE)
+            is_released = name not in image.applications or not image.applications[name].active
+            if (left := standbys.due_at(own) - now) > 0:
+                self._next_look = min(self._next_look, time.monotonic() + left)
+            elif own.copy or is_released:
+                yield ("standby", name), ("copy", name, own.machine), 0.5, partial(standbys.copy, name)
+            if is_overdue(own, now):
+                yield ("late", name), ("late", name), 0.0, partial(standbys.mark_late, name)
+            if own.copy and is_released and not image.is_gone(machine := own.copy.machine):
+                images = tuple(sorted({users.units[one].mark("Pinned") for one in users.of(own.volumes)} - {""}))
+                yield ("pull", machine), (machine, images), MEASURE_SECONDS, partial(standbys.pull, machine, images)
+
     def _started(self, users: Users, volume: Volume) -> frozenset[str] | None:
         """Return the units that may have written to a volume; None while its first unit has yet to come."""
         image, names = self._engine.image, users.of([volume])
@@ -105,7 +146,7 @@ class VolumeUpkeep:
 
     async def _move(self, token: str) -> None:
         if any(one.token == token for one in self._engine.image.volumes.values()):
-            await Move(self._engine, self._etcd, self._ask, token).run()
+            await Move(self._leader, token).run()
 
     async def _task(self, machine: str, task: VolumeTask) -> VolumeReport | None:
         report = await self._ask(machine, MachineRequest(volume_tasks=(task,)))
@@ -140,11 +181,19 @@ class VolumeUpkeep:
         report = await self._task(key[0], VolumeTask(INSPECT, key[1]))
         if size := report.size if report else 0:
             await self._change(key, lambda known: replace(known, size=size))
+        limit = time.time() - LOSS_SECONDS
+        await self._change(key, lambda one: replace(one, loss="", loss_time=0) if one.loss_time < limit else one)
 
     async def _discard(self, volume: Volume, machine: str) -> None:
         token = volume.leftovers[machine]
         is_in_use = (machine, volume.name) in self._engine.image.volumes
-        if await self._task(machine, VolumeTask(DISCARD, volume.name, 0 if is_in_use else volume.generation, token)):
+        action = KEEP_ASIDE if token.startswith(ASIDE) and not is_in_use else DISCARD
+        if report := await self._task(
+            machine, VolumeTask(action, volume.name, 0 if is_in_use else volume.generation, token)
+        ):
+            if report.exists:
+                kept = Volume(report.name, machine, volume.application, used=True, size=report.size)
+                await record_volumes(self._etcd, self._engine.keys, [kept])
             await self._change(
                 volume.key,
                 lambda known: replace(

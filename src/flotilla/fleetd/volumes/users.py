@@ -6,12 +6,24 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import cached_property
 
 from ...common.backups import BackupState
-from ...common.volumes import MovePlan, Volume, VolumeStatus, is_folder, overlaps
+from ...common.volumes import (
+    BACKUP,
+    STANDBY,
+    MovePlan,
+    StandbyStatus,
+    StoredSnapshot,
+    Volume,
+    VolumeStatus,
+    is_folder,
+    overlaps,
+)
 from ..engine.host import Host, counted
 from ..engine.image import Image
 from ..engine.placement import Placement
@@ -21,6 +33,25 @@ Key = tuple[str, str]
 
 class RefusedError(Exception):
     """Why a volume cannot be moved or removed now, and what to do."""
+
+
+@dataclass(frozen=True)
+class Protected:
+    """The volumes of an application that asks for a standby copy every so many ``seconds``.
+
+    :ivar copy: the newest one of just these volumes on another machine, one that is present if there is any
+    :ivar error: why it can have none
+    """
+
+    application: str
+    seconds: int
+    volumes: tuple[Volume, ...]
+    copy: StoredSnapshot | None
+    error: str
+
+    @property
+    def machine(self) -> str:
+        return self.volumes[0].machine
 
 
 class Users:
@@ -65,6 +96,43 @@ class Users:
                     waiting.append(other)
         return [found[key] for key in sorted(found)]
 
+    @cached_property
+    def protected(self) -> dict[str, Protected]:
+        """By application."""
+        asking: dict[str, list[str]] = {}
+        for name, volumes in self._of_unit.items():
+            if volumes and self.units[name].needs.standby and self.units[name].application:
+                asking.setdefault(self.units[name].application, []).append(name)
+        return {application: self._protected(application, names) for application, names in asking.items()}
+
+    def _protected(self, application: str, names: Sequence[str]) -> Protected:
+        image, own = self._image, {one.key: one for name in sorted(names) for one in self._of_unit[name]}
+        group, error = self.group(next(iter(own.values()))), ""
+        if apart := [one.name for one in own.values() if one not in group]:
+            error = f"{apart[0]} is not beside {group[0].name}: bring them together with 'flotilla volume move'"
+        elif others := [name for name in self.of(group) if name not in names]:
+            error = f"{others[0]} uses its volumes and would not be fenced: take them out of that unit"
+        copies = [
+            one
+            for one in image.snapshots.values()
+            if one.application == application and one.machine != one.source and one.name and one.is_of(group)
+        ]
+        copy = max(copies, key=lambda one: (not image.is_gone(one.machine), one.name), default=None)
+        return Protected(application, min(self.units[name].needs.standby for name in names), tuple(group), copy, error)
+
+    def protection(self, volume: Volume) -> Protected | None:
+        """Return the standby that a volume is part of, if any."""
+        return next((one for one in self.protected.values() if volume.key in [v.key for v in one.volumes]), None)
+
+    def _standby(self, volume: Volume) -> StandbyStatus | None:
+        if (own := self.protection(volume)) is None:
+            return None
+        here = self._image.snapshots.get((own.machine, own.application))
+        error = own.error or (here.error if here else "")
+        if own.copy is None:
+            return StandbyStatus(error=error)
+        return StandbyStatus(self._image.host_name(own.copy.machine), own.copy.time, own.copy.late, error)
+
     def status(self, volume: Volume) -> VolumeStatus:
         """Return what is shown of a volume."""
         image, units = self._image, self.of([volume])
@@ -73,7 +141,8 @@ class Users:
         saver = max(saving, key=lambda name: saving[name].time, default="")
         backup = datetime.fromisoformat(saving[saver].time).astimezone(UTC) if saver and saving[saver].time else None
         host, is_present = image.host_name(volume.machine), not image.is_gone(volume.machine)
-        return VolumeStatus(volume, host, is_present, units, writers, saver, backup.isoformat() if backup else "")
+        saved = backup.isoformat() if backup else ""
+        return VolumeStatus(volume, host, is_present, units, writers, saver, saved, self._standby(volume))
 
     def _with_followers(self, names: Collection[str]) -> list[str]:
         found = list(names)
@@ -81,8 +150,11 @@ class Users:
             found += [name for name, one in self.units.items() if leader in one.needs.peers and name not in found]
         return found
 
-    def _refusal(self, volumes: Collection[Volume], names: Collection[str], host: Host) -> str:
-        """Why a machine cannot take these volumes and units, or ""."""
+    def _refusal(self, volumes: Collection[Volume], names: Collection[str], host: Host, later: bool) -> str:
+        """Why a machine cannot take these volumes and units, or "".
+
+        :param later: whether it may get the units' images later
+        """
         machine = host.machine.id
         if host.machine.draining:
             return "is being drained"
@@ -99,56 +171,85 @@ class Users:
             if apart := [peer for peer in needs.peers if peer not in names and peer not in host.holds]:
                 return f"does not run {apart[0]}, beside which {name} has to be"
             conflict = (other := trial.conflict(name, needs)) and f"runs {other}, which conflicts"
-            if why := trial.unfit(needs) or conflict or trial.no_room(name, needs):
+            if why := (trial.mismatch if later else trial.unfit)(needs) or conflict or trial.no_room(name, needs):
                 return f"{why} for {name}" if why.startswith("lacks") else f"{why} ({name})"
             trial.add(name, needs)
         return ""
 
-    def _obstacles(self, volumes: Sequence[Volume], names: Collection[str]) -> Iterator[str]:
+    def _obstacles(self, volumes: Sequence[Volume], names: Collection[str], origin: str) -> Iterator[str]:
         image, first = self._image, volumes[0]
-        if image.is_gone(first.machine):
-            yield f"its machine {image.host_name(first.machine)} is not present: bring it back"
+        if image.is_gone(first.machine) and not origin:
+            hint = "bring it back, or see 'flotilla volume restore --help'"
+            yield f"its machine {image.host_name(first.machine)} is not present: {hint}"
         for one in volumes:
             if one.target:
                 yield f"{one.name} is moving to {image.host_name(one.target)} already: wait for that"
-            if one.machine in one.leftovers:
+            if one.machine in one.leftovers and not origin:
                 yield f"the last move of {one.name} is being cleaned up: try again in a moment"
+            if origin == BACKUP and one.used and not self.status(one).backup:
+                yield f"{one.name} has no backup: first give its data up with 'flotilla volume rm {one.name}'"
+        yield from self._obstacles_of_units(names, origin)
+
+    def _obstacles_of_units(self, names: Collection[str], origin: str) -> Iterator[str]:
+        image = self._image
         for unit in (self.units[name] for name in names):
             if unit.has_final_backup:
                 yield f"{unit.name} moves by its backups (backup.restore): drain its machine"
             if unit.needs.machine_id:
                 yield f"{unit.name} asks for its machine (MachineID=, constraints.machine_id): first take that away"
         for name in sorted({self.units[name].application for name in names}.intersection(image.applications)):
-            if holder := image.applications[name].lock_holder:
+            # a release would wait for the lost machine, too
+            if (holder := image.applications[name].lock_holder) and not origin:
                 yield holder.in_progress(name)
 
-    def plan_move(self, volume: Volume, target: str) -> MovePlan:
-        """Return the move of a volume's group to a machine, or for "" to the one with the fewest units.
+    def refusals(self, volumes: Sequence[Volume], later: bool = False) -> dict[str, str]:
+        """Map each other machine that is present to why it cannot take a group with its units, or to "".
 
-        The units count as being on that machine for later calls. Raises :class:`RefusedError`.
+        Those with the fewest units come first.
         """
-        volumes = self.group(volume)
-        names = self._with_followers(self.of(volumes))
-        if obstacle := next(self._obstacles(volumes, names), ""):
-            raise RefusedError(f"{volume.name} cannot move: {obstacle}")
         if not self._is_placed:
             self._placement.keep_what_may_stay()
             self._placement.spread_globals()
             self._is_placed = True
-        hosts = {key: one for key, one in self._placement.hosts.items() if key != volume.machine}
-        asked = [one for key, one in hosts.items() if target in ("", key)]
-        refusals = {one.machine.id: self._refusal(volumes, names, one) for one in asked}
+        names = self._with_followers(self.of(volumes))
+        hosts = sorted(self._placement.hosts.values(), key=lambda one: (len(one.holds), one.machine.id))
+        others = (one for one in hosts if one.machine.id != volumes[0].machine)
+        return {one.machine.id: self._refusal(volumes, names, one, later) for one in others}
+
+    def plan_move(self, volume: Volume, target: str, origin: str = "") -> MovePlan:
+        """Return the move of a volume's group to a machine; for "" to its standby, else the one with the fewest units.
+
+        The units count as being on that machine for later calls. Raises :class:`RefusedError`.
+
+        :param origin: as in :class:`~...common.volumes.Volume`
+        """
+        volumes, own = self.group(volume), self.protection(volume)
+        names, standby = self._with_followers(self.of(volumes)), own.copy.machine if own and own.copy else ""
+        if obstacle := next(self._obstacles(volumes, names, origin), ""):
+            raise RefusedError(f"{volume.name} cannot move: {obstacle}")
+        if origin == STANDBY and not (target := standby):
+            raise RefusedError(f"{volume.name} has no standby copy: see 'flotilla volume ls'")
+        refusals = self.refusals(volumes, later=origin == BACKUP)
         if target and (why := refusals.get(target, "is not present")):
             raise RefusedError(f"{volume.name} cannot move to {self._image.host_name(target)}, which {why}")
-        fitting = [one for one in asked if not refusals[one.machine.id]]
+        fitting = [one for one, why in refusals.items() if not why]
         if not fitting:
             raise RefusedError(
                 f"{volume.name} has no other machine to go to: {counted(refusals.values()) or 'add one'}"
             )
-        host = min(fitting, key=lambda one: (len(one.holds), one.machine.id))
+        target = target or (standby if standby in fitting else fitting[0])
         for name in names:
-            host.add(name, self.units[name].needs)
-        return MovePlan(tuple(volumes), tuple(sorted(names)), host.machine.id, self._image.host_name(host.machine.id))
+            self._placement.hosts[target].add(name, self.units[name].needs)
+        return MovePlan(tuple(volumes), tuple(sorted(names)), target, self._image.host_name(target), bool(standby))
+
+    def plan_switchovers(self, machine: str) -> list[MovePlan]:
+        """Return the moves of a machine's applications to their standbys, where that is possible now."""
+        plans = []
+        for one in self.protected.values():
+            if one.machine == machine and one.copy and not one.copy.late:
+                with contextlib.suppress(RefusedError):  # it waits for its machine, as those without a standby do
+                    plans.append(self.plan_move(one.volumes[0], one.copy.machine))
+        return plans
 
     def plan_drain(self, machine: str) -> tuple[list[MovePlan], list[Volume]]:
         """Return the moves that empty a machine, and the records of what cannot move, with the reason as ``error``.

@@ -36,7 +36,7 @@ def open_below(root: str, folder: str) -> int:
 
     Raises OSError if a part of it is a link or a file.
     """
-    descriptor = os.open(root, _FLAGS)
+    descriptor = os.open(root, os.O_RDONLY | os.O_DIRECTORY)  # which is a link for a volume in the pool
     for part in folder.split("/"):
         parent = descriptor
         try:
@@ -54,12 +54,10 @@ def open_below(root: str, folder: str) -> int:
 
 
 def _mounted(volume: str, folder: str) -> str:
-    inspect = ("docker", "volume", "inspect", "--format={{.Mountpoint}}", volume)
-    try:
-        root = _output(*inspect)
-    except OSError:
+    # for a missing one podman would inspect another whose name begins with this
+    if volume not in _output("docker", "volume", "ls", "--quiet").split():
         _output("docker", "volume", "create", volume)
-        root = _output(*inspect)
+    root = _output("docker", "volume", "inspect", "--format={{.Mountpoint}}", volume)
     os.makedirs(MOUNTS, mode=0o700, exist_ok=True)
     os.makedirs(path := f"{MOUNTS}/{volume}/{folder.replace('%', '%25').replace('/', '%2F')}", exist_ok=True)
     descriptor = open_below(root, folder)

@@ -1,0 +1,107 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What a deployment checks and waits for when it asks for a standby copy."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+
+from ..client.applications import Cluster
+from ..client.errors import CtlError
+from ..common.releases import ClusterState
+from ..common.volumes import STANDBY_RETRY, is_folder
+from .data import own_data, with_data
+from .spec import standby
+from .spec.deployment import Deployment
+from .spec.service import Service
+from .stored import placement_of
+
+
+def _service_errors(service: Service, external: set[str]) -> Iterator[str]:
+    for name in own_data(service):
+        if is_folder(name):
+            yield f"{name} is a folder of the machine: mount a volume, and fill it with 'flotilla volume cp'"
+        elif name in external:
+            yield f"{name} is external: remove that, so that the volume belongs to this application"
+        elif "%" in name:
+            yield f"each replica has its own {name}: deploy a service that replicates by itself as another application"
+    if service.constraints.machine_id:
+        yield "it could run on no other machine: remove constraints.machine_id"
+    if service.constraints.sticky is False or (service.backup and service.backup.restore):
+        yield "it would leave its data behind: remove backup.restore and constraints.sticky"
+
+
+def errors(deployment: Deployment) -> list[str]:
+    """Return why a deployment's description can have no standby."""
+    asking = [one for one in deployment.services if one.standby]
+    return [
+        *(
+            f'service {one.name}: standby is "{one.standby}": give an interval from 10s to 24h, such as 1m'
+            for one in asking
+            if not standby.seconds_of(one.standby)
+        ),
+        *(
+            f"service {one.name}: global and standby are mutually exclusive: remove one"
+            for one in asking
+            if one.is_global
+        ),
+        *(
+            f"service {one.name} can have no standby, as {error}"
+            for one in (with_data(deployment.services) if asking else ())
+            if one.standby_seconds
+            for error in _service_errors(one, deployment.external)
+        ),
+    ]
+
+
+def judge(services: Sequence[Service], state: ClusterState) -> tuple[list[str], list[str]]:
+    """Return the errors and the warnings of services that have their ``data``, on this cluster."""
+    own = {name for service in services for name in service.data}
+    fenced = [one.name for one in services if one.standby_seconds]
+    shared = {
+        (name, unit.application or unit.name)
+        for unit in state.other_units
+        if (needs := placement_of(unit.name, unit.content)).standby or fenced
+        for name in own.intersection(needs.data)
+    }
+    found = [
+        f"{other} uses {name} too, and a volume with a standby has one application: copy it" for name, other in shared
+    ]
+    if any(one.standby for one in services) and not fenced:
+        found.append("standby is set, but no service has a volume: add one, or remove standby")
+    if fenced and len(state.machines) + len(state.missing) < 2:
+        found.append("standby needs a second machine: add one, or remove standby")
+    had = {
+        name
+        for unit in state.own_units
+        if (needs := placement_of(unit.name, unit.content)).standby
+        for name in needs.data
+    }
+    warning = (
+        f"for the standby, {', '.join(fenced)} will restart once after the release, and from then on stop whenever the"
+        " machine is cut off or etcd has no quorum"
+    )
+    return sorted(found), [warning] * bool(fenced and own - had)
+
+
+def await_standby(cluster: Cluster, application: str, note: Callable[[str], None]) -> None:
+    """Return when an application has a standby copy that is fit for a failover. Raises CtlError."""
+    pause, failing_since, has_told = 0.2, None, False
+    while True:
+        own = [one for one in cluster.volume_statuses() if one.volume.application == application and one.standby]
+        status = own[0].standby if own else None
+        if status is None or (status.host and not status.late and not own[0].volume.target):
+            return
+        if not own[0].present:
+            raise CtlError(f"{application} has no standby copy, and its machine {own[0].host} is not present")
+        # one that was there at the first look may be from before a repair
+        failing_since = (failing_since or time.monotonic() - has_told * STANDBY_RETRY * 2) if status.error else None
+        if failing_since and time.monotonic() - failing_since > STANDBY_RETRY + 5:
+            raise CtlError(f"{application} runs, but {status.error}")
+        if not has_told:
+            note("Waiting for the standby copy; the cluster goes on with it if you press Ctrl-C")
+        has_told = True
+        time.sleep(pause := min(1.5 * pause, 3.0))

@@ -1,0 +1,176 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Keeps the standby copies of applications up to date, and begins failovers. ``docs/standby.md`` has the rules."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+
+from ...common.machine_requests import DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
+from ...common.unit.file import requirements
+from ...common.volumes import STANDBY, MovePlan, StoredSnapshot
+from ..engine.host import counted
+from ..engine.image import Image
+from .leader import Leader, WorkError, generations
+from .store import moving, write_records
+from .users import Protected, RefusedError, Users
+
+log = logging.getLogger(__name__)
+
+#: Seconds for which a standby machine may be away, as for a reboot, before another one gets a whole copy.
+PATIENCE = 300.0
+#: Seconds beyond two intervals after which a copy is overdue, and for which the leader has to see it so.
+OVERDUE = 30.0
+#: Seconds until units are stopped once more for a move into the pool that has failed.
+POOL_RETRY = 3600.0
+
+
+def may_fail_over(own: Protected, users: Users, image: Image) -> bool:
+    """Whether the cluster may start an application from its standby copy without asking anybody."""
+    if not image.is_gone(own.machine) or own.machine in image.draining or own.error or not own.copy or own.copy.late:
+        return False
+    # what counts is what the machine was told
+    told = ((name, image.assigns.get((own.machine, name))) for name in users.of(own.volumes))
+    return all(requirements(name, one.options).on_partition == "stop" for name, one in told if one)
+
+
+def is_overdue(own: Protected, now: float) -> bool:
+    return own.copy is not None and not own.copy.late and now > own.copy.time + 2 * own.seconds + OVERDUE
+
+
+def choose_standby(own: Protected, users: Users, image: Image, now: float) -> str:
+    """Return the id of the machine that gets the next copy. Raises :class:`~.leader.WorkError`."""
+    if own.copy and own.copy.machine in image.draining and not image.is_gone(own.copy.machine):
+        return own.copy.machine
+    if own.copy and image.is_gone(own.copy.machine) and now < own.copy.time + own.seconds + PATIENCE:
+        raise WorkError(f"its standby machine {image.host_name(own.copy.machine)} is not present: bring it back")
+    refusals = users.refusals(own.volumes)
+    if not (fitting := [machine for machine, why in refusals.items() if not why]):
+        raise WorkError(f"no other machine could run it: {counted(refusals.values()) or 'add one'}")
+    # one that has a snapshot needs only what has changed since
+    having = {one.machine: one.name for one in image.snapshots.values() if one.application == own.application}
+    return max(fitting, key=lambda machine: (machine in having, having.get(machine, "")))
+
+
+def needless(users: Users, image: Image) -> Iterator[StoredSnapshot]:
+    """Yield the snapshots on present machines that can go. One that may be the last copy of data stays."""
+    for one in image.snapshots.values() if not image.broken else ():
+        own, application = users.protected.get(one.application), image.applications.get(one.application)
+        is_moving = any(volume.token and volume.application == one.application for volume in image.volumes.values())
+        if image.is_gone(one.machine) or is_moving or (application and application.active):
+            continue
+        if own is None:
+            if not image.is_gone(one.source) or all(
+                (one.source, name) not in image.volumes for name in one.generations
+            ):
+                yield one
+            continue
+        needed = (own.machine, own.copy.machine) if own.copy else ()
+        if needed and one.machine not in needed and not any(map(image.is_gone, needed)):
+            yield one
+
+
+class Standbys:
+    """Each method is a piece of the leader's work, which looks at the registry anew. They raise EtcdError."""
+
+    def __init__(self, leader: Leader) -> None:
+        self._leader, self._engine = leader, leader.engine
+        self._took: dict[str, float] = {}
+        """Seconds that the last copy of each application has taken."""
+        self._stopped_at: dict[str, float] = {}
+        """When each was last stopped to enter the pool (monotonic)."""
+
+    def due_at(self, own: Protected) -> float:
+        """When the next copy has to begin, so that it arrives within the interval; in seconds since the epoch."""
+        early = min(1.5 * self._took.get(own.application, 0.0), own.seconds / 2)
+        is_ahead = own.copy is not None and own.copy.time > time.time()  # by an earlier leader's clock
+        return own.copy.time + own.seconds - early if own.copy and not is_ahead else 0.0
+
+    def _look(self, application: str) -> tuple[Users, Protected | None]:
+        users = Users(self._engine.image)
+        own = users.protected.get(application)
+        return users, own if own and not any(one.token for one in own.volumes) else None
+
+    async def copy(self, application: str) -> bool:
+        """Bring an application's standby copy up to date, or record why not. Returns whether it has not failed."""
+        users, own = self._look(application)
+        if own is None:
+            return True
+        here, begun = self._leader.snapshot(own.machine, application), time.monotonic()
+        try:
+            await self._leader.store([replace(here, error="")])
+            if own.error:
+                raise WorkError(own.error)
+            target = choose_standby(own, users, self._engine.image, time.time())
+            is_in_pool = (here.is_of(own.volumes) and not here.error) or await self._enter_pool(own)
+            if is_in_pool:
+                work = self._leader.send_snapshot(own, target, users.of(own.volumes))
+                await self._leader.watching(work, lambda: self._objection(own, target))
+                self._took[application] = time.monotonic() - begun
+        except WorkError as error:
+            if not self._objection(own):
+                log.warning("standby of %s: %s", application, error)
+                failure = f"its standby copy fails: {error}"
+                await self._leader.store([replace(self._leader.snapshot(own.machine, application), error=failure)])
+                return False
+        return True
+
+    def _objection(self, own: Protected, *machines: str) -> str:
+        now = (self._engine.image.volumes.get(one.key) for one in own.volumes)
+        return "it moves" if any(one is None or one.token for one in now) else self._leader.lost(own.machine, *machines)
+
+    async def _enter_pool(self, own: Protected) -> bool:
+        """Return whether all volumes have snapshots. If not, it copies them once, and begins their move."""
+        name, engine = own.application, self._engine
+        task = VolumeTask(ENTER_POOL, name, volumes=generations(own.volumes))
+        (report,) = await self._leader.watching(self._leader.do(own.machine, [task]), lambda: self._objection(own))
+        if report.exists:
+            return True
+        failure = next((one.error for one in own.volumes if one.error), "")
+        if failure and time.monotonic() < self._stopped_at.get(name, -POOL_RETRY) + POOL_RETRY:
+            raise WorkError(failure)
+        application, (_users, now) = engine.image.applications.get(name), self._look(name)
+        if now and not (application and application.active):  # a release would take the stop for a failure
+            self._stopped_at[name] = time.monotonic()
+            await self._begin(MovePlan(now.volumes, target=now.machine), stopped=True)
+        return False
+
+    async def _begin(self, plan: MovePlan, stopped: bool = False, origin: str = "") -> None:
+        engine, records = self._engine, moving(plan, stopped, origin)
+        if revision := await write_records(self._leader.etcd, engine.image, records, guards=[engine.guard]):
+            await engine.changed_since(revision - 1)
+
+    async def fail_over(self, application: str) -> None:
+        """Begin the move of an application whose machine is lost, or record why it has to wait."""
+        users, own = self._look(application)
+        if own and may_fail_over(own, users, self._engine.image):
+            try:
+                await self._begin(users.plan_move(own.volumes[0], "", STANDBY), origin=STANDBY)
+            except RefusedError as error:
+                here = self._leader.snapshot(own.machine, application)
+                await self._leader.store([replace(here, error=f"its failover waits: {error}")])
+
+    async def mark_late(self, application: str) -> None:
+        """After a power cut or a loss of quorum any copy is overdue for a moment, although nothing was written."""
+        await asyncio.sleep(OVERDUE)
+        _users, own = self._look(application)
+        if own and own.copy and is_overdue(own, time.time()) and not self._engine.image.is_gone(own.machine):
+            await self._leader.store([replace(own.copy, late=True)])
+
+    async def drop(self, snapshot: StoredSnapshot) -> None:
+        if snapshot in needless(Users(self._engine.image), self._engine.image):
+            await self._leader.do(snapshot.machine, [VolumeTask(DROP_SNAPSHOTS, snapshot.application)])
+            await self._leader.store(gone=[snapshot])
+
+    async def pull(self, machine: str, images: tuple[str, ...]) -> None:
+        """Have the images on a standby machine, so that a failover needs no registry."""
+        having = (await self._leader.ask(machine, MachineRequest(images=images))).images
+        missing = tuple(one for one in images if one not in having and not one.startswith("sha256:"))
+        if missing and (failure := (await self._leader.ask(machine, MachineRequest(pull=missing))).failure):
+            log.warning("the standby machine %s: %s", machine, failure)

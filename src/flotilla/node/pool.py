@@ -1,0 +1,136 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The pool: a btrfs file system for the volumes that need snapshots.
+
+If ``POOL`` is not on btrfs already, a sparse file beside the engine's own volumes is mounted there. An application has
+``POOL/NAME/live-*``, a subvolume with a folder for each of its volumes, so that one snapshot has them all from one
+moment, and read-only ``snapshot-*``. In the engine's folder of a volume, a link takes the place of its data. All
+functions raise CtlError and OSError.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import shutil
+from pathlib import Path
+
+from ..client.errors import CtlError
+from ..common.atomic_file import write_atomic
+from ..common.releases import APPLICATION_NAME
+from .programs import output, reason, run
+
+POOL = Path("/var/lib/flotilla/pool")
+UNIT = Path("/etc/systemd/system/flotilla-pool.service")
+_SNAPSHOT = "snapshot-"
+# Without copy-on-write between snapshots, and without a second page cache, a database commits half again as fast.
+_UNIT_TEXT = """\
+[Unit]
+Description=File system of the volumes that have a standby copy
+RequiresMountsFor={image} {pool}
+ConditionPathExists={image}
+Before=docker.service fleet.service
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sh -c 'mountpoint -q {pool} || mount -t btrfs -o loop,noatime,nodatacow,nodiscard {image} {pool}'
+ExecStart=-/bin/sh -c 'losetup --direct-io=on "$(findmnt -n -o SOURCE {pool})"'
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+def _is_there() -> bool:
+    return POOL.exists() and output("stat", "--file-system", "--format=%T", str(POOL)).strip() == "btrfs"
+
+
+def _image() -> Path:
+    known = json.loads(output("docker", "info", "--format={{json .}}"))
+    return Path(known.get("DockerRootDir") or known["store"]["graphRoot"], "flotilla-pool.img")
+
+
+def _make(image: Path) -> None:
+    if not image.exists():
+        new = image.with_suffix(".new")
+        with open(os.open(new, os.O_CREAT | os.O_TRUNC | os.O_WRONLY, 0o600), "wb") as file:
+            file.truncate(shutil.disk_usage(image.parent).total)
+        output("mkfs.btrfs", "--quiet", "--nodiscard", "--metadata=single", str(new))
+        new.rename(image)
+        output("sync", str(image), str(image.parent))
+    write_atomic(UNIT, _UNIT_TEXT.format(image=image, pool=POOL), 0o644)
+    output("systemctl", "enable", "--quiet", UNIT.name)
+
+
+def mount(create: bool = False) -> None:
+    """Have the pool mounted. Without ``create`` it has to exist."""
+    if create and not shutil.which("btrfs"):
+        raise CtlError("lacks btrfs-progs: run site.yml, which installs fleet_service_packages")
+    POOL.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with POOL.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if _is_there():
+            return
+        if create:
+            _make(_image())
+        done = run("systemctl", "restart", UNIT.name)
+        if not _is_there():
+            hint = "it needs btrfs and loop devices in the kernel, or a disk with btrfs mounted there"
+            why = reason(done) if done.returncode else "its file is gone"
+            raise CtlError(f"cannot mount {POOL} ({why}): see 'journalctl -u {UNIT.stem}'; {hint}")
+
+
+def free_bytes() -> int:
+    """Return how much more the pool can take, which for a sparse file depends on the disk below it."""
+    return min(shutil.disk_usage(one).free for one in (POOL, *([_image().parent] if UNIT.exists() else [])))
+
+
+def folder_of(application: str) -> Path:
+    """Return the folder with an application's subvolumes."""
+    if not APPLICATION_NAME.fullmatch(application):
+        raise CtlError(f"{application!r} is not the name of an application")
+    (folder := POOL / application).mkdir(mode=0o700, exist_ok=True)
+    return folder
+
+
+def snapshot_path(application: str, name: str) -> Path:
+    if not name.replace("-", "").isalnum():
+        raise CtlError(f"{name!r} is not the name of a snapshot")
+    return folder_of(application) / f"{_SNAPSHOT}{name}"
+
+
+def snapshots(application: str) -> list[str]:
+    """Return the names of an application's snapshots, the oldest first. Those that have not arrived whole go."""
+    found = []
+    for path in sorted(folder_of(application).glob(f"{_SNAPSHOT}*")):
+        # btrfs receive makes it read-only as its last step
+        if output("btrfs", "property", "get", "-ts", str(path), "ro").strip() == "ro=true":
+            found.append(path.name.removeprefix(_SNAPSHOT))
+        else:
+            delete(path)
+    return found
+
+
+def delete(subvolume: Path) -> None:
+    """Remove a subvolume, if it exists."""
+    if subvolume.exists():
+        output("btrfs", "--quiet", "subvolume", "delete", str(subvolume))
+
+
+def remove_data(folder: Path) -> None:
+    """Remove the folder of a volume, and its subvolume with the last one."""
+    if [*folder.parent.glob("*")] == [folder]:
+        delete(folder.parent)
+    elif folder.exists():
+        shutil.rmtree(folder)
+
+
+def trim() -> None:
+    """Soon give the disk what has been removed from the pool. btrfs frees a subvolume some time after its removal."""
+    if UNIT.exists():
+        script = f"btrfs subvolume sync {POOL} && btrfs filesystem sync {POOL} && fstrim {POOL}"
+        run("systemd-run", "--quiet", "--collect", "--unit=flotilla-pool-trim", "sh", "-c", script)  # one may run now

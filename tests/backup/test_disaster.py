@@ -1,0 +1,84 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""All machines are lost. The cluster's secrets, a snapshot of etcd and the backups are left."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from pathlib import Path
+
+from backup.server import cluster_with_server, url
+from support.lab import Lab, words
+from support.project_folder import Project
+from support.wait import wait
+
+SITE = "shop.example"
+SERVE = """test -e /data/started || echo 1$$RANDOM$$RANDOM >/data/started
+cp /run/secrets/word /data/started /www; exec httpd -f -p 80 -h /www"""
+
+
+def shop(lab: Lab, certificate: str, key: str) -> dict[str, str]:
+    """A site whose volume waits for its machine, one that restores itself, and one that has no backup."""
+    web = {
+        "image": "flotilla/busybox:1",
+        "command": ["sh", "-ec", SERVE],
+        "secrets": ["word"],
+        "stop_signal": "SIGKILL",
+    }
+    backup = {"target": f"{url(lab)}/shop", "password": "first-word"}
+    listen = [{"host": SITE, "target": 80, "tls": {"certificate": certificate, "key": key}}]
+    file = {
+        "services": {name: {**web, "volumes": [f"{name}:/data"]} for name in ("web", "notes", "cache")},
+        "volumes": {"web": {}, "notes": {}, "cache": {}},
+        "secrets": {"word": {"file": "word"}},
+        "x-flotilla": {"web": {"backup": backup, "listen": listen}, "notes": {"backup": {**backup, "restore": True}}},
+    }
+    return {"compose.yaml": json.dumps(file), "word": "a secret\n"}
+
+
+def page(lab: Lab, folder: Path) -> set[str]:
+    curl = ["curl", "--silent", "--noproxy", "*", "--cacert", str(folder / "site.crt")]
+    urls = [f"https://{SITE}/{name}" for name in ("word", "started")]
+    asked = ([*curl, "--resolve", f"{SITE}:443:{address}", *urls] for address in lab.addresses)
+    return {subprocess.run(one, capture_output=True, text=True, check=False).stdout for one in asked}
+
+
+def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
+    subject = ("-subj", f"/CN={SITE}", "-addext", f"subjectAltName=DNS:{SITE}")
+    files = ("-keyout", str(tmp_path / "site.key"), "-out", str(tmp_path / "site.crt"))
+    subprocess.run(["openssl", "req", "-x509", "-nodes", *subject, *files], capture_output=True, check=True)
+    with cluster_with_server(tmp_path) as lab:
+        project = Project(lab, tmp_path / "shop")
+        project.write(shop(lab, (tmp_path / "site.crt").read_text(), (tmp_path / "site.key").read_text()))
+        project.up()
+        (before,) = page(lab, tmp_path)
+        notes = project.flotilla("exec", "-T", "notes", "cat", "/data/started")
+        assert before.startswith("a secret\n1")
+        for name in ("web", "notes"):
+            lab.on(lab.active(f"shop-{name}@1.service")[0], f"systemctl restart shop-{name}-backup@1.service")
+        lab.play("etcd_backup.yml", etcd_backup_fetch_to=str(tmp_path / "snapshots"))
+        (snapshot,) = (
+            one for one in (tmp_path / "snapshots").rglob("*") if one.is_file() and one.stat().st_size > 9999
+        )
+        lost = {lab.machine_id(host) for host in lab.hosts}
+
+        lab.down()
+        lab.up()
+        assert not lost & {lab.machine_id(host) for host in lab.hosts}
+        given = {"etcd_restore_snapshot": str(snapshot), "etcd_confirm": "flotilla"}
+        empty = str(tmp_path / "empty")
+        assert "lacks the cluster's secrets" in words(
+            lab.play("disaster_recovery.yml", fails=True, pki_directory=empty, **given)
+        )
+        said = words(lab.play("disaster_recovery.yml", fails=True, **given))
+        assert "no service that uses shop_cache has backups" in said
+        wait("the site", 120, lambda: page(lab, tmp_path) == {before}, pause=1)
+        assert not lab.active("shop-cache@1.service")
+
+        lab.on(lab.hosts[0], "flotilla volume rm --yes shop_cache")
+        lab.play("disaster_recovery.yml", **given, more=["--start-at-task=List the units"])
+        assert lab.on(lab.hosts[0], "flotilla -p shop exec -T notes cat /data/started") == notes
+        assert "up to date" in project.up()

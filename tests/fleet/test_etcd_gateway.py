@@ -1,0 +1,165 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""etcd for applications, with a real etcd behind the gateway, and etcd's own etcdctl and plain JSON before it."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import os
+import socket
+import subprocess
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+import requests
+from hypothesis import given
+from hypothesis import strategies as st
+from support import debian
+from support.etcd import EtcdProcess
+from support.wait import wait
+
+from flotilla.etcd import Etcd
+from flotilla.fleetd.etcd_gateway import gateway, protobuf
+from flotilla.fleetd.etcd_gateway.server import Server
+
+
+class Client:
+    def __init__(self, url: str, etcdctl: Path) -> None:
+        self.url, self.command = url, [str(etcdctl), f"--endpoints={url}", "--command-timeout=20s"]
+
+    def ctl(self, *words: str, stdin: str = "", fails: bool = False) -> str:
+        done = subprocess.run([*self.command, *words], input=stdin, capture_output=True, text=True, check=False)
+        assert bool(done.returncode) == fails, done.stderr
+        return done.stderr if fails else done.stdout
+
+    def post(self, path: str, **body: Any) -> dict[str, Any]:
+        return dict(requests.post(f"{self.url}/v3/{path}", json=body, timeout=20).json())
+
+
+def b64(text: str) -> str:
+    return base64.b64encode(text.encode()).decode()
+
+
+@pytest.fixture
+def clients(etcd_process: EtcdProcess, tmp_path: Path) -> Iterator[list[Client]]:
+    """Of two applications, the name of one the beginning of the other's; of a service without etcd; and of etcd."""
+    names = [tmp_path.name, f"{tmp_path.name}0", ""]
+    listeners, loop, stop = (
+        [socket.create_server(("127.0.0.1", 0)) for _ in names],
+        asyncio.new_event_loop(),
+        asyncio.Event(),
+    )
+
+    async def accept(listener: socket.socket, server: Server) -> None:
+        listener.setblocking(False)
+        async with asyncio.TaskGroup() as group:
+            while True:
+                group.create_task(server.serve((await loop.sock_accept(listener))[0], ""))
+
+    async def serve() -> None:
+        etcd = Etcd([etcd_process.url], timeout=20)
+        servers = [Server(lambda _address, name=name: name, lambda: etcd) for name in names]
+        tasks = [asyncio.create_task(accept(*pair)) for pair in zip(listeners, servers, strict=True)]
+        await stop.wait()
+        await asyncio.sleep(0.2)
+        for task in (others := asyncio.all_tasks() - {asyncio.current_task()}) | {*tasks}:
+            task.cancel()
+        await asyncio.gather(*others, return_exceptions=True)
+        await etcd.close()
+
+    (thread := threading.Thread(target=loop.run_until_complete, args=(serve(),))).start()
+    urls = [*(f"http://127.0.0.1:{one.getsockname()[1]}" for one in listeners), etcd_process.url]
+    yield [Client(url, debian.program("etcdctl", "etcd-client")) for url in urls]
+    loop.call_soon_threadsafe(stop.set)
+    thread.join()
+    for one in (loop, *listeners):
+        one.close()
+
+
+def test_an_application_sees_and_deletes_only_its_own_keys(clients: list[Client], tmp_path: Path) -> None:
+    one, other, _none, etcd = clients
+    for client, value in ((one, "ours"), (other, "theirs"), (etcd, "fleet's")):
+        client.ctl("put", "/flag", value)
+    assert one.ctl("get", "", "--from-key").split() == ["/flag", "ours"]
+    assert etcd.ctl("get", "--print-value-only", f"/flotilla/applications/{tmp_path.name}//flag") == "ours\n"
+    everything = {"key": b64("\0"), "rangeEnd": b64("\0")}
+    nested = one.post("kv/txn", success=[{"request_txn": {"success": [{"requestRange": everything}]}}])
+    (found,) = nested["responses"][0]["response_txn"]["responses"][0]["response_range"]["kvs"]
+    assert (found["key"], found["value"]) == (b64("/flag"), b64("ours"))
+    assert one.ctl("txn", stdin='value("/flag") = "ours"\n\ndel "" --from-key\n\n\n').split() == ["SUCCESS", "1"]
+    assert [client.ctl("get", "--print-value-only", "/flag") for client in (other, etcd)] == ["theirs\n", "fleet's\n"]
+    one.ctl("endpoint", "health")
+
+
+def test_leases_of_others_cannot_be_touched(clients: list[Client]) -> None:
+    one, other, _none, etcd = clients
+    for lease in (client.ctl("lease", "grant", "60").split()[1] for client in (other, etcd)):
+        for words in (("lease", "revoke", lease), ("put", "a", "b", f"--lease={lease}")):
+            assert "lease not found" in one.ctl(*words, fails=True)
+    own = one.ctl("lease", "grant", "60").split()[1]
+    one.ctl("put", "held", "yes", f"--lease={own}")
+    assert "TTL(60)" in one.ctl("lease", "keep-alive", "--once", own)
+    assert "keys([held])" in one.ctl("lease", "timetolive", "--keys", own)
+    assert one.post("lease/keepalive", ID=int(own, 16))["result"]["TTL"] == "60"
+    one.ctl("lease", "revoke", own)
+    assert one.ctl("get", "held") == ""
+
+
+@pytest.mark.parametrize("words", ["compact 1", "defrag", "lease list", "member remove 1", "user list"])
+def test_what_is_about_the_cluster_is_not_offered(clients: list[Client], words: str) -> None:
+    assert "no other calls" in clients[0].ctl(*words.split(), fails=True)
+
+
+def test_a_service_without_etcd_gets_no_answer(clients: list[Client]) -> None:
+    with pytest.raises(requests.ConnectionError):
+        clients[2].post("kv/range", key=b64("a"))
+
+
+def test_a_lock_passes_from_one_holder_to_the_next(clients: list[Client], tmp_path: Path) -> None:
+    one, log = clients[0], tmp_path / "log"
+    script = f"echo in >>{log}; sleep 0.5; echo out >>{log}"
+    holders = [subprocess.Popen([*one.command, "lock", "turn", "--", "sh", "-c", script]) for _ in range(3)]
+    assert [holder.wait(60) for holder in holders] == [0, 0, 0]
+    assert log.read_text().split() == ["in", "out"] * 3
+
+
+def test_a_watch_in_json_has_the_changes_of_its_own_keys(clients: list[Client]) -> None:
+    one, other = clients[:2]
+    body = {"create_request": {"key": b64("a"), "range_end": b64("\0")}}
+    with requests.post(f"{one.url}/v3/watch", json=body, stream=True, timeout=20) as response:
+        lines = response.iter_lines()
+        assert b'"created": true' in next(lines)
+        other.ctl("put", "b", "theirs")
+        one.ctl("put", "c", "ours")
+        assert f'"key": "{b64("c")}"'.encode() in next(lines)
+
+
+def test_an_application_cannot_fill_etcd(clients: list[Client], monkeypatch: pytest.MonkeyPatch) -> None:
+    one, other = clients[:2]
+    monkeypatch.setattr(gateway, "QUOTA", 500_000)
+    value = os.urandom(100_000).hex()
+    for key in "ab":
+        one.ctl("put", key, stdin=value)
+    assert one.ctl("get", "--print-value-only", "a") == f"{value}\n"
+    assert "delete some keys" in one.post("kv/put", key=b64("c"), value=b64(value))["message"]
+    one.ctl("del", "a")
+    wait("room", 10, lambda: "header" in one.post("kv/put", key=b64("c"), value=b64(value)))
+    monkeypatch.setattr(gateway, "QUOTA", 2**30)
+    answers = [other.post("kv/put", key=b64("c"), value=b64(value)) for _ in range(30)]
+    assert ("header" in answers[0], answers[-1].get("message")) == (True, "etcdserver: too many requests")
+
+
+@given(st.binary(max_size=40))
+def test_any_bytes_are_a_message_or_refused(data: bytes) -> None:
+    try:
+        message = protobuf.decode("TxnRequest", data)
+    except ValueError:
+        return
+    assert protobuf.decode("TxnRequest", protobuf.encode("TxnRequest", message)) == message
+    assert protobuf.from_json("TxnRequest", protobuf.to_json("TxnRequest", message)) == message

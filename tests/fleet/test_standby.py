@@ -1,0 +1,95 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Standby copies and failovers on a real etcd, with real leaders and agents; machines only pretend to copy."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+from release_cluster import SECONDS
+from shop import Shop
+from support.wait import wait
+
+from flotilla.common.volumes import VolumeStatus
+from flotilla.deploy import standby as deploy_standby
+from flotilla.fleetd.volumes import standby, upkeep
+
+DB = "db: {image: db, volumes: ['data:/data']}"
+UNIT = "shop-db@1.service"
+
+
+def status(shop: Shop) -> VolumeStatus:
+    return next(one for one in shop.cluster.run(shop.cluster.api.volumes.statuses()) if one.volume.name == "shop_data")
+
+
+def runs_on(shop: Shop) -> str:
+    """The letters of the present machines that run the database."""
+    machines = shop.cluster.machines
+    return shop.cluster.call(lambda: "".join(one.id[0] for one in machines if UNIT in one.systemd.active))
+
+
+def write(shop: Shop, ours: str = "{standby: 10s}") -> None:
+    (shop.folder / "compose.yaml").write_text(
+        f"name: shop\nservices:\n  {DB}\nvolumes: {{data: }}\nx-flotilla: {{db: {ours}}}\n"
+    )
+
+
+@pytest.fixture
+def second(shop: Shop) -> str:
+    """Deploys the database on a, and gives the letter of its standby."""
+    shop.cluster.volumes["a"] = {"shop_data"}
+    write(shop)
+    assert "whenever the machine is cut off" in shop.ok("up", "--monitor=0")
+    assert ("a", "enter-pool", True) in shop.cluster.tasks
+    wait("the database", SECONDS, lambda: runs_on(shop) == "a", pause=0.05)
+    return status(shop).standby.host[-1]
+
+
+def test_a_failover_waits_for_the_fence_and_states_its_loss(shop: Shop, second: str) -> None:
+    cluster, grace = shop.cluster, 2.0
+    for machine in cluster.machines:
+        machine.engine.grace = grace
+    cluster.run(cluster.machines[0].die())
+    wait("the loss of the machine", SECONDS, lambda: not status(shop).present, pause=0.02)
+    lost = time.monotonic()
+    wait("the failover", SECONDS, lambda: status(shop).volume.machine[0] == second, pause=0.02)
+    assert time.monotonic() - lost > grace / 2
+    wait("the database", SECONDS, lambda: second in runs_on(shop), pause=0.05)
+    volume = status(shop).volume
+    assert (volume.generation, volume.leftovers["a" * 32][:6]) == (2, "aside-")
+    assert f"has started on core-{second} with its standby copy of" in volume.loss
+
+
+def test_an_old_copy_is_used_only_if_a_person_says_so(shop: Shop, second: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(standby, "OVERDUE", -19.0)
+    shop.cluster.failures["a", "send-snapshot", False] = "has no room"
+    wait("a late copy", SECONDS, lambda: status(shop).standby.late, pause=0.1)
+    shop.cluster.run(shop.cluster.machines[0].die())
+    wait("the loss of the machine", SECONDS, lambda: not status(shop).present, pause=0.05)
+    wait("a leader", SECONDS, lambda: any(one.engine.leading for one in shop.cluster.machines[1:]), pause=0.05)
+    time.sleep(1)
+    assert (second, "promote", False) not in shop.cluster.tasks
+    assert "the standby copy of" in shop.ok("volume", "restore", "--standby", "--yes", "shop_data")
+    assert second in runs_on(shop)
+
+
+def test_a_move_takes_snapshots_and_leaves_a_standby_behind(shop: Shop, second: str) -> None:
+    assert "for the last snapshot" in shop.ok("volume", "move", "shop_data")
+    assert (runs_on(shop), status(shop).standby.host) == (second, "core-a")
+    assert not [task for task in shop.cluster.tasks if task[1] in ("serve", "receive")]
+    write(shop, "{}")
+    shop.ok("up", "--monitor=0")
+    dropped = {(letter, "drop-snapshots", False) for letter in ("a", second)}
+    wait("no snapshots", SECONDS, lambda: dropped <= set(shop.cluster.tasks), pause=0.05)
+
+
+def test_a_deployment_fails_while_it_has_no_copy(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in (deploy_standby, upkeep):
+        monkeypatch.setattr(module, "STANDBY_RETRY", 5.0)
+    shop.cluster.failures |= {(letter, "enter-pool", False): "cannot mount the pool" for letter in "abc"}
+    write(shop)
+    assert "its standby copy fails: core-" in shop.refused("up", "--monitor=0")
+    assert len(runs_on(shop)) == 1

@@ -1,0 +1,121 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Three hosts, of which the third has podman, and an application with a database that tests write to."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+import socket
+import threading
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from support import peers
+from support.lab import Lab
+from support.podman import PODMAN
+from support.project_folder import Project
+from support.shared import shared
+from support.wait import wait
+
+HERE = Path(__file__).resolve().parents[1] / "volumes"
+PORT = 8070
+IDLE = {"image": "flotilla/busybox:1", "command": "sleep 100000", "stop_signal": "SIGKILL"}
+LEDGER = {
+    **peers.peer("", volumes=["data:/data"], ports=[f"{PORT}:7000"]),
+    "command": ["python3", "-IS", "/usr/local/lib/ledger.py"],
+}
+# Owners, modes, an extended attribute, a hard link, holes and a link that leads out of the volume.
+ODD_FILES = """set -e; mkdir odd; cd odd; echo a >a; ln a b; ln -s /etc/passwd link; truncate -s 1G holes
+head -c 30000000 /dev/urandom >large; chown 1234:5678 a ..; chmod 2750 ..; chmod 4711 large
+python3 -c 'import os; os.setxattr("a", "user.note", b"kept")'"""
+DESCRIBED = """stat -c '%u %g %a' .; stat -c '%n %u %g %a %h %N' odd/*; md5sum odd/large; du -m odd/holes
+python3 -c 'import os; print(os.getxattr("odd/a", "user.note"))'"""
+
+
+@shared
+def lab(folder: Path) -> Iterator[Lab]:
+    with Lab(folder, "volumes", "vo-", 3, packages="installed") as made:
+        made.on(made.hosts[2], "apt-get purge --yes --quiet docker.io '?name(^docker-cli$)'")
+        (folder / "host_vars").mkdir()
+        (folder / f"host_vars/{made.hosts[2]}.yml").write_text(json.dumps(PODMAN))
+        made.play("site.yml")
+        peers.prepare(made)
+        made.on_all("cat >/usr/local/lib/ledger.py", stdin=(HERE / "ledger.py").read_text())
+        yield made
+
+
+class Shop(Project):
+    def deploy(self, services: dict[str, Any], *words: str, fails: bool = False) -> str:
+        self.write({"compose.yaml": json.dumps({"services": services, "volumes": {"data": {}, "more": {}}})})
+        return self.up("--monitor=0", *words, fails=fails)
+
+    def volumes(self) -> dict[str, dict[str, Any]]:
+        listed = self.flotilla("volume", "ls", "--format=json")
+        return {one["name"]: one for one in json.loads(listed)}
+
+    def host(self, volume: str = "shop_data") -> str:
+        return str(self.volumes()[volume]["machine"])
+
+    def sh(self, service: str, script: str) -> str:
+        return self.flotilla("exec", "-T", service, "sh", "-c", script).strip()
+
+    def in_volume(self, host: str, script: str, volume: str = "shop_data") -> str:
+        return self.lab.on(host, f"cd $(docker volume inspect --format '{{{{.Mountpoint}}}}' {volume}) && {script}")
+
+
+@pytest.fixture
+def shop(lab: Lab, tmp_path: Path) -> Iterator[Shop]:
+    yield (made := Shop(lab, tmp_path))
+    lab.revive()
+    print(*lab.on_all("journalctl --unit=fleet --grep='move|standby|volume' --lines=15 || :").values())
+    lab.fleetctl(f"undrain --no-block {' '.join(lab.hosts)}")
+    made.flotilla("down")
+    lab.on_all("docker ps --all --quiet | xargs -r docker rm --force")
+    for one in json.loads(lab.on(lab.hosts[0], "flotilla volume ls --format=json")):
+        made.flotilla("volume", "rm", "--yes", one["name"], f"--machine={one['machine']}")
+    lab.on_all("rm -rf /srv/shop /opt/shop /var/tmp/filler; docker volume ls --quiet | xargs -r docker volume rm")
+
+
+def say(lab: Lab, line: str) -> str:
+    """Return the ledger's answer through the proxy of any host that is on. Raises OSError."""
+    host = next(filter(lab.is_on, lab.hosts))
+    with socket.create_connection((lab.address(host), PORT), 2) as connection, connection.makefile() as answers:
+        connection.sendall(f"{line}\n".encode())
+        return answers.readline().strip()
+
+
+@contextlib.contextmanager
+def writing(lab: Lab) -> Iterator[list[float]]:
+    """Write rows while the block runs, and then require all that were acknowledged. Gives the times of those."""
+    rows, times, end = list[str](), list[float](), threading.Event()
+
+    def write() -> None:
+        for row in map(str, itertools.takewhile(lambda _row: not end.wait(0.02), itertools.count(time.time_ns()))):
+            with contextlib.suppress(OSError):
+                if say(lab, row) == row:
+                    rows.append(row)
+                    times.append(time.monotonic())
+
+    (thread := threading.Thread(target=write)).start()
+    try:
+        wait("the first rows", 60, lambda: len(rows) > 5)
+        yield times
+        count = len(rows)
+        wait("more rows", 90, lambda: len(rows) > count + 5)
+    finally:
+        end.set()
+        thread.join()
+    state, *kept = say(lab, "all").split()
+    assert (state, set(rows) - set(kept)) == ("ok", set())
+
+
+def gap(times: list[float]) -> float:
+    return max(later - earlier for earlier, later in itertools.pairwise(times))

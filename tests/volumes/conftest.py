@@ -1,0 +1,7 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The fixtures of the tests of volumes."""
+
+from support.shop_with_data import lab, shop  # noqa: F401

@@ -1,0 +1,50 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Runs on a test host: inserts rows through its port 5432 until a file exists, and prints what was acknowledged."""
+
+import itertools
+import json
+import os
+import sys
+import time
+
+import psycopg2
+
+
+def connect():
+    options = {"connect_timeout": 2, "keepalives_idle": 1, "keepalives_interval": 1, "tcp_user_timeout": 3000}
+    connection = psycopg2.connect(host="127.0.0.1", user="postgres", password="secret", **options)
+    connection.autocommit = True
+    return connection.cursor()
+
+
+def main(end: str) -> None:
+    """Prints "open" after the first row. The file ends it once a row has been written after it."""
+    cursor, acknowledged = None, {}
+    for row in itertools.count(time.time_ns()):
+        is_last = os.path.exists(end)
+        try:
+            cursor = cursor or connect()
+            cursor.execute("INSERT INTO ledger VALUES (%s)", [row])
+        except psycopg2.Error:
+            cursor = None
+        else:
+            if not acknowledged:
+                print("open", flush=True)
+            acknowledged[row] = time.monotonic()
+            if is_last:
+                break
+        time.sleep(0.05)
+    cursor.execute("SELECT id FROM ledger")
+    lost = [acknowledged[row] for row in set(acknowledged) - {row for (row,) in cursor}]
+    gap = max(later - earlier for earlier, later in itertools.pairwise(acknowledged.values()))
+    span = max(lost) - min(lost) if lost else 0
+    print(
+        json.dumps({"rows": len(acknowledged), "lost": len(lost), "lost_seconds": round(span, 1), "gap": round(gap, 1)})
+    )
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
