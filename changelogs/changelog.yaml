@@ -619,6 +619,8 @@ releases:
           starts it empty on another machine.
         - service - the update of a service without published ports and health check
           waits until the new version listens where the old one did.
+        - service - with podman, a missing volume is no longer taken for another one
+          whose name begins with its own, by backups and removals.
       major_changes:
         - fleet - ``Data=`` in ``[X-Fleet]`` names a volume or folder that decides
           where a unit runs. A unit does not start if that is gone.
@@ -626,6 +628,16 @@ releases:
           from docker compose on one of the machines, with its data.
         - flotilla - ``volume ls``, ``inspect``, ``move``, ``cp``, ``rm`` and ``restore``;
           see ``docs/volumes.md``.
+        - playbooks - ``disaster_recovery.yml`` rebuilds a lost cluster on new machines,
+          from its secrets, a snapshot and the backups.
+        - service - ``etcd`` gives a service its application's own keys in etcd; ``examples/patroni``
+          runs PostgreSQL on that.
+        - service - ``standby`` keeps a copy of an application's volumes on a second
+          machine, and starts it there when its own dies; see ``docs/standby.md``.
+      minor_changes:
+        - fleet, network - machines get the packages btrfs-progs and python3-h2.
+        - flotilla - ``volume restore`` restores on another machine if the volume's
+          own is down, and has ``--lost`` and ``--standby``.
       release_summary: The cluster has a record of each volume, runs services and
         Quadlets where their data are, and moves volumes between machines. Run ``site.yml``
         before the next deployment. Applications get their records when they are deployed
@@ -635,6 +647,7 @@ releases:
           the encrypted tunnels. The service has to listen at 0.0.0.0.
     fragments:
       - network-fixes.yml
+      - standby.yml
       - volumes.yml
     modules:
       - description: Move a volume of a cluster to another machine, or remove it.
@@ -643,4 +656,4 @@ releases:
       - description: Read where the volumes of a cluster are.
         name: volume_info
         namespace: ''
-    release_date: '2026-12-27'
+    release_date: '2026-12-28'

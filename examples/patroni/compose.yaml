@@ -79,6 +79,6 @@ configs:
         timeout check 2s
         timeout client 24h
         timeout server 24h
-        option httpchk GET /primary
+        option httpchk OPTIONS /primary
         default-server check port 8008 inter 500ms fall 3 rise 1 on-marked-down shutdown-sessions
         server-template member 5 tasks.postgres:5432 resolvers cluster init-addr none

@@ -131,7 +131,7 @@ async def _serve_json(tenant: Tenant, connection: socket.socket) -> None:
         finally:
             running.discard(task)
 
-    protocol = _Http(web.Server(handle), loop=loop, access_log=None)
+    protocol = _Http(web.Server(handle), loop=loop, access_log=None)  # type: ignore[arg-type]
     protocol.ended = asyncio.Event()
     await loop.connect_accepted_socket(lambda: protocol, connection)
     try:
