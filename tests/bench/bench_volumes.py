@@ -54,9 +54,8 @@ def rate(shop: Shop) -> float:
 
 @contextlib.contextmanager
 def under_load(lab: Lab, host: str, what: str) -> Iterator[dict[str, float]]:
-    loop = (
-        f"timeout 400 sh -c 'until test -e /tmp/end; do {PGBENCH} -R 200 -c 2 -T 2 -n >/dev/null 2>&1 || sleep 1; done'"
-    )
+    burst = f"timeout 5 env {PGBENCH} --rate=200 --client=2 --time=2 --no-vacuum >/dev/null 2>&1"
+    loop = f"timeout 240 sh -c 'until test -e /tmp/end; do {burst} || sleep 1; done'"
     with contextlib.ExitStack() as load, postgresql.writing(lab, host) as result:
         load.enter_context(subprocess.Popen([*lab.ssh(host), loop]))
         time.sleep(3)

@@ -41,7 +41,7 @@ def writing(lab: Lab, host: str) -> Iterator[dict[str, float]]:
     The dictionary then has ``rows``, how many were ``lost``, over how many ``lost_seconds``, and the longest ``gap``.
     """
     lab.on(host, f"rm -f /tmp/end; {PSQL} -c 'CREATE TABLE IF NOT EXISTS ledger (id bigint)'")
-    command, result = [*lab.ssh(host), "timeout 400 python3 /usr/local/lib/writer.py /tmp/end"], dict[str, float]()
+    command, result = [*lab.ssh(host), "timeout 240 python3 /usr/local/lib/writer.py /tmp/end"], dict[str, float]()
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as running:
         assert running.stdout is not None
         try:

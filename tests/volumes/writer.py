@@ -7,21 +7,31 @@
 import itertools
 import json
 import os
+import select
 import sys
 import time
 
 import psycopg2
+from psycopg2 import extensions
+
+
+def wait(connection) -> None:
+    """Give up after three seconds: a proxy may hold a connection to a machine that has died."""
+    while (state := connection.poll()) != extensions.POLL_OK:
+        sides = ([connection], []) if state == extensions.POLL_READ else ([], [connection])
+        if not any(select.select(*sides, [], 3)):
+            raise psycopg2.OperationalError("no answer")
 
 
 def connect():
-    options = {"connect_timeout": 2, "keepalives_idle": 1, "keepalives_interval": 1, "tcp_user_timeout": 3000}
-    connection = psycopg2.connect(host="127.0.0.1", user="postgres", password="secret", **options)
+    connection = psycopg2.connect(host="127.0.0.1", user="postgres", password="secret")
     connection.autocommit = True
     return connection.cursor()
 
 
 def main(end: str) -> None:
     """Prints "open" after the first row. The file ends it once a row has been written after it."""
+    extensions.set_wait_callback(wait)
     cursor, acknowledged = None, {}
     for row in itertools.count(time.time_ns()):
         is_last = os.path.exists(end)
@@ -37,6 +47,7 @@ def main(end: str) -> None:
             if is_last:
                 break
         time.sleep(0.05)
+    extensions.set_wait_callback(None)
     cursor.execute("SELECT id FROM ledger")
     lost = [acknowledged[row] for row in set(acknowledged) - {row for (row,) in cursor}]
     gap = max(later - earlier for earlier, later in itertools.pairwise(acknowledged.values()))
