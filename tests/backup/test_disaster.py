@@ -80,5 +80,5 @@ def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
 
         lab.on(lab.hosts[0], "flotilla volume rm --yes shop_cache")
         lab.play("disaster_recovery.yml", **given, more=["--start-at-task=List the units"])
-        assert lab.on(lab.hosts[0], "flotilla -p shop exec -T notes cat /data/started") == notes
+        assert project.flotilla("exec", "-T", "notes", "cat", "/data/started") == notes
         assert "up to date" in project.up()

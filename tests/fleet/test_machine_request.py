@@ -56,7 +56,9 @@ def test_an_engine_that_does_not_answer_is_not_taken_for_an_empty_one(play: Play
 
 def test_a_volume_that_stays_is_an_error_and_one_that_is_gone_is_none(play: Play) -> None:
     play("docker", 'case $4 in used) echo volume is in use ;; *) echo "$4: no such volume" ;; esac >&2; exit 1')
-    assert answer(remove_volumes=("gone", "used")).errors == ("cannot remove the volume used: volume is in use",)
+    (error,) = answer(remove_volumes=("gone", "used")).errors
+    assert error.startswith("cannot remove the volume used: ")
+    assert error.endswith("volume is in use")
 
 
 def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> None:

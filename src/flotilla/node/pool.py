@@ -38,6 +38,7 @@ Before=docker.service fleet.service
 Type=oneshot
 RemainAfterExit=yes
 ExecStart=/bin/sh -c 'mountpoint -q {pool} || mount -t btrfs -o loop,noatime,nodatacow,nodiscard {image} {pool}'
+# Some file systems have no direct I/O. The pool is only slower there.
 ExecStart=-/bin/sh -c 'losetup --direct-io=on "$(findmnt -n -o SOURCE {pool})"'
 
 [Install]

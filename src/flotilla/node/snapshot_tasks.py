@@ -148,7 +148,7 @@ def _stream(connection: socket.socket, lock: int, *words: str) -> None:
         stderr=subprocess.PIPE,
         text=True,
         pass_fds=(lock,),
-        check=False,
+        check=False,  # raised below, with btrfs's reason
     )
     if done.returncode:
         raise CtlError(f"btrfs {words[0]} has failed: {reason(done)}")

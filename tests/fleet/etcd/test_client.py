@@ -63,12 +63,12 @@ async def test_a_watch_that_a_restarted_member_refuses_asks_for_another_token(
     async def opened(_endpoint: str, _body: object) -> contextlib.AsyncExitStack:
         return contextlib.AsyncExitStack()
 
-    async def refused(_endpoint: str, _response: object) -> AsyncIterator[tuple[object, ...]]:
-        yield ()
+    async def refused(_endpoint: str, _response: object) -> AsyncIterator[dict[str, bool]]:
+        yield {"created": True}
         raise EtcdError(f"the watch was cancelled: {reason}")
 
     monkeypatch.setattr(client, "_open_stream", opened)
-    monkeypatch.setattr(client, "_batches", refused)
+    monkeypatch.setattr(client, "_results", refused)
     with pytest.raises(EtcdError, match="cancelled"):
         async for _batch in client.watch("/a", 1):
             pass
