@@ -55,8 +55,8 @@ configs:
       bootstrap:
         dcs:
           ttl: 20
-          loop_wait: 2
-          retry_timeout: 8
+          loop_wait: 1
+          retry_timeout: 9
           synchronous_mode: true
           synchronous_mode_strict: true
           failsafe_mode: true

@@ -24,7 +24,7 @@ from support import debian
 from support.etcd import EtcdProcess
 from support.wait import wait
 
-from flotilla.etcd import Etcd
+from flotilla.etcd import Etcd, Unreachable
 from flotilla.fleetd.etcd_gateway import gateway, protobuf
 from flotilla.fleetd.etcd_gateway.server import Server
 
@@ -153,6 +153,30 @@ def test_an_application_cannot_fill_etcd(clients: list[Client], monkeypatch: pyt
     monkeypatch.setattr(gateway, "QUOTA", 2**30)
     answers = [other.post("kv/put", key=b64("c"), value=b64(value)) for _ in range(30)]
     assert ("header" in answers[0], answers[-1].get("message")) == (True, "etcdserver: too many requests")
+
+
+def test_small_requests_for_much_work_are_bounded(clients: list[Client]) -> None:
+    one, everything = clients[0], {"request_range": {"key": b64("\0"), "range_end": b64("\0")}}
+    assert (
+        "too many operations"
+        in one.post("kv/txn", success=[{"request_txn": {"success": [everything] * 3}}] * 3)["message"]
+    )
+    assert "too long" in one.post("lease/grant", TTL=8 * 86400)["message"]
+    one.ctl("put", "a", "b")
+    answers = [one.post("kv/put", key=b64("a"), ignore_value=True) for _ in range(6)]
+    assert ("header" in answers[0], answers[-1].get("message")) == (True, "etcdserver: too many requests")
+
+
+async def test_a_watch_ends_when_the_machine_replaces_its_client(etcd_process: EtcdProcess) -> None:
+    """It stayed open and silent, and Patroni went on following a primary that had died."""
+    etcd = Etcd([etcd_process.url], timeout=20)
+    answers = etcd.watch_answers({"create_request": {"key": b64("a")}})
+    assert (await anext(answers))["created"]
+    waiting = asyncio.ensure_future(anext(answers))
+    await asyncio.sleep(0.1)
+    await etcd.close()
+    with pytest.raises(Unreachable):
+        await asyncio.wait_for(waiting, 10)
 
 
 @given(st.binary(max_size=40))

@@ -7,13 +7,14 @@
 from __future__ import annotations
 
 import time
+from dataclasses import replace
 
 import pytest
 from release_cluster import SECONDS
 from shop import Shop
 from support.wait import wait
 
-from flotilla.common.volumes import VolumeStatus
+from flotilla.common.volumes import StoredSnapshot, Volume, VolumeStatus
 from flotilla.deploy import standby as deploy_standby
 from flotilla.fleetd.volumes import standby, upkeep
 
@@ -44,7 +45,7 @@ def second(shop: Shop) -> str:
     write(shop)
     assert "whenever the machine is cut off" in shop.ok("up", "--monitor=0")
     assert ("a", "enter-pool", True) in shop.cluster.tasks
-    wait("the database", SECONDS, lambda: runs_on(shop) == "a", pause=0.05)
+    assert runs_on(shop) == "a"
     return status(shop).standby.host[-1]
 
 
@@ -84,6 +85,32 @@ def test_a_move_takes_snapshots_and_leaves_a_standby_behind(shop: Shop, second: 
     shop.ok("up", "--monitor=0")
     dropped = {(letter, "drop-snapshots", False) for letter in ("a", second)}
     wait("no snapshots", SECONDS, lambda: dropped <= set(shop.cluster.tasks), pause=0.05)
+
+
+def test_a_drained_standby_machine_is_replaced(shop: Shop, second: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.cluster.run(shop.cluster.api.set_drain(second * 32, True))
+    assert "can take no failover" in status(shop).standby.error
+    monkeypatch.setattr(standby, "PATIENCE", 0.0)
+    wait("another standby", SECONDS, lambda: status(shop).standby.host[-1] not in ("a", second), pause=0.1)
+    assert not status(shop).standby.error
+
+
+def test_the_copy_of_wiped_data_stays_when_the_application_is_removed(shop: Shop, second: str) -> None:
+    cluster = shop.cluster
+    cluster.failures["a", "check", False] = "shop_data has had data on this machine, and is gone"
+    shop.ok("down")
+    wait("a look at the volume", SECONDS, lambda: ("a", "check", False) in cluster.tasks, pause=0.05)
+    time.sleep(1)
+    assert (second, "drop-snapshots", False) not in cluster.tasks
+
+
+def test_a_copy_stays_good_when_a_release_adds_or_removes_a_volume() -> None:
+    data, more = Volume("data", "a", used=True), Volume("more", "a", used=True)
+    copy = StoredSnapshot("shop", "b", "1-x", source="a", generations={"data": 1, "old": 1})
+    assert copy.can_replace([data])
+    assert copy.can_replace([data, replace(more, used=False)])
+    assert (copy.can_replace([data, more]), copy.lacks([data, more])) == (False, [more])
+    assert not copy.can_replace([replace(data, generation=2, used=False)])
 
 
 def test_a_deployment_fails_while_it_has_no_copy(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:

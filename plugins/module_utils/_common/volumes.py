@@ -101,6 +101,15 @@ class StoredSnapshot:
         """Whether it was made of just these volumes, since they have come to their machine."""
         return self.source == group[0].machine and self.generations == {one.name: one.generation for one in group}
 
+    def lacks(self, group: Sequence[Volume]) -> list[Volume]:
+        """Return those of these volumes that are not in it as they are now. Releases add and remove some."""
+        return [one for one in group if (self.source, self.generations.get(one.name)) != (one.machine, one.generation)]
+
+    def can_replace(self, group: Sequence[Volume]) -> bool:
+        """Whether it has all of these volumes that have had data."""
+        lacking = self.lacks(group)
+        return len(lacking) < len(group) and not any(one.used for one in lacking)
+
 
 @dataclass(frozen=True)
 class StandbyStatus:

@@ -16,6 +16,7 @@ from .errors import RefusedError, ReleaseFailedError
 from .follow import Observer, await_network, check_unlocked, follow, local_author, submit, until_ended
 from .plan import ReleasePlan, plan_removal, plan_rollback, plan_scale
 from .spec.deployment import Deployment
+from .standby import await_standby
 from .stored import all_claims
 from .validation import MOST_REPLICAS
 
@@ -128,7 +129,11 @@ def roll_back(
     if not force:
         _check_migrations(state, target.number)
     plan = plan_rollback(cluster.release(state.application.name, target.number), state)
-    return _carry_out(cluster, state, plan, options, observer, target.number)
+    outcome = _carry_out(cluster, state, plan, options, observer, target.number)
+    deployment = Deployment.from_json(plan.release.description)
+    if deployment and any(one.standby for one in deployment.services) and not options.dry_run:
+        await_standby(cluster, state.application.name, observer.note)
+    return outcome
 
 
 def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:

@@ -16,12 +16,11 @@ import json
 import logging
 import random
 import re
-import socket
 import ssl
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from urllib.parse import urlsplit
 
@@ -29,6 +28,7 @@ import aiohttp
 from yarl import URL
 
 from . import messages as e
+from . import streams
 from .messages import Json
 
 __all__ = ["FROZEN", "Etcd", "backoff", "nearest_first"]
@@ -73,22 +73,6 @@ def nearest_first(endpoints: Sequence[str], address: str) -> list[str]:
     return sorted(endpoints, key=lambda endpoint: urlsplit(endpoint).hostname not in own)
 
 
-def _keep_tcp_alive(response: aiohttp.ClientResponse) -> None:
-    """Let the kernel notice a dead peer of a silent stream in four seconds.
-
-    That is less than any machine's lease, so that who watches through a machine that died hears of its end in time.
-    """
-    connection = response.connection
-    transport = connection.transport if connection else None
-    sock = transport.get_extra_info("socket") if transport else None
-    if sock is None:
-        return
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 1)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
-
-
 def _no_answer(endpoint: str, exc: Exception) -> e.Unreachable:
     """What a broken connection, or a timeout, means for who asked."""
     error = e.Unreachable(f"{endpoint} did not answer: {str(exc) or type(exc).__name__}")
@@ -111,6 +95,9 @@ class Cluster:
     requests: int = 0
     """Requests sent, for the metrics."""
     session: aiohttp.ClientSession | None = None
+    most_connections: int = 64
+    """0 for any number. Each watch has one of its own."""
+    watches: set[aiohttp.ClientResponse] = field(default_factory=set)
     closed: bool = False
     first: int = 0
     """The endpoint that answered last."""
@@ -166,6 +153,8 @@ class Etcd:
     async def close(self) -> None:
         """Connections end. Who asks afterwards, a task that ends late for one, gets Unreachable."""
         self.cluster.closed = True
+        for response in list(self.cluster.watches):
+            response.close()  # closing the session would not tell those who read them
         if self.cluster.returning is not None:
             self.cluster.returning.cancel()
         if self.cluster.session is not None:
@@ -177,7 +166,8 @@ class Etcd:
             raise e.Unreachable("the connection to etcd was closed")
         if self.cluster.session is None:
             # With TLS switched off (tests) the connector takes True: the default context is never used for http URLs.
-            connector = aiohttp.TCPConnector(ssl=self._tls if self._tls else None, limit=64)  # type: ignore[arg-type]
+            limit = self.cluster.most_connections
+            connector = aiohttp.TCPConnector(ssl=self._tls or None, limit=limit)  # type: ignore[arg-type]
             # Limits of time are asyncio.timeout's here: aiohttp 3.8's own leave the task marked as cancelled, and the
             # next asyncio.timeout in it that ends, wherever that is, cancels it for good.
             no_limit = aiohttp.ClientTimeout(total=None)
@@ -522,8 +512,8 @@ class Etcd:
                 last = exc
                 continue
             try:
-                async with response:
-                    async for result in self._results(endpoint, response):
+                async with response, aclosing(self._results(endpoint, response)) as results:
+                    async for result in results:
                         yield index, result
             except e.EtcdError as exc:
                 if self._username and any(said in str(exc) for said in _UNKNOWN_TOKEN):
@@ -550,12 +540,13 @@ class Etcd:
                     self._answer(endpoint, response.status, text)
         except (TimeoutError, aiohttp.ClientError, OSError) as exc:
             raise _no_answer(endpoint, exc) from None
-        _keep_tcp_alive(response)
+        streams.keep_tcp_alive(response)
         return response
 
-    async def _results(self, endpoint: str, response: aiohttp.ClientResponse) -> AsyncIterator[Json]:
+    async def _results(self, endpoint: str, response: aiohttp.ClientResponse) -> AsyncGenerator[Json, None]:
+        self.cluster.watches.add(response)
         try:
-            async for line in _lines(response):
+            async for line in streams.lines(response):
                 answer = json.loads(line)
                 if "error" in answer:
                     error = answer["error"]
@@ -569,6 +560,8 @@ class Etcd:
                 yield result
         except (TimeoutError, aiohttp.ClientError, OSError, ValueError) as exc:
             raise e.Unreachable(f"{endpoint} broke the watch: {str(exc) or type(exc).__name__}") from None
+        finally:
+            self.cluster.watches.discard(response)
 
 
 def _events(endpoint: str, result: Json) -> tuple[e.WatchEvent, ...]:
@@ -576,19 +569,6 @@ def _events(endpoint: str, result: Json) -> tuple[e.WatchEvent, ...]:
         return tuple(map(e.event_of, result.get("events", ())))
     except ValueError as exc:
         raise e.Unreachable(f"{endpoint} broke the watch: {exc}") from None
-
-
-async def _lines(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
-    """Lines of any length: ``StreamReader.readline`` refuses lines longer than its buffer."""
-    parts: list[bytes] = []
-    async for chunk in response.content.iter_any():
-        head, newline, rest = chunk.partition(b"\n")
-        while newline:
-            parts.append(head)
-            yield b"".join(parts)
-            parts = []
-            head, newline, rest = rest.partition(b"\n")
-        parts.append(head)
 
 
 async def backoff(delay: float) -> float:

@@ -96,7 +96,7 @@ def enter_pool(task: VolumeTask) -> VolumeReport:
 
     The report's ``exists`` tells whether all of them are there.
     """
-    with _alone(task.name):
+    with _alone(task.name), contextlib.ExitStack() as locks:
         storages, folder = _current(task), pool.folder_of(task.name)
         own = (one.subvolume for one in storages if one.subvolume and one.subvolume.parent == folder)
         subvolume = next(own, folder / _INCOMING)
@@ -104,12 +104,16 @@ def enter_pool(task: VolumeTask) -> VolumeReport:
             return VolumeReport(task.name, exists=True)
         if not subvolume.exists():
             output("btrfs", "--quiet", "subvolume", "create", str(subvolume))
+        for storage in outside if task.final else ():
+            # this goes on when the move is cancelled, and its units must not start on folders that are about to go
+            locks.enter_context(volume_tasks.locked(storage.name))
         for storage in outside:
             _copy_into(storage, subvolume, task.final)
         if task.final:
             if subvolume.name == _INCOMING:
                 subvolume = subvolume.rename(folder / f"live-{secrets.token_hex(8)}")
             for storage in outside:
+                volume_tasks.require_unwritten(storage)
                 # a name of its own, as a volume that was kept aside may still have the plain one
                 taken = (subvolume / storage.name).exists()
                 place = subvolume / f"{storage.name}{f'.{secrets.token_hex(4)}' * taken}"

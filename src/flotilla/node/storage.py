@@ -212,6 +212,9 @@ class Storage:
         """Make it if it is missing, and return its folder. ``like`` has the owner that it is going to have."""
         if self.path is None and is_folder(self.name):
             os.makedirs(self.name)
+        elif self.subvolume and self.has_lost_its_disk():
+            self.entry.unlink()
+            self.entry.mkdir()
         elif self.path is None:
             # podman gives a volume another owner at its first mount (findings/podman-volume-first-mount-owner.sh)
             keeps = like is not None and "podman" in output("docker", "--version")

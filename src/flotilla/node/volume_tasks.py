@@ -77,13 +77,18 @@ def _private_file(name: str, suffix: str, text: str) -> Path:
 
 
 @contextlib.contextmanager
-def _alone(name: str) -> Iterator[Storage]:
-    """End the copy that an earlier request may still be making, and keep others waiting."""
-    _stop("receive", name)
+def locked(name: str) -> Iterator[Storage]:
+    """Keep other requests about a volume waiting, and so the start of its units."""
     STATE.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (STATE / f"{digest(name)}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield Storage(name)
+
+
+def _alone(name: str) -> contextlib.AbstractContextManager[Storage]:
+    """End the copy that an earlier request may still be making, and keep others waiting."""
+    _stop("receive", name)
+    return locked(name)
 
 
 def rsync(name: str, *arguments: str, allowed: Sequence[int] = (0,)) -> None:
@@ -116,7 +121,8 @@ def inspect(task: VolumeTask) -> VolumeReport:
     """Say what is there."""
     storage = Storage(task.name)
     size, writers = storage.size(MEASURE_SECONDS), storage.containers(writable=True)
-    return VolumeReport(task.name, storage.path is not None, storage.is_empty(), size, writers)
+    exists = storage.path is not None and not (storage.subvolume and storage.has_lost_its_disk())
+    return VolumeReport(task.name, exists, storage.is_empty(), size, writers)
 
 
 def mark(task: VolumeTask) -> VolumeReport:
@@ -152,15 +158,15 @@ def check(task: VolumeTask) -> VolumeReport:
 
     :param task: is ``final`` if the unit writes to the volume, and so has it in its backups
     """
-    storage = Storage(task.name)
-    if restorer := next(filter(_is_restoring, task.units), ""):
-        if task.final:
-            storage.create()
-            storage.mark(Marker(task.generation, restorer=restorer))
-        return VolumeReport(task.name, exists=True)
-    require_current(storage, task.generation)
-    if not storage.marker():
-        storage.mark(Marker(task.generation))
+    with locked(task.name) as storage:
+        if restorer := next(filter(_is_restoring, task.units), ""):
+            if task.final:
+                storage.create()
+                storage.mark(Marker(task.generation, restorer=restorer))
+            return VolumeReport(task.name, exists=True)
+        require_current(storage, task.generation)
+        if not storage.marker():
+            storage.mark(Marker(task.generation))
     return VolumeReport(task.name, exists=True)
 
 

@@ -22,7 +22,7 @@ from support.etcd import EtcdProcess
 from support.wait import wait_async
 
 from flotilla.etcd import Etcd, EtcdError, ForeignCluster, Unreachable, follow, nearest_first, op_put
-from flotilla.etcd.client import _keep_tcp_alive
+from flotilla.etcd.streams import keep_tcp_alive
 
 
 async def revision_of(url: str) -> int:
@@ -183,7 +183,7 @@ def test_a_member_of_ones_own_is_asked_first() -> None:
 def test_a_silent_stream_from_a_dead_machine_ends_before_any_lease_of_five_seconds() -> None:
     with socket.socket() as sock:
         transport = SimpleNamespace(get_extra_info=lambda _name: sock)
-        _keep_tcp_alive(SimpleNamespace(connection=SimpleNamespace(transport=transport)))  # type: ignore[arg-type]
+        keep_tcp_alive(SimpleNamespace(connection=SimpleNamespace(transport=transport)))  # type: ignore[arg-type]
         assert sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE) == 1
         idle, interval, count = (
             sock.getsockopt(socket.IPPROTO_TCP, option)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from ...client import wait
-from ...client.errors import CtlError, UsageError
+from ...client.errors import CtlError, UnreachableError, UsageError
 from ...client.session import err, out
 from ...common.machine_requests import COPY_SECONDS, RESTORE, VolumeTask
 from ...common.volume_moves import MoveFailedError, follow
@@ -52,7 +52,8 @@ def _elsewhere(context: Context, status: VolumeStatus, origin: str, moment: str)
     plan = context.cluster.move_volume(request)
     names, copy = ", ".join(one.name for one in plan.volumes), status.standby
     source = f"the standby copy of {time_text(copy.time)}" if copy and origin == STANDBY else "their backups"
-    newest = f" (the newest is of {status.backup})" * (origin == BACKUP)
+    known = f"the newest is of {status.backup}" if status.backup else "the cluster knows of none, so there may be none"
+    newest = f" ({known})" * (origin == BACKUP)
     err(f"{names} will be on {plan.host}, with the data of {source}{newest}. {status.host} keeps what it has.")
     confirm(context, "Restore?")
     plan = context.cluster.move_volume(replace(request, target=plan.target, dry_run=False))
@@ -64,19 +65,35 @@ def _elsewhere(context: Context, status: VolumeStatus, origin: str, moment: str)
     return plan
 
 
+def _has_newer_copy(context: Context, status: VolumeStatus) -> bool:
+    """Whether a standby copy that is newer than the last backup could be started from now."""
+    saved = datetime.fromisoformat(status.backup).timestamp() if status.backup else 0.0
+    if not status.standby or status.standby.time <= saved:
+        return False
+    try:
+        context.cluster.move_volume(
+            MoveRequest(status.volume.name, status.volume.machine, dry_run=True, origin=STANDBY)
+        )
+    except UnreachableError:
+        raise
+    except CtlError:  # its machine is away too
+        return False
+    return True
+
+
 def _restore(context: Context, status: VolumeStatus, moment: str) -> list[str]:
     """Return the units that have yet to come up for it."""
     name = status.volume.name
-    if context.arguments.standby:
+    if context.arguments.standby or (context.arguments.lost and not moment and _has_newer_copy(context, status)):
         return list(_elsewhere(context, status, STANDBY, "").units)
+    if status.standby and status.standby.host:
+        err(f"{name} has a standby copy of {time_text(status.standby.time)}: --standby starts from that.")
     if not status.saved_by:
         hint = f"bring data with 'flotilla volume cp', or give them up with 'flotilla volume rm {name}'"
         raise CtlError(f"no service that uses {name} has backups of it: {hint}")
     if status.present:
         _in_place(context, status, moment)
         return []
-    if status.standby and status.standby.host:
-        err(f"{name} also has a standby copy, of {time_text(status.standby.time)}: --standby starts from that.")
     # the others start once this one has restored their volumes
     plan = _elsewhere(context, status, BACKUP, moment)
     return [one.saved_by for one in context.cluster.volume_statuses() if one.saved_by in plan.units]

@@ -261,7 +261,8 @@ def of_volumes(image: Image) -> Iterator[Notice]:
     for one in image.snapshots.values():
         if one.error:
             yield Notice("release", f"{one.application} standby", f"{one.application}: {one.error}", lasts=SOON)
-        if one.late:
+        copies = (other for other in image.snapshots.values() if other.application == one.application)
+        if one.late and all(other.late or other.machine == other.source or not other.name for other in copies):
             text = (
                 f"the standby copy of {one.application} is of {time_text(one.time)}, too old for a failover: see"
                 " 'flotilla volume ls'"

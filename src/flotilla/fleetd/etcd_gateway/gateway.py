@@ -30,6 +30,10 @@ KEY_BYTES, LEASE_BYTES = 256, 1024
 #: Watches of an application on one machine; each is a connection to etcd.
 MOST_WATCHES = 200
 REQUEST_BYTES = 1 << 20
+#: These bound the memory that answers take: calls at a time, and a transaction's operations and ranges at any depth.
+MOST_CALLS, MOST_OPERATIONS, MOST_RANGES = 4, 128, 8
+#: A lease counts once more for each LEASE_SECONDS of its life, which bounds their number.
+LEASE_SECONDS, LONGEST_LEASE = 600, 7 * 86400
 
 Send = Callable[[Message], Awaitable[None]]
 
@@ -69,6 +73,14 @@ def _refusal(error: e.EtcdError) -> RefusalError:
     return RefusalError(error.code, str(error).partition(" says: ")[2])
 
 
+def _check_size(transaction: Message) -> None:
+    reads = [*parts(transaction, "request_range"), *parts(transaction, "request_delete_range")]
+    others = [*parts(transaction, "request_put"), *parts(transaction, "compare")]
+    ranges = sum(bool(one.get("range_end")) for one in (*reads, *others))
+    if len(reads) + len(others) > MOST_OPERATIONS or ranges > MOST_RANGES:
+        raise RefusalError(e.INVALID, "etcdserver: too many operations in txn request")
+
+
 class Tenant:
     """One application on this machine. ``client`` returns the machine's own client, or raises EtcdError."""
 
@@ -76,7 +88,7 @@ class Tenant:
         self._space, self._client = Namespace(application), client
         self._limit = RateLimit(BURST, RATE)
         self._size, self._written, self._measured = 0, 0, -float("inf")
-        self._watches = 0
+        self._watches, self._calls = 0, asyncio.Semaphore(MOST_CALLS)
 
     async def serve(self, method: Method, requests: AsyncIterator[Message], send: Send) -> None:
         """Answer the requests of one call. Raises :class:`~.namespace.RefusalError`."""
@@ -90,7 +102,8 @@ class Tenant:
             raise _refusal(error) from None
 
     async def _call(self, method: Method, request: Message) -> Message:
-        answer = await self._client().call(method.path, to_json(method.request, request))
+        async with self._calls:
+            answer = await self._client().call(method.path, to_json(method.request, request))
         return from_json(method.response, answer.get("result", answer))
 
     async def _answer(self, method: Method, request: Message) -> Message:
@@ -100,7 +113,9 @@ class Tenant:
         elif method is GRANT:
             if request.get("ID"):
                 raise RefusalError(e.INVALID, "the id of a lease cannot be chosen: leave it out")
-            self._charge(LEASE_BYTES)
+            if (seconds := max(request.get("TTL", 0), 0)) > LONGEST_LEASE:
+                raise RefusalError(e.INVALID, f"a lease of {seconds} s is too long: ask for at most {LONGEST_LEASE}")
+            self._charge(LEASE_BYTES * (1 + seconds // LEASE_SECONDS))
             request["ID"] = self._space.lease(secrets.randbits(32))
         elif method in (MEMBERS, ALARMS):
             header = (await self._call(RANGE, {"key": self._space.prefix}))["header"]
@@ -116,12 +131,13 @@ class Tenant:
         self._limit.take(size, now)
 
     async def _admit(self, transaction: Message, is_read: bool) -> None:
+        _check_size(transaction)
         self._space.confine_transaction(transaction)
-        size = sum(
-            KEY_BYTES + len(one["key"]) + len(one.get("value", b"")) for one in parts(transaction, "request_put")
-        )
+        puts = list(parts(transaction, "request_put"))
+        size = sum(KEY_BYTES + len(one["key"]) + len(one.get("value", b"")) for one in puts)
         if not is_read:
-            self._charge(size or KEY_BYTES)
+            # with ignore_value, etcd stores the value that the key has once more
+            self._charge((size or KEY_BYTES) + REQUEST_BYTES * sum(bool(one.get("ignore_value")) for one in puts))
         if not size:
             return
         # other machines write too, and keys are replaced and removed

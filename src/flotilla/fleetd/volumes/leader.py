@@ -126,7 +126,12 @@ class Leader:
         begun, more = time.time(), [replace(then, snapshot=snapshot)] if then else []
         await _both(self.do(own.machine, [send]), self.do(target, [receive, *more]))
         held = {one.name: one.generation for one in own.volumes}
-        await self.store(StoredSnapshot(name, one, snapshot, begun, own.machine, held) for one in (own.machine, target))
+        new = [StoredSnapshot(name, one, snapshot, begun, own.machine, held) for one in (own.machine, target)]
+        # nothing keeps other copies up to date from now on
+        others = (one for one in self.engine.image.snapshots.values() if one.application == name and one.name)
+        await self.store(
+            [*new, *(replace(one, late=True) for one in others if one.machine not in (own.machine, target))]
+        )
 
 
 async def _both(*works: Awaitable[object]) -> None:

@@ -102,13 +102,13 @@ class Move:
             tasks = [
                 VolumeTask(EXPECT_RESTORE, one.name, one.generation + 1, self._token, source=one.until, units=(saver,))
                 for one in self._group()
-                if (saver := users.status(one).saved_by) and users.status(one).backup
+                if (saver := users.status(one).saved_by)
             ]
             await self._do(self._target, tasks)
         else:
             own = self._protected()
             copy = self._leader.snapshot(self._target, own.application)
-            if not copy.is_of(own.volumes):
+            if not copy.can_replace(own.volumes):
                 raise WorkError("its standby copy has other volumes")
             await self._do(self._target, [replace(self._promotion(own), snapshot=copy.name)])
             loss = (

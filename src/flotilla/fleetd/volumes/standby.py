@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ...common.machine_requests import DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
+from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
 from ...common.unit.file import requirements
 from ...common.volumes import STANDBY, MovePlan, StoredSnapshot
 from ..engine.host import counted
@@ -23,7 +23,7 @@ from .users import Protected, RefusedError, Users
 
 log = logging.getLogger(__name__)
 
-#: Seconds for which a standby machine may be away, as for a reboot, before another one gets a whole copy.
+#: Seconds for which a standby machine may be away or drained, as for a reboot, before another one gets a whole copy.
 PATIENCE = 300.0
 #: Seconds beyond two intervals after which a copy is overdue, and for which the leader has to see it so.
 OVERDUE = 30.0
@@ -44,14 +44,18 @@ def is_overdue(own: Protected, now: float) -> bool:
     return own.copy is not None and not own.copy.late and now > own.copy.time + 2 * own.seconds + OVERDUE
 
 
-def choose_standby(own: Protected, users: Users, image: Image, now: float) -> str:
-    """Return the id of the machine that gets the next copy. Raises :class:`~.leader.WorkError`."""
-    if own.copy and own.copy.machine in image.draining and not image.is_gone(own.copy.machine):
-        return own.copy.machine
+def choose_standby(own: Protected, users: Users, image: Image, now: float, drained: float) -> str:
+    """Return the id of the machine that gets the next copy. Raises :class:`~.leader.WorkError`.
+
+    :param drained: seconds for which the machine with the copy has been drained
+    """
     if own.copy and image.is_gone(own.copy.machine) and now < own.copy.time + own.seconds + PATIENCE:
         raise WorkError(f"its standby machine {image.host_name(own.copy.machine)} is not present: bring it back")
     refusals = users.refusals(own.volumes)
-    if not (fitting := [machine for machine, why in refusals.items() if not why]):
+    fitting = [machine for machine, why in refusals.items() if not why]
+    if own.copy and own.copy.machine in image.draining.keys() & refusals and (drained < PATIENCE or not fitting):
+        return own.copy.machine
+    if not fitting:
         raise WorkError(f"no other machine could run it: {counted(refusals.values()) or 'add one'}")
     # one that has a snapshot needs only what has changed since
     having = {one.machine: one.name for one in image.snapshots.values() if one.application == own.application}
@@ -85,12 +89,20 @@ class Standbys:
         """Seconds that the last copy of each application has taken."""
         self._stopped_at: dict[str, float] = {}
         """When each was last stopped to enter the pool (monotonic)."""
+        self._drained_at: dict[str, float] = {}
+        """When the standby machine of each was first seen drained (monotonic)."""
 
     def due_at(self, own: Protected) -> float:
         """When the next copy has to begin, so that it arrives within the interval; in seconds since the epoch."""
         early = min(1.5 * self._took.get(own.application, 0.0), own.seconds / 2)
         is_ahead = own.copy is not None and own.copy.time > time.time()  # by an earlier leader's clock
-        return own.copy.time + own.seconds - early if own.copy and not is_ahead else 0.0
+        return own.copy.time + own.seconds - early if own.copy and own.copy.is_of(own.volumes) and not is_ahead else 0.0
+
+    def _drained(self, own: Protected) -> float:
+        if not own.copy or own.copy.machine not in self._engine.image.draining:
+            self._drained_at.pop(own.application, None)
+            return 0.0
+        return time.monotonic() - self._drained_at.setdefault(own.application, time.monotonic())
 
     def _look(self, application: str) -> tuple[Users, Protected | None]:
         users = Users(self._engine.image)
@@ -107,7 +119,7 @@ class Standbys:
             await self._leader.store([replace(here, error="")])
             if own.error:
                 raise WorkError(own.error)
-            target = choose_standby(own, users, self._engine.image, time.time())
+            target = choose_standby(own, users, self._engine.image, time.time(), self._drained(own))
             is_in_pool = (here.is_of(own.volumes) and not here.error) or await self._enter_pool(own)
             if is_in_pool:
                 work = self._leader.send_snapshot(own, target, users.of(own.volumes))
@@ -159,11 +171,16 @@ class Standbys:
     async def mark_late(self, application: str) -> None:
         """After a power cut or a loss of quorum any copy is overdue for a moment, although nothing was written."""
         await asyncio.sleep(OVERDUE)
-        _users, own = self._look(application)
+        own = Users(self._engine.image).protected.get(application)
         if own and own.copy and is_overdue(own, time.time()) and not self._engine.image.is_gone(own.machine):
             await self._leader.store([replace(own.copy, late=True)])
 
     async def drop(self, snapshot: StoredSnapshot) -> None:
+        """Remove a snapshot, unless its volumes have lost their data meanwhile, as only their machine can tell."""
+        image = self._engine.image
+        volumes = filter(None, (image.volumes.get((snapshot.source, name)) for name in snapshot.generations))
+        checks = [VolumeTask(CHECK, one.name, one.generation) for one in volumes if one.used]
+        await self._leader.do(snapshot.source, checks)
         if snapshot in needless(Users(self._engine.image), self._engine.image):
             await self._leader.do(snapshot.machine, [VolumeTask(DROP_SNAPSHOTS, snapshot.application)])
             await self._leader.store(gone=[snapshot])

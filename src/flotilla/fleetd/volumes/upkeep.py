@@ -117,20 +117,20 @@ class VolumeUpkeep:
                 partial(standbys.drop, snapshot),
             )
         for name, own in users.protected.items():
+            self._next_look = min(self._next_look, time.monotonic() + OVERDUE)
+            if is_overdue(own, now) and not image.is_gone(own.machine):  # also during a move, which may take hours
+                yield ("late", name), ("late", name), 0.0, partial(standbys.mark_late, name)
             if any(one.token for one in own.volumes):
                 continue
             if image.is_gone(own.machine):
                 if may_fail_over(own, users, image):
                     yield ("failover", name), ("failover", name), 5.0, partial(standbys.fail_over, name)
                 continue
-            self._next_look = min(self._next_look, time.monotonic() + OVERDUE)
             is_released = name not in image.applications or not image.applications[name].active
             if (left := standbys.due_at(own) - now) > 0:
                 self._next_look = min(self._next_look, time.monotonic() + left)
-            elif own.copy or is_released:
+            elif (own.copy and own.copy.is_of(own.volumes)) or is_released:
                 yield ("standby", name), ("copy", name, own.machine), 0.5, partial(standbys.copy, name)
-            if is_overdue(own, now):
-                yield ("late", name), ("late", name), 0.0, partial(standbys.mark_late, name)
             if own.copy and is_released and not image.is_gone(machine := own.copy.machine):
                 images = tuple(sorted({users.units[one].mark("Pinned") for one in users.of(own.volumes)} - {""}))
                 yield ("pull", machine), (machine, images), MEASURE_SECONDS, partial(standbys.pull, machine, images)

@@ -39,7 +39,7 @@ class RefusedError(Exception):
 class Protected:
     """The volumes of an application that asks for a standby copy every so many ``seconds``.
 
-    :ivar copy: the newest one of just these volumes on another machine, one that is present if there is any
+    :ivar copy: the newest one that can replace these volumes, on another machine, one that is present if there is any
     :ivar error: why it can have none
     """
 
@@ -112,13 +112,21 @@ class Users:
             error = f"{apart[0]} is not beside {group[0].name}: bring them together with 'flotilla volume move'"
         elif others := [name for name in self.of(group) if name not in names]:
             error = f"{others[0]} uses its volumes and would not be fenced: take them out of that unit"
-        copies = [
-            one
-            for one in image.snapshots.values()
-            if one.application == application and one.machine != one.source and one.name and one.is_of(group)
-        ]
+        copies = [one for one in self._copies(application) if one.can_replace(group)]
         copy = max(copies, key=lambda one: (not image.is_gone(one.machine), one.name), default=None)
         return Protected(application, min(self.units[name].needs.standby for name in names), tuple(group), copy, error)
+
+    def _copies(self, application: str) -> Iterator[StoredSnapshot]:
+        stored = self._image.snapshots.values()
+        return (one for one in stored if one.application == application and one.name and one.machine != one.source)
+
+    def _without_copy(self, volumes: Sequence[Volume]) -> str:
+        """Return why a group cannot start from a standby copy, and what to do."""
+        for copy in self._copies(volumes[0].application):
+            if 0 < len(lacking := copy.lacks(volumes)) < len(volumes):
+                names = " ".join(one.name for one in lacking)
+                return f"the standby copy was made before {names} came: give that up with 'flotilla volume rm {names}'"
+        return f"{volumes[0].name} has no standby copy: see 'flotilla volume ls'"
 
     def protection(self, volume: Volume) -> Protected | None:
         """Return the standby that a volume is part of, if any."""
@@ -129,9 +137,12 @@ class Users:
             return None
         here = self._image.snapshots.get((own.machine, own.application))
         error = own.error or (here.error if here else "")
-        if own.copy is None:
+        if own.copy is None or own.copy.lacks([volume]):
             return StandbyStatus(error=error)
-        return StandbyStatus(self._image.host_name(own.copy.machine), own.copy.time, own.copy.late, error)
+        host = self._image.host_name(own.copy.machine)
+        if own.copy.machine in self._image.draining:
+            error = error or f"its standby machine {host} is drained, and can take no failover: undrain it"
+        return StandbyStatus(host, own.copy.time, own.copy.late, error)
 
     def status(self, volume: Volume) -> VolumeStatus:
         """Return what is shown of a volume."""
@@ -186,7 +197,7 @@ class Users:
                 yield f"{one.name} is moving to {image.host_name(one.target)} already: wait for that"
             if one.machine in one.leftovers and not origin:
                 yield f"the last move of {one.name} is being cleaned up: try again in a moment"
-            if origin == BACKUP and one.used and not self.status(one).backup:
+            if origin == BACKUP and one.used and not self.status(one).saved_by:
                 yield f"{one.name} has no backup: first give its data up with 'flotilla volume rm {one.name}'"
         yield from self._obstacles_of_units(names, origin)
 
@@ -228,7 +239,7 @@ class Users:
         if obstacle := next(self._obstacles(volumes, names, origin), ""):
             raise RefusedError(f"{volume.name} cannot move: {obstacle}")
         if origin == STANDBY and not (target := standby):
-            raise RefusedError(f"{volume.name} has no standby copy: see 'flotilla volume ls'")
+            raise RefusedError(self._without_copy(volumes))
         refusals = self.refusals(volumes, later=origin == BACKUP)
         if target and (why := refusals.get(target, "is not present")):
             raise RefusedError(f"{volume.name} cannot move to {self._image.host_name(target)}, which {why}")
@@ -246,7 +257,7 @@ class Users:
         """Return the moves of a machine's applications to their standbys, where that is possible now."""
         plans = []
         for one in self.protected.values():
-            if one.machine == machine and one.copy and not one.copy.late:
+            if one.machine == machine and one.copy and one.copy.is_of(one.volumes) and not one.copy.late:
                 with contextlib.suppress(RefusedError):  # it waits for its machine, as those without a standby do
                     plans.append(self.plan_move(one.volumes[0], one.copy.machine))
         return plans
