@@ -15,7 +15,7 @@ from shop import Shop
 from support.wait import wait
 
 from flotilla.common.volumes import StoredSnapshot, Volume, VolumeStatus
-from flotilla.deploy import standby as deploy_standby
+from flotilla.deploy import follow
 from flotilla.fleetd.volumes import standby, upkeep
 
 DB = "db: {image: db, volumes: ['data:/data']}"
@@ -114,7 +114,7 @@ def test_a_copy_stays_good_when_a_release_adds_or_removes_a_volume() -> None:
 
 
 def test_a_deployment_fails_while_it_has_no_copy(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (deploy_standby, upkeep):
+    for module in (follow, upkeep):
         monkeypatch.setattr(module, "STANDBY_RETRY", 5.0)
     shop.cluster.failures |= {(letter, "enter-pool", False): "cannot mount the pool" for letter in "abc"}
     write(shop)

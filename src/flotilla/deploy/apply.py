@@ -22,11 +22,10 @@ from . import images, network, preflight
 from .application import Application
 from .build import Builder
 from .errors import RefusedError
-from .follow import Observer, await_network, check_unlocked, follow, local_author, submit
+from .follow import Observer, await_network, await_standby, check_unlocked, follow, local_author, submit
 from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
 from .render import backup, files
 from .spec.deployment import Build, Deployment
-from .standby import await_standby
 from .takeover import Takeover, plan_takeover, taking_over
 
 #: How many machines fetch an image at a time, for each one that has it.

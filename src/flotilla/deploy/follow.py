@@ -10,7 +10,7 @@ import getpass
 import os
 import socket
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from ..client.applications import Cluster
@@ -18,12 +18,15 @@ from ..client.errors import CtlError, UnreachableError
 from ..common.machine_requests import MachineReport
 from ..common.network import ApplicationNetwork
 from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
+from ..common.volumes import STANDBY_RETRY
 from .errors import RefusedError, ReleaseFailedError
 from .plan import ReleasePlan
 from .render.files import ClusterFile
 
 #: Seconds for which the cluster may be unreachable while a release is followed, as when a leader has died.
 PATIENCE = 60.0
+#: Seconds for which units may be down after their volumes have got snapshots.
+START_SECONDS = 300.0
 
 
 class Observer:
@@ -146,3 +149,35 @@ def await_network(cluster: Cluster, application: str) -> None:
     state, reports = cluster.network(application)
     if errors := list(network_errors(application, state.own_network, reports)):
         raise CtlError(f"The replicas are up, but {'; '.join(errors[:3])}")
+
+
+def _await_copy(cluster: Cluster, application: str, note: Callable[[str], None]) -> set[str]:
+    """Return the units that may have been restarted for it."""
+    pause, failing_since, has_told = 0.2, None, False
+    while True:
+        own = [one for one in cluster.volume_statuses() if one.volume.application == application and one.standby]
+        copies = [one.standby for one in own if one.standby]
+        if all(one.host and not one.late for one in copies) and not any(one.volume.target for one in own):
+            return {name for one in own if one.present for name in one.units}
+        if not own[0].present:
+            raise CtlError(f"{application} has no standby copy, and its machine {own[0].host} is not present")
+        # one that was there at the first look may be from before a repair
+        error = copies[0].error
+        failing_since = (failing_since or time.monotonic() - has_told * STANDBY_RETRY * 2) if error else None
+        if failing_since and time.monotonic() - failing_since > STANDBY_RETRY + 5:
+            raise CtlError(f"{application} runs, but {error}")
+        if not has_told:
+            note("Waiting for the standby copy; the cluster goes on with it if you press Ctrl-C")
+        has_told = True
+        time.sleep(pause := min(1.5 * pause, 3.0))
+
+
+def await_standby(cluster: Cluster, application: str, note: Callable[[str], None]) -> None:
+    """Return when an application has a standby copy that is fit for a failover, and is up. Raises CtlError."""
+    units, end = _await_copy(cluster, application, note), time.monotonic() + START_SECONDS
+    while down := [one.name for one in cluster.state(application).own_units if one.name in units and not one.up]:
+        if time.monotonic() > end:
+            hint = f"see 'fleetctl explain {down[0]}'"
+            raise CtlError(f"{application} has its standby copy, but {', '.join(down)} has not come up again: {hint}")
+        time.sleep(0.3)
+    await_network(cluster, application)

@@ -13,10 +13,9 @@ from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
 from .apply import Options, Outcome
 from .errors import RefusedError, ReleaseFailedError
-from .follow import Observer, await_network, check_unlocked, follow, local_author, submit, until_ended
+from .follow import Observer, await_network, await_standby, check_unlocked, follow, local_author, submit, until_ended
 from .plan import ReleasePlan, plan_removal, plan_rollback, plan_scale
 from .spec.deployment import Deployment
-from .standby import await_standby
 from .stored import all_claims
 from .validation import MOST_REPLICAS
 

@@ -2,26 +2,19 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What a deployment checks and waits for when it asks for a standby copy."""
+"""What a deployment checks when it asks for a standby copy."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
-from ..client.applications import Cluster
-from ..client.errors import CtlError
 from ..common.releases import ClusterState
-from ..common.volumes import STANDBY_RETRY, is_folder
+from ..common.volumes import is_folder
 from .data import own_data, with_data
-from .follow import await_network
 from .spec import standby
 from .spec.deployment import Deployment
 from .spec.service import Service
 from .stored import placement_of
-
-#: Seconds for which units may be down after their volumes have got snapshots.
-START_SECONDS = 300.0
 
 
 def _service_errors(service: Service, external: set[str]) -> Iterator[str]:
@@ -89,35 +82,3 @@ def judge(services: Sequence[Service], state: ClusterState) -> tuple[list[str], 
         " machine is cut off or etcd has no quorum"
     )
     return sorted(found), [warning] * bool(fenced and own - had)
-
-
-def _await_copy(cluster: Cluster, application: str, note: Callable[[str], None]) -> set[str]:
-    """Return the units that may have been restarted for it."""
-    pause, failing_since, has_told = 0.2, None, False
-    while True:
-        own = [one for one in cluster.volume_statuses() if one.volume.application == application and one.standby]
-        copies = [one.standby for one in own if one.standby]
-        if all(one.host and not one.late for one in copies) and not any(one.volume.target for one in own):
-            return {name for one in own if one.present for name in one.units}
-        if not own[0].present:
-            raise CtlError(f"{application} has no standby copy, and its machine {own[0].host} is not present")
-        # one that was there at the first look may be from before a repair
-        error = copies[0].error
-        failing_since = (failing_since or time.monotonic() - has_told * STANDBY_RETRY * 2) if error else None
-        if failing_since and time.monotonic() - failing_since > STANDBY_RETRY + 5:
-            raise CtlError(f"{application} runs, but {error}")
-        if not has_told:
-            note("Waiting for the standby copy; the cluster goes on with it if you press Ctrl-C")
-        has_told = True
-        time.sleep(pause := min(1.5 * pause, 3.0))
-
-
-def await_standby(cluster: Cluster, application: str, note: Callable[[str], None]) -> None:
-    """Return when an application has a standby copy that is fit for a failover, and is up. Raises CtlError."""
-    units, end = _await_copy(cluster, application, note), time.monotonic() + START_SECONDS
-    while down := [one.name for one in cluster.state(application).own_units if one.name in units and not one.up]:
-        if time.monotonic() > end:
-            hint = f"see 'fleetctl explain {down[0]}'"
-            raise CtlError(f"{application} has its standby copy, but {', '.join(down)} has not come up again: {hint}")
-        time.sleep(0.3)
-    await_network(cluster, application)
