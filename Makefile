@@ -122,6 +122,7 @@ soak: venv base ## thousands of changes and crashes of units, then 29 years with
 chaos: export FAULTS_HOSTS = $(HOSTS)
 chaos: venv base ## random faults on local hosts (HOSTS=3, CHAOS_SECONDS=60, CHAOS_RUNS=1, FAULTS_SEED=...), judged by a witness
 	$(BIN)/pytest tests/faults/test_chaos.py -v -rP --durations=0
+	$(BIN)/pytest tests/healing/test_chaos.py -v -rP
 
 .PHONY: test-firstboot test-cloud test-vagrant test-vagrant-libvirt
 test-vagrant: venv apt-lists ## vagrant up with LXC and a box made here, three machines listed: about three minutes
@@ -155,6 +156,10 @@ test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of
 .PHONY: test-volumes
 test-volumes: venv base ## volumes that move, are lost, copied and taken over; standby copies; Patroni (POWER_CUTS=2): about 25 minutes
 	$(BIN)/pytest -v -rP tests/volumes
+
+.PHONY: test-healing
+test-healing: venv apt-lists base ## sick machines, replicas that fail, routes' keys, DNS challenges and floating addresses: about half an hour
+	$(BIN)/pytest -v -rP tests/healing --ignore=tests/healing/test_chaos.py
 
 .PHONY: bench-volumes
 bench-volumes: venv base ## PostgreSQL with 1 GB under writes: a move, a failover, and what a standby costs: about ten minutes

@@ -23,7 +23,7 @@
 
     - name: Query docker
       ansible.builtin.command:
-        argv: [docker, info, --format, "{{ '{{json .}}' }}"]
+        argv: [timeout, --verbose, "20", docker, info, --format, "{{ '{{json .}}' }}"]
       register: __status_docker
       changed_when: false
       # what is wrong is part of the report

@@ -61,6 +61,10 @@ machines:
       description: Whether all units are taken off it and none is placed there.
       type: bool
       sample: false
+    faults:
+      description: Why it cannot do all of its work, by V(engine), V(disk), V(network), V(memory) or V(systemd).
+      type: dict
+      sample: {}
     warnings:
       description: What will fail on it before long, one sentence each with the fix.
       type: list

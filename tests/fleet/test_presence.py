@@ -94,9 +94,9 @@ async def test_trouble_is_told_at_once_and_taken_back(pair: list[FakeMachine]) -
     async def tell(trouble: str) -> None:
         def seen() -> list[str]:
             machines = (one.engine.image.presence.get(pair[0].id) for one in pair if one.engine.leading)
-            return [machine.trouble for machine in machines if machine]
+            return [machine.faults.get("systemd", "") for machine in machines if machine]
 
-        pair[0].presence.tell_trouble(trouble)
+        pair[0].presence.tell_faults({"systemd": trouble} if trouble else {}, "systemd")
         await wait_async("the engine has heard of it", 15, lambda: seen() == [trouble])
 
     before = await pair[1].etcd.get(pair[0].keys.presence(pair[0].id))

@@ -10,6 +10,7 @@ rewrite them. Only ``_plan`` knows the planner's functions: when those move, it 
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import os
 import shutil
@@ -89,6 +90,11 @@ def _plan(variables: Mapping[str, Any], folder: Path) -> Planned:
     return plan
 
 
+def _filled(record: object) -> dict[str, object]:
+    values = {key: _filled(one) if dataclasses.is_dataclass(one) else one for key, one in vars(record).items()}
+    return {key: one for key, one in values.items() if one}
+
+
 def _text(plan: Planned) -> str:
     """Units in the order in which they are submitted, files, and the network; a repeated text is only named."""
     parts, first_with = [], {}
@@ -102,7 +108,7 @@ def _text(plan: Planned) -> str:
         ending = "" if content.endswith("\n") else "\n(no newline at the end)\n"
         lines.append(f"==> {kind} {entry['name']} {json.dumps(others, sort_keys=True)}\n{content}{ending}")
     for kind, entries in (("service", plan.network.services), ("route", plan.network.routes)):
-        lines += [f"==> {kind} {json.dumps({k: v for k, v in vars(one).items() if v})}\n" for one in entries]
+        lines += [f"==> {kind} {json.dumps(_filled(one))}\n" for one in entries]
     return "\n".join(lines)
 
 

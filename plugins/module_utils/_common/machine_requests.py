@@ -138,6 +138,8 @@ class MachineRequest:
     :ivar health: whether to list the units whose containers are unhealthy
     :ivar resources: whether to list programs, volumes, containers and listening ports
     :ivar hosts: host names to resolve
+    :ivar addresses: IPv4 addresses of which to tell whether they could be the machine's floating address
+    :ivar dns_providers: names of which to tell whether the machine's lego knows them
     :ivar probe_image: an image with ``nc``, with which to test that containers reach the resolver; "" for no test
     :ivar environment_of: an application whose replicas with outdated environment files are to be listed
     :ivar all_backups: whether to check the backups of replicas that are on other machines, too
@@ -168,6 +170,8 @@ class MachineRequest:
     restore_containers: Mapping[str, bool] = field(default_factory=dict)
     remove_containers: tuple[str, ...] = ()
     volume_tasks: tuple[VolumeTask, ...] = ()
+    addresses: tuple[str, ...] = ()
+    dns_providers: tuple[str, ...] = ()
 
     @property
     def seconds(self) -> int:
@@ -257,6 +261,8 @@ class MachineReport:
     :ivar unhealthy: units whose containers fail their health checks
     :ivar volumes: names of all that it has, and those of the folders asked for that hold anything
     :ivar blocks_containers: whether a firewall drops what containers send to the machine
+    :ivar refusals: for each of the addresses and DNS providers that will not do, why not
+    :ivar has_route_options: whether its proxy knows paths, wildcards and options; told with its resources
     :ivar outdated: units that were started before one of their environment files changed
     """
 
@@ -276,6 +282,8 @@ class MachineReport:
     outdated: tuple[str, ...] = ()
     network: NetworkReport = NO_REPORT
     volume_reports: tuple[VolumeReport, ...] = ()
+    refusals: Mapping[str, str] = field(default_factory=dict)
+    has_route_options: bool = False
 
     @property
     def failure(self) -> str:

@@ -19,6 +19,8 @@ SETTINGS_FILE = "/etc/flotilla/network.json"
 CONTROL_SOCKET = "/run/flotilla-network.sock"
 #: Holds ``APPLICATION-tls/HOST.pem`` for each certificate that the machine's proxy serves.
 CERTIFICATES = "/run/flotilla-network/certificates"
+#: Holds 1 while the machine must not have a floating address, else 0. keepalived makes it, and watches it.
+PROXY_DOWN = "/run/flotilla-network/proxy-down"
 #: Queries to port 53 of the resolver arrive here, so that port 53 stays free for the machine and its containers.
 RESOLVER_PORT = 61953
 #: Connections to port 2379 of the resolver's address arrive here, at the gateway to the applications' keys in etcd.
@@ -29,6 +31,7 @@ ETCD_ENDPOINT = f"http://{ETCD_NAME}:2379"
 APPLICATION_KEYS = "/flotilla/applications/"
 #: The numbers that services can have. A service's address is the beginning of the services' range plus its number.
 SERVICE_NUMBERS = range(256, 65535)
+_ACCESS_LOG = "flotilla-proxy@"
 MOVE_OVER = "run the playbook flotilla.cluster.network"
 
 JOINING, STARTING, READY, UNHEALTHY, STOPPING = "joining", "starting", "ready", "unhealthy", "stopping"
@@ -129,15 +132,32 @@ class NetworkService:
 
 
 @dataclass(frozen=True)
+class RouteOptions:
+    """What the proxy does with the requests of a route beside passing them on, by the keys of ``listen``."""
+
+    strip_path: bool = False
+    timeout: int = 0
+    grpc: bool = False
+    allow: tuple[str, ...] = ()
+    basic_auth: Mapping[str, str] = field(default_factory=dict, hash=False)
+    maintenance: str = ""
+    access_log: bool = False
+
+
+NO_OPTIONS = RouteOptions()
+
+
+@dataclass(frozen=True)
 class Route:
-    """What the machines' proxy does with a port, or with one host name at a port.
+    """What the machines' proxy does with a port, or with one host name and path at a port.
 
     :ivar proxy: the name of the application's entry in ``service_proxies`` that it comes from
     :ivar announced: the name under which its replicas are announced; "" if it only redirects
     :ivar service: the service behind that name if it is the application's own, with the containers' port ``target``
     :ivar address: to listen at; "" for all
-    :ivar host: "" for all requests that no other route of the port takes
-    :ivar redirect: the beginning of the URL to which requests are sent instead
+    :ivar host: "" for all requests that no other route of the port takes; ``*.`` stands for one label
+    :ivar path: with which requests begin, without a slash at its end; "" for all
+    :ivar redirect: the beginning of the URL to which requests are sent instead; a wildcard is the request's host
     :ivar challenges: the announced name of what answers a certificate authority for this host
     :ivar metadata: ``KEY=VALUE`` of the machines that serve it; empty for all
     """
@@ -155,20 +175,27 @@ class Route:
     challenges: str = ""
     metadata: tuple[str, ...] = ()
     trusted_proxies: tuple[str, ...] = ()
+    path: str = ""
+    options: RouteOptions = NO_OPTIONS
 
     @property
-    def key(self) -> tuple[str, int, str]:
+    def is_plain(self) -> bool:
+        """Whether version 3.0 would serve it as it is meant."""
+        return not self.path and self.options == NO_OPTIONS and "*" not in self.host
+
+    @property
+    def key(self) -> tuple[str, int, str, str]:
         """What only one route of a machine can have."""
-        return self.address, self.port, self.host
+        return self.address, self.port, self.host, self.path
 
     def conflict(self, other: Route) -> str:
         """Return what both routes want and only one can have, such as "port 80"; "" if they can share a machine."""
         if self.port != other.port or (self.address and other.address and self.address != other.address):
             return ""
-        if self.host and self.host == other.host:
-            return f"the host name {self.host}"
+        if (self.host or self.path) and (self.host, self.path) == (other.host, other.path):
+            return f"the path {self.host}{self.path}" if self.path else f"the host name {self.host}"
         shares = self.mode == other.mode == "http" and (self.address, self.tls) == (other.address, other.tls)
-        return "" if shares and self.host != other.host else f"port {self.port}"
+        return "" if shares and (self.host, self.path) != (other.host, other.path) else f"port {self.port}"
 
 
 @dataclass(frozen=True)
@@ -233,6 +260,20 @@ NO_REPORT = NetworkReport()
 def title(service: str, ports: Iterable[int], port: int) -> str:
     """Return the name under which a port is announced: ``SERVICE`` for the first one, else ``SERVICE.PORT``."""
     return service if port == next(iter(ports), 0) else f"{service}.{port}"
+
+
+def certificate_file(host: str) -> str:
+    """Return the name of the file with a host's certificate and key, among those of its application."""
+    return f"{host.replace('*', 'wildcard_')}.pem"
+
+
+def access_log(application: str) -> str:
+    """Return the identifier of an application's access log in the journal, which clients ask for like a unit."""
+    return f"{_ACCESS_LOG}{application}.service"
+
+
+def is_access_log(name: str) -> bool:
+    return name.startswith(_ACCESS_LOG)
 
 
 def allowed_values(metadata: Iterable[str]) -> dict[str, set[str]]:

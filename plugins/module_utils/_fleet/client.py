@@ -137,7 +137,8 @@ def _refusal(reply: Reply, message: str) -> ClusterError:
 
 def describe_machine(machine: Machine) -> dict[str, t.Any]:
     """A machine the way modules return it."""
-    return {**machine._asdict(), "metadata": dict(machine.metadata), "warnings": list(machine.warnings)}
+    plain = {"metadata": dict(machine.metadata), "warnings": list(machine.warnings), "faults": dict(machine.faults)}
+    return {**machine._asdict(), **plain}
 
 
 def with_names(text: str, machines: t.Iterable[Machine]) -> str:

@@ -158,6 +158,7 @@ def _host(name: str, variables: Record, there: bool, machines: Record) -> dict[s
         "id": str(seen.get("machine_id", ""))[:8],
         "in_fleet": bool(machine),
         "draining": bool(machine.get("draining")),
+        "faults": list((machine.get("faults") or {}).values()),
         "docker": docker_of(variables.get("__status_docker"), variables.get("__status_rules")) if there else {},
         "firewall_missing": bool((variables.get("__status_firewall") or {}).get("rc")),
         "user_id": int(seen.get("user_id") or 0),
@@ -172,6 +173,7 @@ def _host_problems(host: Record, fleet_answers: bool) -> t.Iterator[str]:
     if host["user_id"]:
         yield f"{host['name']} was inspected as user {host['user_id']}, not as root: set ansible_become: true"
         return
+    yield from (f"{host['name']} {text}" for text in host["faults"])
     for name in SERVICES:
         if name in host["looping"]:
             yield f"{host['name']}: {name} keeps restarting: look at journalctl -u {name}"

@@ -389,6 +389,11 @@ argument_specs:
         type: str
         choices: ["missing", "always", "never"]
         default: "missing"
+      restart_unhealthy:
+        description: >-
+          Whether a replica that has been healthy is restarted when it fails its health check.
+        type: bool
+        default: true
       restart:
         description: >-
           When systemd restarts the container. It never gives up; a crash loop backs off to half a minute between
@@ -454,14 +459,51 @@ argument_specs:
         options:
           service:
             description: >-
-              Name of the service, which has C(announce).
+              Name of the service, which has C(announce). Only a redirect has none.
             type: str
-            required: true
           host:
             description: >-
               Host name whose requests go to the service, such as V(shop.example). Several hosts share a port. A service
-              without one gets all other requests of the port.
+              without one gets all other requests of the port. V(*.shop.example) stands for any one label.
             type: str
+          path:
+            description: >-
+              The beginning of the paths that go to the service, such as V(/api), which takes C(/api) and C(/api/orders)
+              but not C(/apis). The longest one that fits counts.
+            type: str
+          strip_path:
+            description: >-
+              Whether the service gets requests without C(path).
+            type: bool
+            default: false
+          redirect:
+            description: >-
+              In place of C(service), a URL such as V(https://shop.example) to which clients are sent, with the path and
+              query of their request.
+            type: str
+          timeout:
+            description: >-
+              Seconds for which a service or its client may be silent. The default is 60, and a day with C(mode) V(tcp)
+              or V(grpc) and for WebSockets.
+            type: int
+          allow:
+            description: >-
+              Addresses and networks of the only clients that are served.
+            type: list
+            elements: str
+          basic_auth:
+            description: >-
+              Users who are served, each with the hash of a password as C(openssl passwd -6) prints it.
+            type: dict
+          maintenance:
+            description: >-
+              An HTML page that answers all requests, with the status 503.
+            type: str
+          access_log:
+            description: >-
+              Whether C(flotilla logs) has a line for each request.
+            type: bool
+            default: false
           tls:
             description: >-
               Serves the host with HTTPS, and redirects its requests on port 80. V(true) obtains and renews the
@@ -477,9 +519,10 @@ argument_specs:
             type: str
           mode:
             description: >-
-              Whether to balance and retry individual requests, or only connections.
+              Whether to balance and retry individual requests, or only connections. With V(grpc) the service speaks
+              HTTP/2 without TLS.
             type: str
-            choices: ["http", "tcp"]
+            choices: ["http", "grpc", "tcp"]
             default: "http"
       acme:
         description: >-
@@ -500,6 +543,28 @@ argument_specs:
             description: >-
               File on the machines with the CA certificate of the ACME server, if the system does not trust it.
             type: str
+          dns_provider:
+            description: >-
+              The DNS provider at which lego proves that the hosts are yours, as C(lego dnshelp) calls it. Wildcards
+              need it, and hosts that the CA cannot reach.
+            type: str
+          dns_environment:
+            description: >-
+              The variables that lego needs for that provider, such as its token.
+            type: dict
+          dns_resolvers:
+            description: >-
+              C(ADDRESS:PORT) of the only DNS servers that lego asks whether its records are there.
+            type: list
+            elements: str
+          lego_url:
+            description: >-
+              URL of a release archive of lego (C(.tar.gz)), for providers that the machines' own lego lacks.
+            type: str
+          lego_sha256:
+            description: >-
+              The SHA-256 checksum of that archive.
+            type: str
       template:
         description: >-
           Configuration of an HAProxy of its own, in place of C(listen) and the machines' shared one. In it a line
@@ -517,6 +582,24 @@ argument_specs:
           reach services.
         type: list
         elements: str
+      floating:
+        description: >-
+          One address for all machines of the proxy.
+        type: dict
+        options:
+          address:
+            description: >-
+              An IPv4 address. Without C(command) it is a free one in the machines' own network, which keepalived moves.
+            type: str
+          command:
+            description: >-
+              At a hoster, a shell script that points its floating address or DNS records at the machine on which it
+              runs. It runs again every five minutes.
+            type: str
+          environment:
+            description: >-
+              Variables of that script, such as a token.
+            type: dict
   # end of keys
   packages:
     short_description: Install the packages that services need

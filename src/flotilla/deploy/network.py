@@ -173,7 +173,7 @@ def unresolved_backends(deployment: Deployment, state: ClusterState) -> tuple[li
     going = {title(one.name, one.announce, port) for one in before for port in one.announce}
     going.update(name for held in all_claims(state.own_units) for name in held.announces)
     known = ({*state.announced} - going).union(_announced_by_others(state), *here.values())
-    asked = {(one.name, entry.service) for one in deployment.proxies for entry in one.listen}
+    asked = {(one.name, entry.service) for one in deployment.proxies for entry in one.listen if entry.service}
     refused, warnings = [], []
     for name_of_proxy, name in sorted(pair for pair in asked if pair[1] not in known):
         titles = here.get(name, here.get(re.sub(r"\.[0-9]+$", "", name)))

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ..common.machine_requests import MachineReport, MachineRequest
-from ..common.network import BRIDGE, RESOLVER_PORT
+from ..common.network import BRIDGE, RESOLVER_PORT, allowed_values
 from ..common.releases import ClusterState, Release
 from ..common.unit.name import expand
 from ..common.volumes import is_folder
@@ -21,7 +21,43 @@ from .stored import claims_of
 
 def _new_sites(deployment: Deployment, state: ClusterState) -> list[str]:
     """Return the host names that are to get a certificate from an authority for the first time."""
-    return sorted({host for one in deployment.proxies for host in proxy.obtained(one)} - https_hosts(state))
+    return sorted({host for one in deployment.proxies for host in proxy.challenged(one)} - https_hosts(state))
+
+
+def _shared_address(one: proxy.Proxy) -> str:
+    """Return the floating address that keepalived holds for a proxy, or ""."""
+    return one.floating.address if one.floating and not one.floating.command else ""
+
+
+def _new_settings(deployment: Deployment, state: ClusterState) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the addresses for keepalived and the providers for the machines' lego that the application has not yet."""
+
+    def of(proxies: Sequence[proxy.Proxy]) -> tuple[set[str], set[str]]:
+        providers = {one.acme.dns_provider for one in proxies if not one.acme.lego_url}
+        return {*map(_shared_address, proxies)} - {""}, providers - {""}
+
+    before = Deployment.from_json(state.release.description)
+    wanted, had = of(deployment.proxies), of(before.proxies if before else ())
+    return tuple(sorted(wanted[0] - had[0])), tuple(sorted(wanted[1] - had[1]))
+
+
+def _has_new_options(release: Release) -> bool:
+    """Version 3.0 ignores what it does not know, and would serve a route without its password."""
+    routes = (one for one in release.network.routes if one not in release.undo_network.routes)
+    return any(not one.is_plain for one in routes)
+
+
+def _of_proxies(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport]) -> Iterator[str]:
+    metadata = {machine.id: machine.metadata for machine in state.machines}
+    for one in deployment.proxies:
+        wanted = allowed_values(one.metadata).items()
+        own = [report for report in reports if all(metadata.get(report.machine, {}).get(k) in v for k, v in wanted)]
+        for name in (_shared_address(one), one.acme.dns_provider):
+            refusing = [report for report in own if name in report.refusals]
+            yield from (f"proxy {one.name}: on {first.name}, {first.refusals[name]}" for first in refusing[:1])
+        lacking = [report.name for report in own if _shared_address(one) and "keepalived" in report.missing_programs]
+        if lacking:
+            yield f"{', '.join(lacking)} lacks keepalived: add it to fleet_service_packages, and run site.yml"
 
 
 def request_for(
@@ -41,11 +77,18 @@ def request_for(
         for name, held in wanted.items()
     )
     new_ports = {route.port for route in release.network.routes} - {route.port for route in release.undo_network.routes}
-    if not (sites or new_ports or any(grown) or (plan.unknown_data and plan.changes)):
+    addresses, providers = _new_settings(deployment, state)
+    of_proxies = sites or new_ports or addresses or providers or _has_new_options(release)
+    if not (of_proxies or any(grown) or (plan.unknown_data and plan.changes)):
         return None
     folders = tuple(filter(is_folder, plan.unknown_data))
     return MachineRequest(
-        resources=True, hosts=tuple(sites), probe_image="" if stored else probe_image, folders=folders
+        resources=True,
+        hosts=tuple(sites),
+        probe_image="" if stored else probe_image,
+        folders=folders,
+        addresses=addresses,
+        dns_providers=providers,
     )
 
 
@@ -54,7 +97,9 @@ def _packages(deployment: Deployment) -> set[str]:
     packages = {"restic"} if any(service.backup for service in deployment.services) else set()
     packages |= {"btrfs-progs"} if any(service.standby for service in deployment.services) else set()
     packages |= {"haproxy"} if deployment.proxies else set()
-    return packages | ({"lego"} if any(map(proxy.obtained, deployment.proxies)) else set())
+    return packages | (
+        {"lego"} if any(proxy.obtained(one) and not one.acme.lego_url for one in deployment.proxies) else set()
+    )
 
 
 def _needed_alone(release: Release, state: ClusterState) -> set[str]:
@@ -94,6 +139,12 @@ def errors(
     return [
         *(error for report in answers for error in _of_machine(report, packages, needed)),
         *ports.in_use(deployment, state, reports),
+        *_of_proxies(deployment, state, answers),
+        *(
+            f"{report.name} runs a fleet whose proxy knows no paths, wildcards and options of routes: run site.yml"
+            for report in answers
+            if not report.has_route_options and _has_new_options(release)
+        ),
         *(
             f"{site} has no address in DNS: point its DNS records at the machines of the proxy"
             for site in _new_sites(deployment, state)

@@ -28,8 +28,9 @@ from aiohttp import web
 from .. import __version__
 from .. import etcd as e
 from ..common.config import Config, ConfigError, Login, load, logins
+from ..common.faults import SYSTEMD, Health
 from ..common.sd_notify import notify
-from . import member
+from . import member, network_client
 from .agent.agent import Agent
 from .agent.fencing import LATER, fence, fence_later, must_fence
 from .api.access import NO_TLS
@@ -63,7 +64,7 @@ WATCHDOG_LEAST = 3.0  # seconds for which fleetd may not answer systemd, at the 
 FIRST_PASSED_FD = 3
 TOLD_AGAIN = 600.0  # seconds after which a failure that comes again and again is logged once more
 TOLD_ANEW = 60.0  # seconds without it after which it is over, and would be logged at once
-NO_SYSTEMD = "has lost its connection to systemd"
+NO_SYSTEMD = {SYSTEMD: "has lost its connection to systemd: reboot it"}
 
 
 class StartError(Exception):
@@ -186,6 +187,20 @@ def own_unit(cgroup: str) -> str:
     return services[-1] if services else ""
 
 
+def view_of(agent: Agent) -> dict[str, e.Json]:
+    """What is known of each unit here or assigned, for people to read."""
+    wanted = agent.assignments.wanted
+    return {
+        name: {
+            "assigned": wanted[name].desired if name in wanted else None,
+            "held": vars(agent.local[name]) if name in agent.local else None,
+            "systemd": vars(agent.states[name]) if name in agent.states else None,
+            "error": agent.errors.get(name),
+        }
+        for name in sorted({*wanted, *agent.local})
+    }
+
+
 class Daemon:
     """One fleetd. ``path`` is where its configuration was read."""
 
@@ -243,6 +258,7 @@ class Daemon:
         self.services = ServiceRegistry(
             self.etcd, keys, self.machine.id, address, min(LEASE_SECONDS, config.machine_ttl)
         )
+        self.services.lapsed_at = self.presence.lapsed_at
         self._stop = asyncio.Event()
         self._reloading: asyncio.Future[None] | None = None
 
@@ -273,9 +289,14 @@ class Daemon:
     def _on_job(self, name: str, ended: Ended) -> None:
         self.agent.on_job(name, ended)
 
+    def _on_health(self, health: Health) -> None:
+        self.presence.tell_faults(health.faults, "vitals")
+        self.executor.faults = health.faults
+        self.agent.failures.on_unhealthy(health.unhealthy)
+
     def _on_systemd_lost(self) -> None:
         self.agent.systemd_is_up(False)
-        self.presence.tell_trouble(NO_SYSTEMD)
+        self.presence.tell_faults(NO_SYSTEMD, SYSTEMD)
         self._systemd_lost.set()
 
     async def run(self) -> None:
@@ -284,7 +305,7 @@ class Daemon:
             loop.add_signal_handler(number, self._stop.set)
         loop.add_signal_handler(signal.SIGHUP, self._on_hangup)
         loop.add_signal_handler(signal.SIGUSR2, self._on_new_certificates)
-        loop.add_signal_handler(signal.SIGUSR1, lambda: print(json.dumps(self.agent.view()), flush=True))
+        loop.add_signal_handler(signal.SIGUSR1, lambda: print(json.dumps(view_of(self.agent)), flush=True))
         runner = await self._serve()
         jobs: list[Awaitable[Any]] = [
             self._keep_systemd(),
@@ -295,6 +316,7 @@ class Daemon:
             self.services.run(),
             self.health.run(),
             watch_replicas(lambda warnings: self.presence.tell_warnings(warnings, "replicas")),
+            network_client.follow_health(self._on_health),
             self.notifier.follow(),
             self.notifier.run(),
             self.executor.run(),
@@ -355,14 +377,14 @@ class Daemon:
                 await self.agent.refresh()
             except SystemdError as exc:
                 log.warning("%s; trying again", exc)
-                self.presence.tell_trouble(NO_SYSTEMD)
+                self.presence.tell_faults(NO_SYSTEMD, SYSTEMD)
                 await self.systemd.close()
                 await asyncio.sleep(delay)
                 delay = min(delay * 2, 5.0)
                 continue
             delay = 0.2
             self.agent.systemd_is_up(True)
-            self.presence.tell_trouble("")
+            self.presence.tell_faults({}, SYSTEMD)
             await self._systemd_lost.wait()
             log.warning("lost the connection to systemd; units are left as they are until it is back")
 

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from .. import etcd as e
+from ..common import faults
 from .agent.agent import Agent
 from .engine.engine import Engine
 from .engine.notices import KINDS
@@ -31,6 +32,11 @@ def metrics_of(engine: Engine, agent: Agent, presence: Presence, client: e.Etcd,
     )
     metrics.gauge("fleet_units", "Units on this machine.", lambda: len(agent.local))
     metrics.gauge("fleet_units_in_trouble", "Units that cannot be made as wanted.", lambda: len(agent.errors))
+    metrics.labelled(
+        "fleet_machine_fault",
+        "1 for each part of this machine that does not work.",
+        lambda: [({"kind": kind}, kind in presence.machine.faults) for kind in faults.KINDS],
+    )
     metrics.labelled(
         "fleet_warning",
         "What will fail on this machine before long, with the command that fixes it.",

@@ -13,7 +13,8 @@ import glob
 import logging
 import os
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from .. import etcd as e
@@ -32,6 +33,7 @@ FIRST_SECONDS = 30.0  # until the first look: by then one machine leads
 DISKS = ("/", "/var", "/var/lib/docker", "/var/lib/containers", "/var/lib/etcd")
 LIMITS = Limits()
 REPLICA_SECONDS = 60.0  # between two looks at replicas; people hear of one that is unhealthy at both
+UNIT_WARNINGS = "/run/flotilla-*/warning"  # in the runtime directories of units
 REBOOT_DAYS = 7  # that people have for a reboot until they are reminded
 
 
@@ -66,19 +68,24 @@ def reboot_warnings(config: Config) -> list[str]:
     return [f"updates have waited for a reboot for {days} days: run reboot.yml, or set fleet_reboot_window"]
 
 
+def _warnings_of_units() -> Iterator[str]:
+    for path in sorted(glob.glob(UNIT_WARNINGS)):
+        with suppress(OSError):  # the unit has just stopped
+            yield from Path(path).read_text("utf-8", "replace").splitlines()
+
+
 async def watch_replicas(tell: Callable[[tuple[str, ...]], None]) -> None:
-    """Warn of containers that stay unhealthy. Their units are active, and nobody restarts them."""
+    """Warn of containers that stay unhealthy, and of what units that are up have written to their file ``warning``."""
     before: set[str] = set()
     while True:
         await asyncio.sleep(REPLICA_SECONDS)
         units = {path.removeprefix(UNHEALTHY) for path in glob.glob(f"{UNHEALTHY}*")}
-        tell(
-            tuple(
-                f"the container of {unit} is unhealthy, and gets no requests: 'fleetctl journal {unit}' may tell why,"
-                f" 'fleetctl restart {unit}' restarts it"
-                for unit in sorted(units & before)
-            )
+        unhealthy = (
+            f"the container of {unit} is unhealthy, and gets no requests: 'fleetctl journal {unit}' may tell why,"
+            f" 'fleetctl restart {unit}' restarts it"
+            for unit in sorted(units & before)
         )
+        tell((*unhealthy, *_warnings_of_units()))
         before = units
 
 

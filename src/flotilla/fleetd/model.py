@@ -16,7 +16,7 @@ import logging
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
 
 from ..common import codec
 from ..common.backups import BACKUP_FIELDS, BackupState
@@ -124,8 +124,8 @@ class Machine:
     """Processors that reservations may use; 0: not told."""
     booted: int = 0
     """When it was started, in seconds since the epoch, by its own clock; 0: not told."""
-    trouble: str = ""
-    """Why nothing new may be placed here, or ""; what is here stays."""
+    faults: dict[str, str] = field(default_factory=dict, hash=False)
+    """Why it cannot do all of its work, as in :class:`~..common.faults.Health`."""
     warnings: tuple[str, ...] = ()
     """What will fail here before long, a sentence each with a hint."""
     podman: str = ""
@@ -136,6 +136,16 @@ class Machine:
     """That of the host; "" from an older fleetd."""
     certificates_end: int = 0
     """When the first of its certificates ends, in seconds since the epoch; 0: not told."""
+
+
+class Failed(NamedTuple):
+    """The machines that a replica has left because it kept failing there, with that revision of its unit."""
+
+    machines: tuple[str, ...] = ()
+    revision: int = 0
+
+
+NOT_FAILED = Failed()
 
 
 @dataclass(frozen=True)
@@ -159,6 +169,7 @@ class Target:
     kept: int = 0
     """While the unit is kept from leaving because its data are not saved: the revision of its :class:`BackupState`."""
     volumes: tuple[str, ...] = ()
+    failed: Failed = NOT_FAILED
 
     @property
     def last_machine(self) -> str:
@@ -207,6 +218,12 @@ class UnitState:
     """That of a Quadlet with its parts; "" for other units."""
     given_up: bool = False
     """The machine does not try the unit's update again before the unit has another revision."""
+    unhealthy: bool = False
+    """It is being restarted because it fails its health check."""
+    keeps_failing: bool = False
+    """It is down after several failures in a row."""
+    was_stable: bool = False
+    """Before those it had run well on this machine for a long time."""
 
 
 def _dump(record: dict[str, object], **optional: object) -> str:
@@ -230,6 +247,20 @@ def _text(key: str, record: dict[str, Any], name: str) -> str:
     if not isinstance(value, str):
         raise RecordError(f"field {name} of etcd key {key} is {value!r}, not a string")
     return value
+
+
+def _texts(key: str, record: dict[str, Any], name: str) -> dict[str, str]:
+    value = record.get(name, {})
+    if not isinstance(value, dict) or not all(isinstance(text, str) for text in value.values()):
+        raise RecordError(f"field {name} of etcd key {key} is not a map of strings")
+    return value
+
+
+def _list(key: str, record: dict[str, Any], name: str) -> tuple[str, ...]:
+    value = record.get(name, [])
+    if not isinstance(value, list) or not all(isinstance(text, str) for text in value):
+        raise RecordError(f"field {name} of etcd key {key} is not a list of strings")
+    return tuple(value)
 
 
 def _number(key: str, record: dict[str, Any], name: str) -> float:
@@ -327,6 +358,8 @@ def encode_target(target: Target, epoch: int = 0) -> str:
         {"done": target.done, "machine": target.machine, "reason": target.reason},
         data=target.data,
         epoch=epoch,
+        failed_on=target.failed.machines,
+        failed_revision=target.failed.revision,
         kept=target.kept,
         leaves=target.leaves,
         moved=target.moved,
@@ -338,10 +371,9 @@ def decode_target(key: str, text: bytes | str) -> Target:
     record = _load(key, text)
     done = int(_number(key, record, "done"))
     texts = {name: _text(key, record, name) for name in ("machine", "reason", "leaves", "data", "moved")}
-    volumes = record.get("volumes", [])
-    if not isinstance(volumes, list) or not all(isinstance(text, str) for text in volumes):
-        raise RecordError(f"field volumes of etcd key {key} is not a list of strings")
-    return Target(**texts, done=done, volumes=tuple(volumes), kept=int(_number(key, record, "kept")))
+    volumes, kept = _list(key, record, "volumes"), int(_number(key, record, "kept"))
+    failed = Failed(_list(key, record, "failed_on"), int(_number(key, record, "failed_revision")))
+    return Target(**texts, done=done, volumes=volumes, kept=kept, failed=failed)
 
 
 def decode_volume(key: str, machine: str, name: str, text: bytes | str) -> Volume:
@@ -369,6 +401,9 @@ def encode_state(state: UnitState) -> str:
         error=state.error,
         digest=state.digest,
         given_up=state.given_up,
+        unhealthy=state.unhealthy,
+        keeps_failing=state.keeps_failing,
+        was_stable=state.was_stable,
     )
 
 
@@ -386,6 +421,9 @@ def decode_state(key: str, machine: str, name: str, text: bytes | str) -> UnitSt
         error=_text(key, record, "error"),
         digest=_text(key, record, "digest"),
         given_up=record.get("given_up") is True,
+        unhealthy=record.get("unhealthy") is True,
+        keeps_failing=record.get("keeps_failing") is True,
+        was_stable=record.get("was_stable") is True,
     )
 
 
@@ -399,30 +437,24 @@ def decode_places(key: str, text: bytes | str) -> dict[str, str]:
 
 def encode_machine(machine: Machine) -> str:
     always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "version")
-    if_any = ("booted", "certificates_end", "name", "podman", "trouble", "warnings")
+    if_any = ("booted", "certificates_end", "name", "podman", "faults", "warnings")
     return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
 
 
 def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
     record = _load(key, text)
-    metadata = record.get("metadata", {})
-    if not isinstance(metadata, dict) or not all(isinstance(v, str) for v in metadata.values()):
-        raise RecordError(f"field metadata of etcd key {key} is not a map of strings")
-    warnings = record.get("warnings", [])
-    if not isinstance(warnings, list) or not all(isinstance(text, str) for text in warnings):
-        raise RecordError(f"field warnings of etcd key {key} is not a list of strings")
     return Machine(
         machine_id,
         ip=_text(key, record, "ip"),
-        metadata=metadata,
+        metadata=_texts(key, record, "metadata"),
         boot_id=_text(key, record, "boot_id"),
         nonce=_text(key, record, "nonce"),
         version=_text(key, record, "version"),
         memory=int(_number(key, record, "memory")),
         cpus=_number(key, record, "cpus"),
         booted=int(_number(key, record, "booted")),
-        trouble=_text(key, record, "trouble"),
-        warnings=tuple(warnings),
+        faults=_texts(key, record, "faults"),
+        warnings=_list(key, record, "warnings"),
         name=_text(key, record, "name"),
         certificates_end=int(_number(key, record, "certificates_end")),
         podman=_text(key, record, "podman"),

@@ -1,17 +1,24 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Asks this machine's network service for its report."""
+"""Asks this machine's network service for its report, and follows what it says of the machine's health."""
 
 from __future__ import annotations
 
 import asyncio
 import json
+import os
+import time
+from collections.abc import Callable
+from contextlib import closing, suppress
 
 from ..common import codec
+from ..common.faults import NETWORK, Health
 from ..common.network import CONTROL_SOCKET, NetworkReport
 
 SECONDS = 30.0
+#: Seconds after which the service repeats the machine's health, and after which its silence is a fault.
+HEARTBEAT, SILENCE = 10.0, 45.0
 _LINE_MAX = 2**24
 
 
@@ -29,3 +36,25 @@ async def report(path: str = CONTROL_SOCKET) -> NetworkReport:
         why = getattr(error, "strerror", None) or "no answer"
         hint = "see 'journalctl -u flotilla-network' there, or run site.yml"
         return NetworkReport(errors=(f"has no network service that answers ({why}): {hint}",))
+
+
+async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCKET) -> None:
+    """Tell the machine's health at each change, for ever. A machine without the service has no faults."""
+    heard = time.monotonic()
+    while True:
+        # it restarts, hangs, or is of version 3.0 and knows no such request
+        with suppress(OSError, ValueError):
+            reader, writer = await asyncio.open_unix_connection(path, limit=_LINE_MAX)
+            with closing(writer):
+                writer.write(b'{"action": "health"}\n')
+                while True:
+                    async with asyncio.timeout(SILENCE):
+                        health = codec.decode(Health, json.loads(await reader.readline()))
+                    heard = time.monotonic()
+                    tell(health)
+        if not os.path.exists(path):  # noqa: ASYNC240 (in memory)
+            heard = time.monotonic()
+            tell(Health())
+        elif time.monotonic() > heard + SILENCE:
+            tell(Health({NETWORK: "has a network service that does not answer: see 'journalctl -u flotilla-network'"}))
+        await asyncio.sleep(2.0)

@@ -16,7 +16,7 @@ import math
 import os
 import secrets
 import time
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
@@ -165,6 +165,7 @@ class Presence:
         """Why the machine is not present in etcd, or ""."""
         self._changed = asyncio.Event()
         self._warnings: dict[str, tuple[str, ...]] = {}
+        self._faults: dict[str, Mapping[str, str]] = {}
         self._nonce = ""
         self._deadline, self._lapsed_at = math.inf, -math.inf
 
@@ -189,9 +190,10 @@ class Presence:
                 if lease is None:
                     await asyncio.sleep(min(1.0, self.ttl / 3))
 
-    def tell_trouble(self, trouble: str) -> None:
-        """Say why no new unit may be placed on this machine; "" when any may again."""
-        self._tell(replace(self.machine, trouble=trouble))
+    def tell_faults(self, faults: Mapping[str, str], about: str) -> None:
+        """Say why this machine cannot do all of its work; what was said about something else stays."""
+        self._faults[about] = faults
+        self._tell(replace(self.machine, faults={key: one[key] for one in self._faults.values() for key in one}))
 
     def tell_certificates_end(self, end: int) -> None:
         """Say when the first certificate of this machine ends, in seconds since the epoch."""

@@ -24,7 +24,9 @@ from typing import Any
 
 from .. import etcd as e
 from ..common import codec
+from ..common.faults import DISK, ENGINE, NETWORK
 from ..common.machine_requests import MachineReport, MachineRequest
+from ..common.network import is_access_log
 from ..common.unit.name import UnitNameError, validate_unit_name
 from ..common.unit.quadlet import restart_command, service_of
 from . import docker_api, network_client, usage
@@ -129,7 +131,8 @@ def command(request: Request, service: str = "") -> list[str]:
     words = ["journalctl", "--no-pager", f"--output={request.output}", f"--lines={request.lines}"]
     words += [f"--{flag}=@{at}" for flag, at in (("since", request.since), ("until", request.until)) if at]
     # Without --merge it follows this boot alone, and fleetd's sandbox in a container sees the id of another one.
-    return [*words, *(["--follow", "--merge"] if request.follow else []), f"--unit={service or request.unit}"]
+    which = f"--identifier={request.unit}" if is_access_log(request.unit) else f"--unit={service or request.unit}"
+    return [*words, *(["--follow", "--merge"] if request.follow else []), which]
 
 
 def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:
@@ -171,6 +174,7 @@ class Executor:
         self._services = services
         self.before_restart: Callable[[str], Awaitable[str]] | None = None
         """Returns why the unit with this name must not be restarted, or ""."""
+        self.faults: Mapping[str, str] = {}
         self.etcd = client
         self.keys = keys
         self.machine_id = machine_id
@@ -250,10 +254,18 @@ class Executor:
             async for answer in answers:
                 yield answer
 
+    def _obstacle(self, wanted: MachineRequest) -> str:
+        """Return the fault for which a request would hang or fail. A deployment leaves such a machine out."""
+        kinds = () if wanted.network else (ENGINE, DISK, NETWORK) if wanted.images else (ENGINE,)
+        return next(filter(None, map(self.faults.get, kinds)), "")
+
     async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
         """Run ``fleetctl machine-request``. Its input is the request, and the decrypted files that it names."""
         try:
             wanted = machine_request(request)
+            if fault := self._obstacle(wanted):
+                yield Answer(f"it {fault}\n", 1)
+                return
             report = MachineReport(network=await network_client.report()) if wanted.network else None
             if report := report or await docker_api.answer(wanted):
                 yield Answer(json.dumps(codec.encode(report)), 0)

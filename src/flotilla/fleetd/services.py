@@ -16,19 +16,22 @@ import contextlib
 import ipaddress
 import json
 import logging
+import math
 import re
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from dataclasses import dataclass
 
 from .. import etcd as e
 from ..common.unit.name import UnitNameError, validate_unit_name
 from .keys import Keys
-from .presence import Lease, LeaseLost
+from .presence import Lease, LeaseLost, now
 
 log = logging.getLogger(__name__)
 
 LEASE_SECONDS = 5
 RETRY_FIRST = 0.2
+#: Seconds after a stall of etcd, which ends all leases, in which machines announce their replicas again.
+RETURN_SECONDS = 10.0
 _SERVICE = re.compile(r"[a-z0-9][a-z0-9_.-]{0,63}")
 
 
@@ -95,6 +98,9 @@ class ServiceRegistry:
         self._changed = asyncio.Event()
         self._listeners: set[asyncio.Event] = set()
         self._follower: asyncio.Task[None] | None = None
+        self.lapsed_at: Callable[[], float] = lambda: -math.inf
+        """Returns the last moment at which this machine was not sure of its own lease."""
+        self._later: asyncio.TimerHandle | None = None
 
     # -- what this machine announces ------------------------------------------------
 
@@ -215,8 +221,16 @@ class ServiceRegistry:
                 delay = await e.backoff(delay)
 
     def _tell(self, kvs: Iterable[e.KV]) -> None:
+        kvs, left = list(kvs), self.lapsed_at() + RETURN_SECONDS - now()
         announced = self._sorted(kvs)
-        if announced != self.announced:
+        if self._later:
+            self._later.cancel()
+        if left > 0 and self._follower:
+            places = {(one.service, one.unit) for one in announced}
+            kept = (one for one in self.announced or () if (one.service, one.unit) not in places)
+            announced = tuple(sorted((*announced, *kept)))
+            self._later = asyncio.get_running_loop().call_later(left, self._tell, kvs)
+        if self._follower and announced != self.announced:
             self.announced = announced
             for listener in self._listeners:
                 listener.set()

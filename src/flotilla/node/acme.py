@@ -4,13 +4,15 @@
 """acme: obtains certificates from an ACME authority for the hosts of a proxy, and renews them.
 
 One runs for all machines. The authority looks for an answer at each host, and all proxies pass that question on to
-where this is announced. Certificates go into the cluster as files, which outlive the machine that obtained them.
+where this is announced, unless the proof is a DNS record. Certificates go into the cluster as files, which outlive
+the machine that obtained them.
 """
 
 from __future__ import annotations
 
 import base64
 import contextlib
+import json
 import os
 import re
 import secrets
@@ -30,8 +32,10 @@ from ..client.session import Session, tell
 from ..client.wire import Connection, WireError
 from ..common.certificate import read_certificate
 from ..common.limits import Certificate
+from ..common.network import certificate_file
 from ..common.sd_notify import notify
-from .programs import mesh_address
+from . import lego
+from .programs import mesh_address, warn, without_secrets
 
 CHALLENGES = ".well-known/acme-challenge"
 REACHED = 30.0  # seconds in which all proxies have heard where this answers
@@ -49,6 +53,7 @@ _HINTS = {
     "connection": "open port 80 of all machines of the proxy to the internet",
     "unauthorized": "point the host at the machines of the proxy and nowhere else",
     "dns": "fix the host's DNS records",
+    "unrecognized DNS provider": lego.OTHER_LEGO,
 }
 
 
@@ -80,10 +85,6 @@ def renewal(certificate: Certificate) -> float:
     if certificate.since is None or certificate.until is None:
         return 0.0
     return (certificate.until - (certificate.until - certificate.since) / 3).timestamp()
-
-
-def is_valid(certificate: Certificate) -> bool:
-    return certificate.until is not None and certificate.until.timestamp() > time.time()
 
 
 def is_from(directory: str, text: str) -> bool:
@@ -176,6 +177,8 @@ class Issuer:
         """Obtain certificates and store them in the cluster; returns the error for each host that got none."""
         if not hosts:
             return {}
+        if self._session.options.text("dns"):
+            return {host: self._obtain(host) for host in hosts}
         with self._announced():
             problems = {host: self._check(host) for host in hosts}
             return {
@@ -183,26 +186,44 @@ class Issuer:
                 for host, problem in problems.items()
             }
 
+    def _challenge(self) -> list[str]:
+        """Return lego's options for how it proves that a host is ours."""
+        options = self._session.options
+        if not options.text("dns"):
+            return ["--http", f"--http.webroot={self._directory / 'www'}"]
+        resolvers = [f"--dns.resolvers={one}" for one in options.text("dns-resolvers").split(",") if one]
+        return [f"--dns={options.text('dns')}", *resolvers, *["--dns.disable-cp"] * bool(resolvers)]
+
     def _obtain(self, host: str) -> Certificate:
         options = self._session.options
-        words = ["lego", "--accept-tos", f"--email={options.text('email')}", f"--path={self._directory}", "--pem"]
+        try:
+            program = lego.program(options.text("lego-url"), options.text("lego-sha256"))
+        except CtlError as error:
+            return Certificate(host, problem=f"no certificate for {host}: {error}")
+        words = [program, "--accept-tos", f"--email={options.text('email')}", f"--path={self._directory}", "--pem"]
         words += [f"--server={_directory(self._session)}"]
-        words += [f"--domains={host}", "--http", f"--http.webroot={self._directory / 'www'}", "run"]
+        words += [f"--domains={host}", *self._challenge(), "run"]
         authority = options.text("authority")
-        environment = {**os.environ, **({"LEGO_CA_CERTIFICATES": authority} if authority else {})}
+        hidden = json.loads(Path(file).read_bytes()) if (file := options.text("dns-environment")) else {}
+        environment = {**os.environ, **hidden, **({"LEGO_CA_CERTIFICATES": authority} if authority else {})}
         try:
             done = subprocess.run(
-                words, env=environment, capture_output=True, text=True, timeout=COMMAND_TIMEOUT, check=False
+                words,
+                env=environment,
+                capture_output=True,
+                text=True,
+                timeout=COMMAND_TIMEOUT * (1 + 3 * bool(options.text("dns"))),
+                check=False,
             )
         except (OSError, subprocess.TimeoutExpired) as exc:
             return Certificate(host, problem=f"no certificate for {host}: {exc}")
         if "acme:error:accountDoesNotExist" in done.stderr:  # the authority is a new one: so is the account then
             shutil.rmtree(self._directory / "accounts")
         if done.returncode != 0:
-            return Certificate(host, problem=refusal(host, done.stderr))
-        path = self._directory / "certificates" / f"{host}.pem"
+            return Certificate(host, problem=refusal(host, without_secrets(done.stderr, hidden.values())))
+        path = self._directory / "certificates" / f"{host.replace('*', '_')}.pem"
         content = base64.b64encode(f"{FROM}{_directory(self._session)}\n".encode() + path.read_bytes()).decode()
-        name = f"{self._group}/{host}.pem"
+        name = f"{self._group}/{certificate_file(host)}"
         self._session.client.put_file({"name": name, "content": content, "mode": "0400", "versioned": False})
         tell(f"{host} has a new certificate")
         return read_certificate(path)
@@ -214,21 +235,24 @@ def acme(session: Session, arguments: list[str]) -> int:
     service, folder, hosts = arguments[0], Path(arguments[1]), arguments[2:]
     while not folder.is_dir():  # it comes with the proxy of this machine
         time.sleep(0.2)
-    certificates = {host: _held(folder / f"{host}.pem", _directory(session)) for host in hosts}
+    certificates = {host: _held(folder / certificate_file(host), _directory(session)) for host in hosts}
     issuer = Issuer(session, service, folder.name, Path(os.environ.get("RUNTIME_DIRECTORY", ".")))
-    if missing := [host for host, certificate in certificates.items() if not is_valid(certificate)]:
+    # A host that has had a certificate may have lost its domain. That is no failure of the others, or of a release.
+    if missing := [host for host, certificate in certificates.items() if certificate.until is None]:
         # a host that gets none keeps no other from being renewed
         certificates |= issuer.obtain([host for host, one in certificates.items() if renewal(one) <= time.time()])
         if problems := [certificates[host].problem for host in missing if certificates[host].problem]:
             raise CtlError("\n".join(problems))
     notify("READY=1")
     due = {host: renewal(certificate) for host, certificate in certificates.items()}
+    failing: dict[str, str] = {}
     while True:
         for host, certificate in issuer.obtain([host for host, at in due.items() if at <= time.time()]).items():
-            due[host] = renewal(certificate)
+            due[host], failing[host] = renewal(certificate), certificate.problem
             if certificate.problem:
                 due[host] = time.time() + LOOK
                 tell(f"{certificate.problem} (trying again in an hour)")
+        warn(f"the certificate of {host} is not renewed: {problem}" for host, problem in failing.items() if problem)
         rest = min(max(min(due.values()) - time.time(), 0), LOOK)
         if session.options.on("idle-in-shell"):
             sys.stdout.flush()

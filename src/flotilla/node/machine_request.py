@@ -31,7 +31,13 @@ from .programs import output, run
 from .storage import Storage
 
 #: Programs that proxies, backups and standby copies need, by the Debian packages that have them.
-PROGRAMS = {"haproxy": "haproxy", "lego": "lego", "restic": "restic", "btrfs-progs": "btrfs"}
+PROGRAMS = {
+    "haproxy": "haproxy",
+    "lego": "lego",
+    "restic": "restic",
+    "btrfs-progs": "btrfs",
+    "keepalived": "keepalived",
+}
 UNITS = Path("/run/fleet/units")
 INVOCATIONS = Path("/run/systemd/units")
 #: The end of the name of a container whose application the cluster is taking over.
@@ -87,6 +93,7 @@ def _with_resources(report: MachineReport, folders: Sequence[str]) -> MachineRep
             *(path for path in folders if not Storage(path).is_empty()),
         ),
         listeners=_listeners(containers),
+        has_route_options=True,
         containers=tuple(_foreign(containers)),
     )
 
@@ -211,6 +218,14 @@ def _copy_images(session: Session, request: MachineRequest) -> tuple[int, list[s
     return received, errors
 
 
+def _refusals(request: MachineRequest) -> Iterator[tuple[str, str]]:
+    if request.addresses or request.dns_providers:
+        from . import floating, lego  # few requests need them
+
+        yield from ((address, floating.refusal(address)) for address in request.addresses)
+        yield from ((name, lego.provider_refusal(name)) for name in request.dns_providers)
+
+
 def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) -> MachineReport:
     """Do what is requested. Raises CtlError or OSError if the machine cannot tell what it has."""
     received, errors = _copy_images(session, request) if request.fetch or request.deliver else (0, [])
@@ -223,6 +238,7 @@ def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) 
         volume_reports=tuple(volume_reports),
         images=images(request.images),
         fetched_bytes=received,
+        refusals={name: why for name, why in _refusals(request) if why},
         unhealthy=_unhealthy_units() if request.health else (),
         unknown_hosts=tuple(host for host in request.hosts if not _resolves(host)),
         blocks_containers=bool(request.probe_image) and _blocks_containers(request.probe_image),

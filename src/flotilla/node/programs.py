@@ -6,9 +6,13 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
+from collections.abc import Iterable
+from pathlib import Path
 
 from ..client.errors import CtlError
+from ..common.atomic_file import write_atomic
 from ..common.network import MESH
 
 
@@ -41,3 +45,16 @@ def mesh_address() -> str:
     """Return this machine's address in the cluster's network, which others reach also behind NAT; "" without one."""
     links = json.loads(run("ip", "-4", "-json", "address", "show", MESH).stdout or "[]")
     return next((str(one["local"]) for link in links for one in link["addr_info"]), "")
+
+
+def warn(sentences: Iterable[str]) -> None:
+    """Have these be all that fleetd tells people of this unit while it is up."""
+    if folder := os.environ.get("RUNTIME_DIRECTORY"):
+        write_atomic(Path(folder, "warning"), "".join(f"{' '.join(text.split())}\n" for text in sentences))
+
+
+def without_secrets(text: str, secrets: Iterable[str]) -> str:
+    """Return a program's output for people. A short value is a setting, and would be found everywhere."""
+    for secret in sorted((one for one in secrets if len(one) >= 8), key=len, reverse=True):
+        text = text.replace(secret, "********")
+    return text

@@ -178,7 +178,7 @@ async def test_a_question_about_a_unit_at_rest_raises_no_other(tmp_path: Path) -
 async def test_a_unit_of_the_machine_is_not_taken_for_fleets(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folder: str
 ) -> None:
-    monkeypatch.setattr(f"flotilla.fleetd.agent.agent.{folder}", tmp_path)
+    monkeypatch.setattr(f"flotilla.fleetd.agent.installer.{folder}", tmp_path)
     (tmp_path / "u.service").write_text(TEXT)
     rig = Rig(tmp_path / "fleet")
     rig.systemd.active["u.service"] = "the administrator's"

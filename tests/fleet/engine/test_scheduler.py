@@ -972,7 +972,7 @@ def test_a_frozen_unit_without_a_record_still_conflicts() -> None:
 def test_a_machine_in_trouble_keeps_what_it_has_and_gets_nothing_new() -> None:
     w = world(unit("u0.service"), unit("u1.service"), unit("g.service", Global="true"), machines="ab")
     before = dict(w.targets)
-    w.machines[A] = Machine(A, trouble="has lost its connection to systemd")
+    w.machines[A] = Machine(A, faults={"systemd": "has lost its connection to systemd: reboot it"})
     assert not w.step()
     w.units["new.service"] = unit("new.service")
     w.units["only.service"] = unit("only.service", MachineID=A)

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from network_views import API, replica, view
 
-from flotilla.common.network import UNHEALTHY, ApplicationNetwork, Route
+from flotilla.common.network import UNHEALTHY, ApplicationNetwork, Route, RouteOptions
 from flotilla.fleetd.network import haproxy
 from flotilla.fleetd.services import Announcement
 
@@ -57,6 +57,10 @@ def test_applications_share_a_port_by_host_names() -> None:
                 {"mode": "http\nbind :22"},
                 {"redirect": "https://a if TRUE"},
                 {"trusted_proxies": ("} || {",)},
+                {"path": "/a b"},
+                {"host": "a.*.example"},
+                {"options": RouteOptions(allow=("a\nb",))},
+                {"options": RouteOptions(basic_auth={"ada": "plain"})},
             )
         ),
     ],
@@ -86,3 +90,16 @@ def test_servers_are_healthy_replicas_and_units_from_before() -> None:
     assert configuration.servers == {"shop:front:api:http": {"10.68.1.2:8080", "[2001:db8::3]:62100"}}
     # other servers need no reload
     assert configuration.lines == haproxy.configuration(view(), [("shop", SHOP)], has_ipv6=False).lines
+
+
+def test_names_come_before_wildcards_and_long_paths_before_short_ones() -> None:
+    places = [("", "/a"), ("*.example", ""), ("shop.example", ""), ("shop.example", "/a"), ("shop.example", "/a/b")]
+    routes = [replace(SHOP, announced=f"s{n}", host=host, path=path) for n, (host, path) in enumerate(places)]
+    lines = haproxy.configuration(view(), [("shop", route) for route in routes], False).lines
+    assert [line.split(":")[2] for line in lines if line.startswith("use_backend")] == ["s4", "s3", "s2", "s1", "s0"]
+
+
+def test_a_guard_holds_for_its_own_route_alone() -> None:
+    guarded = replace(SHOP, path="/admin", options=RouteOptions(allow=("192.0.2.1",)))
+    backends = haproxy.configuration(view(), [("shop", SHOP), ("shop", guarded)], False).backends
+    assert ["http-request deny unless allowed" in lines for lines in backends.values()] == [False, True]

@@ -226,9 +226,11 @@ def _state(data: Json) -> UnitState:
 
 
 def _machine(data: Json) -> Machine:
-    metadata = data.get("metadata") or {}
+    metadata, faults = data.get("metadata") or {}, data.get("faults") or {}
     if not isinstance(metadata, dict):
         raise ValueError("metadata is not an object")
+    if not isinstance(faults, dict):
+        raise ValueError("faults is not an object")
     return Machine(
         id=_text(data, "id", needed=True),
         primary_ip=_text(data, "primaryIP"),
@@ -236,4 +238,5 @@ def _machine(data: Json) -> Machine:
         draining=data.get("draining") is True,
         warnings=tuple(map(str, data.get("warnings") or ())),
         name=_text(data, "name"),
+        faults=tuple((kind, _text(faults, kind)) for kind in sorted(faults)),
     )

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import cast
 
+from ..faults import DISK, ENGINE, NETWORK
 from .claim import Claim
 from .glob import glob_match
 from .name import expand, quote
@@ -295,6 +296,7 @@ class Requirements:
     update_by: str = "restart"  # or "reload": the unit itself replaces what runs when it is told to reload
     podman: str = ""  # the oldest release of podman that knows all that a Quadlet asks for, "": none is needed
     claims: tuple[Claim, ...] = ()  # ports and names of a Quadlet, which no other unit of its machine can have
+    parts: frozenset[str] = frozenset()  # kinds of a machine's faults that it suffers from, as not all units do
     unknown: tuple[str, ...] = ()
     ignored: tuple[str, ...] = ()
 
@@ -328,6 +330,7 @@ _OURS = (
     *(_STANDBY, _START_FIRST, _PARTITION, _ROLLING, _UPDATE),
 )
 _KNOWN = frozenset(_MACHINE_ID + _METADATA + _PEERS + _CONFLICTS + _REPLACES + _GLOBAL + _OURS)
+_PARTS = {"docker.service": (ENGINE, DISK), "docker.socket": (ENGINE, DISK), "flotilla-network.service": (NETWORK,)}
 _TRUE = ("true", "yes", "1", "on", "t")
 _FALSE = ("false", "no", "0", "off", "f")
 
@@ -429,7 +432,7 @@ def _metadata(values: dict[str, list[str]]) -> tuple[dict[str, tuple[str, ...]],
     return wanted, tuple(ignored)
 
 
-def _requirements(values: dict[str, list[str]]) -> Requirements:
+def _requirements(values: dict[str, list[str]], parts: frozenset[str] = frozenset()) -> Requirements:
     metadata, ignored = _metadata(values)
     machine_ids = [values[key][0] for key in _MACHINE_ID if values.get(key)]
     is_global = values.get("Global", [""])[-1].lower() in _TRUE
@@ -456,6 +459,7 @@ def _requirements(values: dict[str, list[str]]) -> Requirements:
         on_partition=cast("str", _read(values, _PARTITION) or "run"),
         rolling=cast("int", _read(values, _ROLLING) or 0),
         update_by=cast("str", _read(values, _UPDATE) or "restart"),
+        parts=parts,
         unknown=tuple(key for key in values if key not in _KNOWN),
         ignored=ignored,
     )
@@ -466,7 +470,16 @@ def requirements(name: str, options: Iterable[UnitOption]) -> Requirements:
 
     Never fails; :func:`check_requirements` tells of requirements that make no sense together.
     """
-    return _requirements(_x_fleet(options, name))
+    options = tuple(options)
+    return _requirements(_x_fleet(options, name), _parts(name, options))
+
+
+def _parts(name: str, options: Iterable[UnitOption]) -> frozenset[str]:
+    found = {DISK} if name.endswith((".container", ".pod", ".kube")) else set()
+    for option in options:
+        if option.section == "Unit" and option.name in ("After", "Requires", "Wants", "BindsTo"):
+            found.update(kind for unit in option.value.split() for kind in _PARTS.get(unit, ()))
+    return frozenset(found)
 
 
 def runs_once(options: Iterable[UnitOption]) -> bool:

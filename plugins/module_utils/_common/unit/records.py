@@ -108,7 +108,7 @@ class UnitState(NamedTuple):
 class Machine(NamedTuple):
     """A machine that is present. ``draining``: units are being moved off it, or were; ``warnings``: what will fail.
 
-    ``name`` is that of the host, "" from an older fleetd.
+    ``name`` is that of the host, "" from an older fleetd. ``faults`` has the kind and the words of each.
     """
 
     id: str
@@ -117,6 +117,7 @@ class Machine(NamedTuple):
     draining: bool = False
     warnings: tuple[str, ...] = ()
     name: str = ""
+    faults: tuple[tuple[str, str], ...] = ()
 
     def is_called(self, text: str) -> bool:
         """Whether this is its name, with or without the domain, its address, or how its id begins."""

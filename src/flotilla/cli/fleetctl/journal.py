@@ -66,6 +66,8 @@ class Choice(NamedTuple):
     machine: str = ""
     group: frozenset[str] = frozenset()
     """Several units and templates, in place of ``name``."""
+    access_log: str = ""
+    """One that is read on all machines beside them."""
 
     @property
     def replicas(self) -> bool:
@@ -98,6 +100,7 @@ def sources(session: Session, choice: Choice) -> set[Source]:
     }
     found = {Source(state.name, state.machine_id) for state in session.client.states_named(units.keys())}
     found |= {Source(unit.name, unit.machine_id) for unit in units.values() if unit.machine_id}
+    found |= {Source(choice.access_log, one.id) for one in session.client.machines()} if choice.access_log else set()
     return {source for source in found if choice.machine in ("", source.machine)}
 
 
@@ -170,10 +173,10 @@ def journal(session: Session, arguments: list[str]) -> int:
     return each_machine(session, placed, _command(session, placed.unit))
 
 
-def journals(session: Session, units: Collection[str]) -> int:
+def journals(session: Session, units: Collection[str], access_log: str = "") -> int:
     """Print the journals of several units, and of all instances of the templates among them, in order of time."""
     _complete_options(session.options)
-    choice = Choice("", group=frozenset(units))
+    choice = Choice("", group=frozenset(units), access_log=access_log)
     return _Follower(session, choice).run() if session.options.on("follow") else _all_at_once(session, choice)
 
 
@@ -219,6 +222,8 @@ def _with_times(session: Session, ask: Callable[[str], T]) -> T:
 
 
 def _label(session: Session, choice: Choice, source: Source) -> str:
+    if source.unit == choice.access_log:
+        return "proxy: "
     if choice.replicas:
         return f"{source.unit.removesuffix('.service')}: "
     return f"{source.unit}@{session.short_name(source.machine)}: "
@@ -297,7 +302,7 @@ class _Follower:
             except queue.Empty:
                 event = None
             if event is not None and event.kind == "unable":
-                name, machine, _group = self._choice
+                name, machine = self._choice.name, self._choice.machine
                 placed = machines_of(self._session, f"{name}@{machine}" if machine else name)
                 only_one(self._session, placed, "follow")
                 return run_on(self._session, placed.machines[0], _command(self._session, placed.unit).words)

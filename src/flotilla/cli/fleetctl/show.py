@@ -89,7 +89,7 @@ def metadata_text(machine: Machine) -> str:
 
 
 def _machine_state(machine: Machine) -> str:
-    return "draining" if machine.draining else "ready"
+    return ",".join([*["draining"] * machine.draining, *(f"{kind}-fault" for kind, _text in machine.faults)]) or "ready"
 
 
 def list_machines(session: Session, _arguments: list[str]) -> int:
@@ -106,13 +106,14 @@ def list_machines(session: Session, _arguments: list[str]) -> int:
         machines[:] = session.client.machines()
         # upstream's columns are what programs expect
         if "fields" not in session.options.given and sys.stdout.isatty():
-            has_names, drains = any(m.name for m in machines), any(m.draining for m in machines)
+            has_names, drains = any(m.name for m in machines), any(m.draining or m.faults for m in machines)
             fields[:] = dict.fromkeys([*["host"] * has_names, *fields, *["state"] * drains])
         return machines
 
     code = _show(session, columns, ("machine",), read)
-    for machine in machines if not _is_for_person() else ():  # whom the notices tell
-        for text in machine.warnings:
+    for machine in machines:
+        warnings = () if _is_for_person() else machine.warnings  # the notices tell people
+        for text in (*(f"it {text}" for _kind, text in machine.faults), *warnings):
             err(f"Warning: {session.machine_legend(machine.id)}: {text}")
     return code
 

@@ -16,6 +16,7 @@ from functools import partial
 from ...client.errors import CtlError, UsageError
 from ...client.session import local_machine_id, out
 from ...client.ssh import AS_ROOT, Ssh, call
+from ...common.network import access_log
 from ...common.releases import StoredUnit
 from ...common.unit.file import runs_once
 from ...common.unit.name import expand, instance_of, is_template, template_of
@@ -48,7 +49,10 @@ def logs_command(context: Context) -> int:
     lines = journal.ALL_LINES if given.tail == "all" else min(int(given.tail), journal.ALL_LINES)
     context.set_flags(COMMANDS["journal"].flags, follow=given.follow, lines=lines, since=given.since, until=given.until)
     units = _replicas(context, given.services) or _units(context, given.services)
-    return journal.journals(context.session, {template_of(unit.name) or unit.name for unit in units})
+    services = {unit.service for unit in units}
+    routes = (one for one in context.state.own_network.routes if one.service in services or not given.services)
+    access = access_log(context.name) if any(one.options.access_log for one in routes) else ""
+    return journal.journals(context.session, {template_of(unit.name) or unit.name for unit in units}, access)
 
 
 def _placed(context: Context) -> tuple[StoredUnit, str]:

@@ -18,7 +18,7 @@ _SPAN = re.compile(r"--publish=(?:.*:)?([0-9]+)-([0-9]+):[0-9]+")
 
 
 #: Keys of x-flotilla that are those of ``service_proxies``.
-_OF_PROXY = ("listen", "acme", "trusted_proxies")
+_OF_PROXY = ("listen", "acme", "trusted_proxies", "floating")
 
 
 class Others(t.NamedTuple):
@@ -45,7 +45,7 @@ class Sites:
             report.refuse(path, f"{' and '.join(self.settings)} has no effect without listen: add that, or remove it")
         if any(isinstance(entry, dict) and "service" in entry for entry in self.entries):
             report.refuse(f"{path}.listen", "an entry leads to the service that it stands below: remove service")
-        for entry in list(self.entries):
+        for entry in [one for one in self.entries if not (isinstance(one, dict) and one.get("redirect"))]:
             only = ports[0] if len(ports) == 1 else ""
             target = str(entry.get("target", only)) if isinstance(entry, dict) else ""
             if target.isdecimal() and 0 < int(target) < 65536:
@@ -55,7 +55,7 @@ class Sites:
                 hint = "give each entry the container's port, as in {host: shop.example, target: 8080}"
                 report.refuse(f"{path}.listen", f"an entry has no valid target, and {has}: {hint}")
                 self.entries.remove(entry)
-        return {entry["target"] for entry in self.entries}
+        return {entry["target"] for entry in self.entries if not entry.get("redirect")}
 
 
 def take_sites(ours: Description) -> Sites | None:
@@ -85,9 +85,11 @@ def proxies(
         if own:
             draft = drafts[name]
             listen = [
-                {**entry, "service": title(draft["name"], draft["announce"], target)}
+                entry
+                if entry.get("redirect")
+                else {**entry, "service": title(draft["name"], draft["announce"], target)}
                 for entry in own.entries
-                for target in [entry.pop("target")]
+                for target in [entry.pop("target", 0)]
             ]
             found.append({"name": project.named(f"{name}-sites"), "listen": listen, **own.settings})
             ports = (str(entry.get("port") or (443 if entry.get("tls") else 80)) for entry in listen)

@@ -22,6 +22,7 @@ from .source import Source
 #: Key of a compose file for what it cannot say: keys of ``service_list``, by the names of services.
 OURS = "x-flotilla"
 # its keys for numbers, which are texts when they come from variables
+_KEPT_IF_EMPTY = ("wait_for_ports", "restart_unhealthy")
 _NUMBERS = ("replicas", "parallel", "start_timeout", "stop_timeout", "monitor")
 #: A port or a span of them, and its protocol.
 _PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(\w+))?")
@@ -119,7 +120,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         {
             key: value
             for key, value in draft.items()
-            if (value not in (None, "", [], {}) and value is not False) or key == "wait_for_ports"
+            if (value not in (None, "", [], {}) and value is not False) or key in _KEPT_IF_EMPTY
         }
         for draft in drafts.values()
     ]

@@ -11,9 +11,11 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
+from ...common.network import certificate_file
 from ...common.releases import certificates_group
 from ...common.unit.records import FILE_MAX
 from ..spec.deployment import Deployment
+from ..spec.proxy import Proxy, obtained
 from ..spec.service import File, Service
 
 #: In place of a path, which never begins so: the file with a service's secret variables.
@@ -95,9 +97,23 @@ def backup_file(application: str, service: Service) -> ClusterFile | None:
     return ClusterFile(f"{application}/{service.name}-backup", json.dumps(content, sort_keys=True), "0400")
 
 
+def proxy_files(application: str, proxy: Proxy) -> dict[str, ClusterFile]:
+    """Return the files with the secrets of a proxy's units, by what they are for."""
+    contents: dict[str, Mapping[str, object]] = {}
+    if proxy.acme.dns_environment and obtained(proxy):
+        contents["acme"] = {name: str(value) for name, value in proxy.acme.dns_environment.items()}
+    if (floating := proxy.floating) and floating.command:
+        environment = {name: str(value) for name, value in floating.environment.items()}
+        contents["floating"] = {"command": floating.command, "environment": environment}
+    return {
+        kind: ClusterFile(f"{application}/{proxy.name}-{kind}", json.dumps(content, sort_keys=True), "0400")
+        for kind, content in contents.items()
+    }
+
+
 def certificate_name(application: str, host: str) -> str:
     """Return the name of the file with a host's certificate and key."""
-    return f"{certificates_group(application)}/{host}.pem"
+    return f"{certificates_group(application)}/{certificate_file(host)}"
 
 
 def files_of(deployment: Deployment) -> list[ClusterFile]:
@@ -107,6 +123,7 @@ def files_of(deployment: Deployment) -> list[ClusterFile]:
     files += [
         part for service in services for file in container_files(service) for part in parts_of(name, service, file)
     ]
+    files += [file for proxy in deployment.proxies for file in proxy_files(name, proxy).values()]
     entries = (entry for proxy in deployment.proxies for entry in proxy.listen)
     for host, tls in {entry.host: entry.tls for entry in entries if isinstance(entry.tls, Mapping)}.items():
         # by its first line "fleetctl acme" knows that it is not from the authority

@@ -15,7 +15,7 @@ import re
 import typing as t
 from dataclasses import replace
 
-from ...common.network import CERTIFICATES, Route, title
+from ...common.network import CERTIFICATES, Route, RouteOptions, title
 from ...common.releases import certificates_group
 from .. import claims
 from ..claims import Claims
@@ -53,6 +53,22 @@ def _bind(address: str) -> str:
     return f"[{address}]" if ":" in address else address
 
 
+def _mode(entry: Listen) -> str:
+    return "tcp" if entry.mode == "tcp" else "http"
+
+
+def _options(entry: Listen) -> RouteOptions:
+    return RouteOptions(
+        entry.strip_path,
+        entry.timeout,
+        entry.mode == "grpc",
+        tuple(entry.allow),
+        dict(entry.basic_auth),
+        entry.maintenance,
+        entry.access_log,
+    )
+
+
 def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
     """Return the routes of a valid proxy; none for one with a template. ``services`` are those of its deployment."""
     own = {title(one.name, one.announce, port): (one.name, port) for one in services for port in one.announce}
@@ -61,7 +77,8 @@ def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
     for (address, port), entries in _https.ports(proxy).items():
         for entry in entries:
             service, target = own.get(entry.service, ("", 0))
-            route = replace(shared, address=address, port=port, host=entry.host, mode=entry.mode)
+            route = replace(shared, address=address, port=port, host=entry.host, path=entry.path, mode=_mode(entry))
+            route = replace(route, redirect=entry.redirect, options=_options(entry))
             found[route.key] = replace(
                 route, announced=entry.service, service=service, target=target, tls=any(one.tls for one in entries)
             )
@@ -69,7 +86,7 @@ def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
     for entry in (entry for entry in proxy.listen if entry.tls):
         url = f"https://{entry.host}" + ("" if entry.port == _https.HTTPS else f":{entry.port}")
         plain = replace(shared, address=entry.address, port=_https.HTTP, host=entry.host, redirect=url)
-        challenges = acme_of(proxy) if entry.host in _https.obtained(proxy) else ""
+        challenges = acme_of(proxy) if entry.host in _https.challenged(proxy) else ""
         found[plain.key] = replace(found.get(plain.key, plain), challenges=challenges)
     return list(found.values())
 
@@ -79,6 +96,8 @@ def errors_of(proxy: Proxy, now: float) -> list[str]:
     errors = []
     if bool(proxy.template) == bool(proxy.listen):
         errors.append("give either listen, for a configuration made of it, or a template of one")
+    if proxy.template and proxy.floating:
+        errors.append("floating follows the machines' shared proxy, and no template: give it to a proxy with listen")
     if (proxy.program or "haproxy") != "haproxy":
         errors.append(
             f'program is "{proxy.program}", but only HAProxy is supported: leave program out, and write a template,'
@@ -95,7 +114,7 @@ def errors_of(proxy: Proxy, now: float) -> list[str]:
 def _listen_errors(proxy: Proxy) -> list[str]:
     errors = []
     for entry in proxy.listen:
-        if not _IN_BACKENDS.fullmatch(entry.service):
+        if entry.service and not _IN_BACKENDS.fullmatch(entry.service):
             errors.append(f'listen holds service "{entry.service}", which is no name of a service')
         address, port = entry.address, entry.port
         try:
@@ -106,10 +125,10 @@ def _listen_errors(proxy: Proxy) -> list[str]:
             errors.append(f"listen holds port {port}: allowed are 1 to 65535")
     ports, is_secure = _https.ports(proxy), any(entry.tls for entry in proxy.listen)
     for (address, port), entries in ports.items():
-        others = [entry for entry in entries if not entry.host]
+        others = [entry for entry in entries if not (entry.host or entry.path)]
         if len(others) > 1 or (address and ("", port) in ports):
             errors.append(f"listen holds port {port} more than once: keep one, or give each a host")
-        elif len({entry.mode for entry in entries} | ({"http"} if port == _https.HTTP and is_secure else set())) > 1:
+        elif len({*map(_mode, entries)} | ({"http"} if port == _https.HTTP and is_secure else set())) > 1:
             errors.append(f"listen holds port {port} with mode http and tcp: give them ports of their own")
     return errors
 
@@ -134,23 +153,24 @@ def addresses(proxies: t.Iterable[Proxy], machine: str) -> list[str]:
     """
     return [
         # without the port of the container, which is part of the name where a service announces several
-        f"{re.sub(r'[.][0-9]+$', '', entry.service)} answers at {_place(entry, machine)}"
+        f"{re.sub(r'[.][0-9]+$', '', entry.service)} answers at {_place(entry, floating or machine, bool(floating))}"
         for proxy in proxies
+        for floating in [proxy.floating.address if proxy.floating else ""]
         for entry in proxy.listen
-        if not proxy.metadata or entry.host
+        if entry.service and (not proxy.metadata or entry.host or floating)
     ]
 
 
-def _place(entry: Listen, machine: str) -> str:
+def _place(entry: Listen, machine: str, is_floating: bool) -> str:
     scheme = "" if entry.mode == "tcp" else "https://" if entry.tls else "http://"
     host, address, port = entry.host, entry.address, entry.port
     if host:
         is_usual = port == (_https.HTTPS if entry.tls else _https.HTTP)
-        return f"{scheme}{host}{'' if is_usual else f':{port}'}"
+        return f"{scheme}{host}{'' if is_usual else f':{port}'}{entry.path}"
     if not address:
-        return f"{scheme}{_bind(machine)}:{port}, as on all machines"
+        return f"{scheme}{_bind(machine)}:{port}{entry.path}{'' if is_floating else ', as on all machines'}"
     alone = ", on each machine for itself" if ipaddress.ip_address(address).is_loopback else ""
-    return f"{scheme}{_bind(address)}:{port}{alone}"
+    return f"{scheme}{_bind(address)}:{port}{entry.path}{alone}"
 
 
 def claims_of(proxy: Proxy) -> Claims:
@@ -225,7 +245,10 @@ def sections(proxy: Proxy, group: str) -> dict[str, Sections]:
 def _acme(proxy: Proxy, group: str) -> Sections:
     """The one unit of the cluster that obtains certificates and renews them."""
     unit = acme_of(proxy)
-    flags = {"email": proxy.acme.email, "directory": proxy.acme.directory_url, "authority": proxy.acme.ca_file}
+    acme = proxy.acme
+    flags = {"email": acme.email, "directory": acme.directory_url, "authority": acme.ca_file, "dns": acme.dns_provider}
+    flags |= {"dns-environment": proxy.secret_files.get("acme", ""), "dns-resolvers": ",".join(acme.dns_resolvers)}
+    flags |= {"lego-url": acme.lego_url, "lego-sha256": acme.lego_sha256}
     words = [f"--{flag}={value}" for flag, value in flags.items() if value]
     folder = f"{CERTIFICATES}/{certificates_group(group)}"
     return {

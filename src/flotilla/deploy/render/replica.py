@@ -223,6 +223,7 @@ def render(service: Service, application: str) -> str:
     marks = [("Backup", service.backup_file)] if service.backup_file else []
     # what a standby machine has to have
     marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
+    marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
     kind = [
         # a job has no time by which it must have ended
         ("Type", "oneshot" if service.ends else "notify"),

@@ -15,7 +15,7 @@ from ..data import with_data
 from ..spec import namespaces, order
 from ..spec.deployment import Deployment
 from ..spec.service import PlacedFile, Service
-from . import backup, files, proxy
+from . import backup, files, floating, proxy
 from .replica import beside, render
 from .unit_file import Sections, own_section, serialize
 
@@ -72,7 +72,14 @@ def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
             backup_file=path(settings.name) if settings else "",
         )
 
-    return dataclasses.replace(deployment, services=with_data([resolved(one) for one in deployment.services]))
+    proxies = [
+        dataclasses.replace(
+            one, secret_files={kind: path(file.name) for kind, file in files.proxy_files(deployment.name, one).items()}
+        )
+        for one in deployment.proxies
+    ]
+    services = with_data([resolved(one) for one in deployment.services])
+    return dataclasses.replace(deployment, services=services, proxies=proxies)
 
 
 def _proxy_units(application: str, owner: str, units: Mapping[str, Sections], held: Claims) -> list[ReleaseUnit]:
@@ -101,4 +108,5 @@ def units_of(deployment: Deployment) -> list[ReleaseUnit]:
     # last, as a service may have had the port until now
     for one in deployment.proxies:
         units += _proxy_units(application, one.name, proxy.sections(one, application), proxy.claims_of(one))
+        units += _proxy_units(application, one.name, floating.sections(one), Claims())
     return units

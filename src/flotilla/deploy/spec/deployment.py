@@ -76,6 +76,9 @@ class Deployment:
             replace(
                 one,
                 listen=[replace(entry, tls="own") if isinstance(entry.tls, Mapping) else entry for entry in one.listen],
+                acme=replace(one.acme, dns_environment={}),
+                floating=one.floating
+                and replace(one.floating, command="given" * bool(one.floating.command), environment={}),
             )
             for one in self.proxies
         ]

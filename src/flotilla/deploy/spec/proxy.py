@@ -10,12 +10,18 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
+import ipaddress
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
+from ...common import route_syntax as syntax
 from .keys import key
 
 HTTP, HTTPS = 80, 443
+LONGEST_TIMEOUT = 7 * 86400
+PAGE_MAX = 14_000  # HAProxy sends it from one buffer
+_OF_HTTP = ("path", "redirect", "basic_auth", "maintenance", "access_log")
+_VARIABLE = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 _BY_TLS = -1  # in place of a port that was not given
 HOST = re.compile(r"(?=.{1,120}$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*")
 # one word of a command line in a unit file that means nothing else there
@@ -26,12 +32,36 @@ _PLAIN = re.compile(r"[^\s\"'%$\\-][^\s\"'%$\\]{0,500}")
 class Listen:
     """One port or host name of a proxy."""
 
-    service: str = key("Name of the service, which has C(announce).")
+    service: str = key("Name of the service, which has C(announce). Only a redirect has none.", default="")
     host: str = key(
         "Host name whose requests go to the service, such as V(shop.example). Several hosts share a port. A service"
-        " without one gets all other requests of the port.",
+        " without one gets all other requests of the port. V(*.shop.example) stands for any one label.",
         default="",
     )
+    path: str = key(
+        "The beginning of the paths that go to the service, such as V(/api), which takes C(/api) and C(/api/orders)"
+        " but not C(/apis). The longest one that fits counts.",
+        default="",
+    )
+    strip_path: bool = key("Whether the service gets requests without C(path).", default=False)
+    redirect: str = key(
+        "In place of C(service), a URL such as V(https://shop.example) to which clients are sent, with the path and"
+        " query of their request.",
+        default="",
+    )
+    timeout: int = key(
+        "Seconds for which a service or its client may be silent. The default is 60, and a day with C(mode) V(tcp) or"
+        " V(grpc) and for WebSockets.",
+        default=0,
+    )
+    allow: Sequence[str] = key("Addresses and networks of the only clients that are served.", default=())
+    basic_auth: Mapping[str, str] = key(
+        "Users who are served, each with the hash of a password as C(openssl passwd -6) prints it.",
+        default_factory=dict,
+        secret=True,
+    )
+    maintenance: str = key("An HTML page that answers all requests, with the status 503.", default="")
+    access_log: bool = key("Whether C(flotilla logs) has a line for each request.", default=False)
     tls: object = key(
         "Serves the host with HTTPS, and redirects its requests on port 80. V(true) obtains and renews the"
         " certificate (C(acme)); C({certificate, key}) is one of your own, as PEM strings, chain included.",
@@ -41,13 +71,16 @@ class Listen:
     port: int = key("Port to listen on. The default is 443 with C(tls), and 80 without.", default=_BY_TLS)
     address: str = key("Address to listen on. The default is all addresses.", default="")
     mode: str = key(
-        "Whether to balance and retry individual requests, or only connections.",
+        "Whether to balance and retry individual requests, or only connections. With V(grpc) the service speaks HTTP/2"
+        " without TLS.",
         default="http",
-        choices=("http", "tcp"),
+        choices=("http", "grpc", "tcp"),
     )
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "host", self.host.lower())
+        object.__setattr__(self, "path", self.path.rstrip("/"))
+        object.__setattr__(self, "redirect", self.redirect.rstrip("/"))
         if self.port == _BY_TLS:
             object.__setattr__(self, "port", HTTPS if self.tls else HTTP)
 
@@ -60,6 +93,40 @@ class Acme:
     directory_url: str = key("URL of its ACME directory. The default is that of Let's Encrypt.", default="")
     ca_file: str = key(
         "File on the machines with the CA certificate of the ACME server, if the system does not trust it.", default=""
+    )
+    dns_provider: str = key(
+        "The DNS provider at which lego proves that the hosts are yours, as C(lego dnshelp) calls it. Wildcards need"
+        " it, and hosts that the CA cannot reach.",
+        default="",
+    )
+    dns_environment: Mapping[str, str] = key(
+        "The variables that lego needs for that provider, such as its token.", default_factory=dict, secret=True
+    )
+    dns_resolvers: Sequence[str] = key(
+        "C(ADDRESS:PORT) of the only DNS servers that lego asks whether its records are there.", default=()
+    )
+    lego_url: str = key(
+        "URL of a release archive of lego (C(.tar.gz)), for providers that the machines' own lego lacks.",
+        default="",
+    )
+    lego_sha256: str = key("The SHA-256 checksum of that archive.", default="")
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Floating:
+    """An address that goes to another machine of a proxy when its own fails."""
+
+    address: str = key(
+        "An IPv4 address. Without C(command) it is a free one in the machines' own network, which keepalived moves.",
+        default="",
+    )
+    command: str = key(
+        "At a hoster, a shell script that points its floating address or DNS records at the machine on which it runs."
+        " It runs again every five minutes.",
+        default="",
+    )
+    environment: Mapping[str, str] = key(
+        "Variables of that script, such as a token.", default_factory=dict, secret=True
     )
 
 
@@ -93,6 +160,9 @@ class Proxy:
         " headers reach services.",
         default=(),
     )
+    floating: Floating | None = key("One address for all machines of the proxy.", default=None)
+    secret_files: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """The paths at which machines have the settings of "acme" and of "floating", as far as these have any."""
 
 
 def ports(proxy: Proxy) -> dict[tuple[str, int], list[Listen]]:
@@ -110,28 +180,106 @@ def obtained(proxy: Proxy) -> list[str]:
     return sorted({entry.host for entry in proxy.listen if entry.tls is True})
 
 
+def challenged(proxy: Proxy) -> list[str]:
+    """Return those of them at which the authority asks by HTTP."""
+    return [] if proxy.acme.dns_provider else obtained(proxy)
+
+
 def errors(proxy: Proxy, now: float) -> list[str]:
     """Return the errors in a proxy's hosts and certificates, without its name."""
     errors = []
     for entry in proxy.listen:
         if entry.host or entry.tls:
             errors += _entry_errors(entry, now)
+        errors += [f"listen holds {error}" for error in (*_target_errors(entry), *_option_errors(entry))]
     for (_address, port), entries in ports(proxy).items():
-        hosts = [entry.host for entry in entries if entry.host]
+        hosts = [entry.host + entry.path for entry in entries if entry.host or entry.path]
         errors += [
             f"listen holds host {host} more than once for port {port}: keep one"
             for host in sorted({host for host in hosts if hosts.count(host) > 1})
         ]
         if len({bool(entry.tls) for entry in entries if entry.host}) > 1:
             errors.append(f"listen holds hosts with and without tls for port {port}: give them ports of their own")
-    return errors + _acme_errors(proxy)
+    certificates: dict[str, object] = {}
+    errors += [
+        f"listen holds host {one.host} with two certificates: give all its paths the same tls"
+        for one in proxy.listen
+        if one.tls and certificates.setdefault(one.host, one.tls) != one.tls
+    ]
+    return [*errors, *_acme_errors(proxy), *_dns_errors(proxy), *_floating_errors(proxy.floating)]
+
+
+def _target_errors(entry: Listen) -> Iterator[str]:
+    if bool(entry.service) == bool(entry.redirect):
+        has = "both service and redirect" if entry.service else "neither service nor redirect"
+        yield f"an entry for {entry.host or f'port {entry.port}'} with {has}: give one"
+    if entry.redirect and (not syntax.URL.fullmatch(entry.redirect) or "*" in entry.redirect):
+        yield f'redirect "{entry.redirect}": give a URL without a query, such as https://shop.example'
+    if entry.path and not syntax.PATH.fullmatch(entry.path):
+        yield f'path "{entry.path}": give one such as /api, of letters, digits, ".", "_", "~" and "-"'
+    if entry.strip_path and not entry.path:
+        yield "strip_path without path: add that, or remove it"
+    if entry.mode == "tcp":
+        for name in (name for name in _OF_HTTP if getattr(entry, name)):
+            yield f"{name} with mode tcp, in which requests are not seen: leave mode out"
+
+
+def _option_errors(entry: Listen) -> Iterator[str]:
+    if not 0 <= entry.timeout <= LONGEST_TIMEOUT:
+        yield f"timeout {entry.timeout}: give 1 to {LONGEST_TIMEOUT} seconds"
+    for text in entry.allow:
+        try:
+            ipaddress.ip_network(text)
+        except ValueError:
+            yield f'allow "{text}": give addresses and networks, such as 192.0.2.0/24'
+    for user, hashed in entry.basic_auth.items():
+        if not syntax.USER.fullmatch(user):
+            yield f'the user "{user}" in basic_auth: use letters, digits, ".", "_", "@" and "-"'
+        elif not isinstance(hashed, str) or not syntax.PASSWORD_HASH.fullmatch(hashed):
+            hint = "give what 'openssl passwd -6' prints, in a compose file with each $ doubled"
+            yield f"no hash of a password for {user} in basic_auth: {hint}"
+    if (size := len(entry.maintenance.encode(errors="replace"))) > PAGE_MAX:
+        yield f"a maintenance page of {size} bytes: make it at most {PAGE_MAX}"
+
+
+def _variable_errors(name: str, variables: Mapping[str, object]) -> Iterator[str]:
+    for variable, value in variables.items():
+        if not _VARIABLE.fullmatch(variable) or not isinstance(value, (str, int)) or "\0" in str(value):
+            yield f'{name} holds "{variable}": give names of letters, digits and "_", each with a string'
+
+
+def _dns_errors(proxy: Proxy) -> Iterator[str]:
+    acme = proxy.acme
+    for host in (host for host in challenged(proxy) if host.startswith("*")):
+        yield f"a certificate for {host} needs a DNS challenge: give acme.dns_provider, or a certificate of your own"
+    if (acme.dns_environment or acme.dns_resolvers) and not acme.dns_provider:
+        yield "acme has dns_environment or dns_resolvers without dns_provider: add that"
+    if (acme.lego_url or acme.lego_sha256) and not (acme.lego_url and re.fullmatch("[0-9a-f]{64}", acme.lego_sha256)):
+        yield "acme needs both lego_url and lego_sha256, the 64 digits that 'sha256sum' prints of that archive"
+    yield from _variable_errors("acme.dns_environment", acme.dns_environment)
+
+
+def _floating_errors(floating: Floating | None) -> Iterator[str]:
+    if floating is None:
+        return
+    if not (floating.address or floating.command):
+        yield "floating is empty: give address, command, or both"
+    if floating.environment and not floating.command:
+        yield "floating has environment without command: add that, or remove it"
+    try:
+        address = ipaddress.IPv4Address(floating.address or "192.0.2.1")
+    except ValueError:
+        address = None
+    if not address or address.is_loopback or address.is_multicast or address.is_unspecified or address.is_reserved:
+        yield f'floating.address is "{floating.address}": give an IPv4 address without a prefix, such as 192.0.2.100'
+    yield from _variable_errors("floating.environment", floating.environment)
 
 
 def _entry_errors(entry: Listen, now: float) -> list[str]:
     host, tls, errors = entry.host, entry.tls, []
     if not host:
         errors.append(f"listen holds tls for service {entry.service} without a host: give it host")
-    elif not HOST.fullmatch(host):
+    elif not HOST.fullmatch(host.removeprefix("*.")):
         errors.append(f'listen holds host "{host}", which is no name such as shop.example (up to 120 characters)')
     if entry.mode == "tcp":
         errors.append(f"listen holds host {host} with mode tcp, in which a host is not seen: leave mode out")
@@ -186,6 +334,7 @@ def _acme_errors(proxy: Proxy) -> list[str]:
         return ["tls: true needs acme with email, the address to which the authority writes"]
     return [
         f'acme.{key} is "{value}": allowed is one word without quotes, "%", "$" and backslashes'
-        for key, value in sorted(vars(proxy.acme).items())
+        for key, given in sorted(vars(proxy.acme).items())
+        for value in ([given] if isinstance(given, str) else () if isinstance(given, Mapping) else given)
         if value and not _PLAIN.fullmatch(value)
     ]

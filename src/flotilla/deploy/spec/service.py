@@ -263,6 +263,9 @@ class Service:
         default="missing",
         choices=("missing", "always", "never"),
     )
+    restart_unhealthy: bool = key(
+        "Whether a replica that has been healthy is restarted when it fails its health check.", default=True
+    )
     restart: str = key(
         "When systemd restarts the container. It never gives up; a crash loop backs off to half a minute between"
         " restarts. A container that exits with 0 and is not restarted counts as up.",

@@ -31,6 +31,7 @@ from ..presence import Lease
 from ..state_files import StateFiles
 from ..systemd import ActiveState, Ended, StopCanceledError, Systemd, SystemdError
 from .assignments import Assignments
+from .failures import Failures
 from .fencing import Fence, stop_in_time
 from .files import UnitFiles
 from .installer import Installer
@@ -49,7 +50,6 @@ HALT_FIRST = 5.0
 HALT_MOST = 300.0
 """The time doubles up to this when that happens again and again, as with a unit that conflicts with it."""
 TOLD_IN = 0.1  # seconds in which systemd signals a change after a start; without a signal it is asked
-OWN_UNITS, PACKAGED_UNITS = Path("/etc/systemd/system"), Path("/lib/systemd/system")  # count before and after fleet's
 UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 
 
@@ -79,6 +79,8 @@ class Agent:
         self.assignments = Assignments(client, keys, machine_id, self._on_assignment, self._kick_all)
         self.publisher = Publisher(self.assignments, self.state_of)
         self.states = UnitStates(systemd, self.local, self.publisher.changed)
+        self.failures = Failures(self.wanted, self._restart, self.publisher.changed)
+        self.states.on_transition = self.failures.on_state
         self.fence = Fence(state_files, self.publisher, self._on_fence)
         self.installer = Installer(systemd)
         self.volumes = VolumeGuard(self.assignments, client, keys, machine_id)
@@ -109,6 +111,7 @@ class Agent:
         if local is None:
             self.local.forget(name)
             self.states.forget(name)
+            self.failures.forget(name)
             self._halts.pop(name, None)
         else:
             if name not in self.local:
@@ -124,19 +127,6 @@ class Agent:
         if self.fence.is_up and want is not None and have is not None and have.fenced:
             return replace(want, desired=LOADED)
         return want
-
-    def view(self) -> dict[str, e.Json]:
-        """What is known of each unit here or assigned, for people to read."""
-        wanted = self.assignments.wanted
-        return {
-            name: {
-                "assigned": wanted[name].desired if name in wanted else None,
-                "held": vars(self.local[name]) if name in self.local else None,
-                "systemd": vars(self.states[name]) if name in self.states else None,
-                "error": self.errors.get(name),
-            }
-            for name in sorted({*wanted, *self.local})
-        }
 
     # -- workers -----------------------------------------------------------------
 
@@ -319,7 +309,7 @@ class Agent:
         other = self.local.unit_of(service)
         if other != want.name and other in self.local:
             raise NotUpError(f"systemd would call it {service}, as it does {other} on this machine: rename one of them")
-        if have is None and (own := await self._own_unit(service)):
+        if have is None and (own := await self.installer.own_unit(service, self.units_directory.parent)):
             raise NotUpError(f"this machine has a unit of that name, {own}: stop and remove it, or take another name")
         stale = have is not None or await self.systemd.is_loaded(service)
         await self._write(want, reload=stale)
@@ -327,14 +317,6 @@ class Agent:
         self._set_local(want.name, await self._local_of(want))
         if want.desired == LOADED:
             await self.states.ask(want.name)
-
-    async def _own_unit(self, service: str) -> Path | None:
-        """The file of a unit that is not fleet's, and that systemd would report and stop in place of fleet's."""
-        first, packaged = OWN_UNITS / service, PACKAGED_UNITS / service
-        if first.is_file() and not first.resolve().is_relative_to(self.units_directory.parent):
-            return first
-        runs = packaged.is_file() and (await self.systemd.states([service]))[service].active == "active"
-        return packaged if runs else None
 
     async def _write(self, want: Assignment, reload: bool) -> None:
         """Hand the unit's file to systemd, which may hold an older one (``reload``)."""
@@ -478,6 +460,13 @@ class Agent:
         self.files.release(name)
         self._set_local(name, None)
 
+    async def _restart(self, name: str) -> None:
+        if why := await self.volumes.refusal(name):
+            raise NotUpError(why)
+        if name in self._workers or self.states.get(name, AT_REST).active != "active":
+            raise NotUpError("it is being updated or stopped")
+        await self.systemd.restart(self.local.service_of(name))
+
     async def _reload_or_restart(self, name: str) -> None:
         service, want = self.local.service_of(name), self.assignments.wanted.get(name)
         if want is not None and pod_of(name, want.options) and not self.states.is_at_rest(name):
@@ -589,7 +578,5 @@ class Agent:
             job = LOADED
         done = local.revision if local.done else 0
         digest = local.digest if local.services else ""
-        given_up = local.given_up is not None
-        return UnitState(
-            name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest, given_up
-        )
+        state = UnitState(name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest)
+        return self.failures.add_to(replace(state, given_up=local.given_up is not None))

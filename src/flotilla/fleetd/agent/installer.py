@@ -13,6 +13,8 @@ from ..systemd import Systemd
 
 GATHER = 0.005  # seconds in which unit files that come together are handed to systemd in one call
 
+OWN_UNITS, PACKAGED_UNITS = Path("/etc/systemd/system"), Path("/lib/systemd/system")  # count before and after fleet's
+
 
 class Installer:
     """Makes unit files known to systemd, and unknown."""
@@ -22,6 +24,14 @@ class Installer:
         self._links: list[tuple[str, bool, bool, asyncio.Future[None]]] = []
         self._disables: list[tuple[str, asyncio.Future[None]]] = []
         self._task: asyncio.Task[None] | None = None
+
+    async def own_unit(self, service: str, ours: Path) -> Path | None:
+        """The file of a unit that is not fleet's, and that systemd would report and stop in place of fleet's."""
+        first, packaged = OWN_UNITS / service, PACKAGED_UNITS / service
+        if first.is_file() and not first.resolve().is_relative_to(ours):
+            return first
+        runs = packaged.is_file() and (await self.systemd.states([service]))[service].active == "active"
+        return packaged if runs else None
 
     async def install(self, path: Path, enable: bool, reload: bool) -> None:
         """Make the file known; ``enable``: it has an [Install] section, ``reload``: systemd holds an older one."""

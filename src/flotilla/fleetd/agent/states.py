@@ -57,6 +57,7 @@ class UnitStates(dict[str, ActiveState]):
         super().__init__()
         self.systemd = systemd
         self.on_change = on_change
+        self.on_transition: Callable[[str, ActiveState, ActiveState], None] = lambda _name, _old, _new: None
         self.signals: dict[str, int] = {}
         """How many there were of each unit."""
         self.reasons: dict[str, str] = {}
@@ -137,6 +138,7 @@ class UnitStates(dict[str, ActiveState]):
         new = ActiveState(load, state.active or old.active, state.sub or old.sub)
         if new != self.get(name):
             self[name] = new
+            self.on_transition(name, old, new)
             if new.active == "reloading":
                 self.reasons.setdefault(name, "")  # it may have another one when it is through
             elif old.active != "reloading":

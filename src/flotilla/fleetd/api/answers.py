@@ -87,6 +87,7 @@ def machine_json(machine: Machine) -> Json:
         {
             "certificatesEnd": machine.certificates_end,
             "draining": machine.draining,
+            "faults": machine.faults,
             "id": machine.id,
             "metadata": machine.metadata,
             "name": machine.name,

@@ -12,6 +12,7 @@ from dataclasses import asdict
 from aiohttp import hdrs, web
 
 from ...common.backups import BACKUP_FIELDS
+from ...common.network import is_access_log
 from ...common.unit.file import unit_hash
 from ...common.unit.name import is_machine_id, quote
 from ..engine.notices import Notice, show
@@ -214,7 +215,10 @@ class Handlers:
             command(wanted)
         except RequestError as exc:
             raise ApiError(400, str(exc)) from None
-        machine = await self._machine_of(request, wanted.unit)
+        if wanted.what == "journal" and is_access_log(wanted.unit):
+            machine = await self._present(request.query.get("machineID", ""))
+        else:
+            machine = await self._machine_of(request, wanted.unit)
         CONNECTION.get().what += f" machine={quote(machine)}"
         if wanted.follow:
             return await stream_text(request, self.registry.execute(machine, wanted))

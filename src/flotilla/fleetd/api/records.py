@@ -24,8 +24,7 @@ from .answers import Json, filled, machine_json
 
 
 def _machine(kv: KV) -> Json:
-    machine = decode_machine(kv.key, kv.key.rpartition("/")[2], kv.value)
-    return machine_json(machine) | filled({"trouble": machine.trouble})
+    return machine_json(decode_machine(kv.key, kv.key.rpartition("/")[2], kv.value))
 
 
 def _unit(kv: KV) -> Json:

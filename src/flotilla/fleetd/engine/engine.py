@@ -286,7 +286,9 @@ class Engine:
         if unit is None:
             return False
         state = self.image.states.get((machine, name))
-        return bool(unit.needs.rolling or unit.needs.start_first) or (state is not None and state.done > 0)
+        return bool(unit.needs.rolling or unit.needs.start_first) or (
+            state is not None and (state.done > 0 or state.keeps_failing)
+        )
 
     async def _decide(self) -> None:
         rest, soonest, pause = 0.0, 0.0, PAUSE

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import lru_cache
 
+from ...common.faults import MEMORY, SYSTEMD, cause
 from ...common.unit.claim import collision
 from ...common.unit.file import Requirements
 from ...common.unit.glob import glob_match
@@ -75,10 +76,14 @@ class Host:
         if needs.affinity:
             self.affinities[needs.affinity] += sign
 
+    def faults(self, needs: Requirements) -> list[str]:
+        """Return the kinds of the machine's faults that a unit would suffer from."""
+        return [kind for kind in self.machine.faults if kind in needs.parts or kind in (MEMORY, SYSTEMD)]
+
     def no_room(self, name: str, needs: Requirements) -> str:
         """Why what is reserved or limited leaves no room for one more, or ""; only asked when a unit is placed."""
-        if self.machine.trouble:
-            return self.machine.trouble
+        if faults := self.faults(needs):
+            return cause(self.machine.faults[faults[0]])
         if needs.podman and release_order(self.machine.podman) < release_order(needs.podman):
             has = f"has podman {self.machine.podman}" if self.machine.podman else "has no podman with Quadlet"
             return f"{has}, and {needs.podman} is needed"

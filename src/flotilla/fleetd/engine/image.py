@@ -167,6 +167,7 @@ class Image:
             places=self.places.get("", {}),
             backups=self.backups,
             volumes=self.volumes,
+            releasing=frozenset(name for name, one in self.applications.items() if one.active),
         )
 
 

@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NamedTuple
 
+from ...common.faults import SYSTEMD
 from ...common.releases import ROLLED_BACK
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
@@ -161,9 +162,9 @@ def of_machines(machines: Mapping[str, str], image: Image) -> Iterator[Notice]:
             yield Notice("machine", f"{machine_id} gone", text, lasts=LATER)
     for machine in (*image.presence.values(), *image.members.values()):
         legend = _legend(machine.id, _place(machine))
-        if machine.trouble:
-            text = f"machine {legend} {machine.trouble}, and gets no new unit: reboot it"
-            yield Notice("machine", f"{machine.id} trouble", text, lasts=LATER)
+        for kind, text in machine.faults.items():
+            # the others have lasted before the machine tells of them
+            yield Notice("machine", f"{machine.id} {kind}", f"machine {legend} {text}", lasts=SOON * (kind == SYSTEMD))
         for warning in machine.warnings:
             yield _of_warning(machine.id, legend, warning)
 
@@ -283,7 +284,7 @@ def _of_state(state: UnitState, starts: bool, subject: str, legend: str) -> Iter
     if state.error:
         what = "runs, but" if state.active in ("active", "reloading") else f"cannot run on {legend}:"
         yield Notice("unit", subject, f"unit {name} {what} {state.error}", lasts=SOON)
-    elif state.active == "failed":
+    elif state.active == "failed" or state.keeps_failing:
         yield Notice("unit", subject, f"unit {name} has failed on {legend}: {hint}", lasts=SOON)
     elif starts or state.sub == "auto-restart":
         yield Notice("unit", subject, f"unit {name} does not come up on {legend}: {hint}", lasts=LATER)

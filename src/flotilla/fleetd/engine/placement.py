@@ -16,8 +16,9 @@ from ...common.unit.file import Requirements, requirements
 from ...common.unit.glob import glob_match
 from ...common.unit.records import HAS_RUN, KEPT, MOVING
 from ...common.volumes import Home
-from ..model import INACTIVE, Target, Unit
+from ..model import INACTIVE, Failed, Target, Unit
 from . import unsaved
+from .healing import MOST_MACHINES, Healing, without_common_faults
 from .host import Host, counted, group_of
 from .quadlets import resolve
 from .snapshot import Snapshot
@@ -35,7 +36,10 @@ class Placement:
         """Of the units that have data."""
         self.incomplete = {**{name: one.error for name, one in self.homes.items() if one.error}, **quadlets.incomplete}
         self.grouped, self.followers, self.yielding = quadlets.grouped, quadlets.followers, quadlets.yielding
-        self.hosts = {machine_id: Host(machine) for machine_id, machine in snapshot.machines.items()}
+        self.hosts = {key: Host(machine) for key, machine in without_common_faults(snapshot.machines).items()}
+        self.healing = Healing(self.snap)
+        self.failed: dict[str, Failed] = {}
+        """Of the units that leave their machine in this plan because they keep failing."""
         self.placed: dict[str, str] = {}
         self.fixed: dict[str, str] = {}
         """Units that keep their target whatever becomes of it, with that machine."""
@@ -59,6 +63,7 @@ class Placement:
         self.spread_globals()
         self._drop_unfit(lambda: sorted(self.placed, key=lambda name: (name not in self.yielding, name)))
         self._move_on_request()
+        self._heal()
         self._place(singles)
         self.reasons.update((name, HAS_RUN) for name in self.done)
 
@@ -285,6 +290,34 @@ class Placement:
                     self._take(name, f"moves from machine {here} to machine {machine_id}")
                     self._make_way(name, self.hosts[here])
 
+    def failed_on(self, unit: Unit) -> Failed:
+        return self.failed.get(unit.name) or self.healing.failed(unit)
+
+    def _heal(self) -> None:
+        """Send off the units that suffer on their machine, if another one takes them. Nothing leaves its data."""
+        for name in sorted(self.placed):
+            unit = self.snap.units[name]
+            if name not in self.placed or unit.needs.returns or name in self.homes or name in self.done:
+                continue
+            host = self.hosts[here := self.placed[name]]
+            fault = self.healing.fault(unit, host)
+            failed = None if fault else self.healing.after_failure(unit, here)
+            if not (fault or failed) or not self._has_other_place(unit, failed.machines if failed else (here,)):
+                continue
+            if failed:
+                self.failed[name], machines = failed, " and ".join(failed.machines)
+                self._take(name, f"leaves machine {machines}, where it kept failing; at most {MOST_MACHINES} are tried")
+            else:
+                self._take(name, f"leaves machine {here}, which {fault}")
+            self._make_way(name, host)
+
+    def _has_other_place(self, unit: Unit, avoided: Iterable[str]) -> bool:
+        name, needs, others = unit.name, unit.needs, (self.hosts[one] for one in self.hosts.keys() - avoided)
+        return any(
+            not (self.refusal(name, needs, one) or one.no_room(name, needs) or self._refuses_follower(name, one))
+            for one in others
+        )
+
     # -- placing ------------------------------------------------------------------
 
     def _place(self, singles: Iterable[str]) -> None:
@@ -316,6 +349,8 @@ class Placement:
         known, limited = self.snap.targets.get(name, Target()).machine, False
         lost = "" if known in self.hosts else known
         candidates = [one for one in order if one[1] == home] if home else self._candidates(name, unit.needs, order)
+        if tried := self.failed_on(unit).machines:
+            candidates = sorted(candidates, key=lambda one: one[1] in tried)
         for load, machine_id in candidates:
             host = self.hosts[machine_id]
             if self.refusal(name, unit.needs, host) or host.no_room(name, unit.needs):

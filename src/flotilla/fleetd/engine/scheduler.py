@@ -76,6 +76,7 @@ class Planner(Placement):
         return {
             host.machine.id
             for host in others
+            if host.machine.id not in self.failed_on(unit).machines
             if not host.conflict(name, unit.needs) and not self._replacer(name, unit.needs, host)
         }
 
@@ -209,6 +210,7 @@ class Planner(Placement):
             return None, known is not None
         else:
             new = Target("", reason, done, self._leaves(name))
+        new = replace(new, failed=failed) if (failed := self.failed_on(unit)).machines else new
         if name in self.incomplete:  # its machine keeps the content that it has
             new = replace(new, data=data)
         elif unit.needs.sticky or unit.needs.returns or unit.needs.data:

@@ -22,7 +22,7 @@ class Snapshot:
     machine may still run it, the words that say so. ``moves`` asks to bring a unit to a machine. ``takeover_limit`` is
     set while most machines are lost: so many units a machine may hold when it takes over those of a lost one; 0: any.
     ``places`` are names and addresses of machines, also of some that are gone. ``backups`` are by unit,
-    ``volumes`` by (machine, name).
+    ``volumes`` by (machine, name). ``releasing`` are the applications whose release is under way.
     """
 
     units: Mapping[str, Unit]
@@ -37,6 +37,7 @@ class Snapshot:
     places: Mapping[str, str] = field(default_factory=dict)
     backups: Mapping[str, BackupState] = field(default_factory=dict)
     volumes: Mapping[tuple[str, str], Volume] = field(default_factory=dict)
+    releasing: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)

@@ -16,13 +16,13 @@ from functools import lru_cache
 from ipaddress import IPv4Network, ip_network
 
 from ...common.network import SERVICE_NUMBERS, ApplicationNetwork, Endpoint, NetworkSettings, Peer, Route
+from ...common.route_syntax import PASSWORD_HASH, PATH, URL, USER
 
 log = logging.getLogger(__name__)
 
 _PORTS = range(1, 65536)
 _NAME = re.compile(r"\w[\w.-]*", re.ASCII)
 _KEY = re.compile(r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")  # 32 bytes in base64
-_URL = re.compile(r"https://[\w.-]+(:\d+)?", re.ASCII)
 
 
 def _is_network(text: str) -> bool:
@@ -90,12 +90,15 @@ def applications(found: Mapping[str, ApplicationNetwork]) -> dict[str, Applicati
 @lru_cache(8192)
 def is_route(route: Route) -> bool:
     """Whether each value is one word to HAProxy, and each port is one."""
+    options, host = route.options, route.host.replace("*.", "a.", 1 if route.host.startswith("*") else 0)
     return (
-        all(_NAME.fullmatch(name) for name in (route.proxy, route.announced, route.host, route.challenges) if name)
+        all(_NAME.fullmatch(name) for name in (route.proxy, route.announced, host, route.challenges) if name)
         and route.port in _PORTS
         and (not route.service or route.target in _PORTS)
         and (not route.address or is_address(route.address))
         and route.mode in ("http", "tcp")
-        and bool(not route.redirect or _URL.fullmatch(route.redirect))
-        and all(map(_is_network, route.trusted_proxies))
+        and bool(not route.redirect or URL.fullmatch(route.redirect))
+        and bool(not route.path or PATH.fullmatch(route.path))
+        and all(map(_is_network, (*route.trusted_proxies, *options.allow)))
+        and all(USER.fullmatch(user) and PASSWORD_HASH.fullmatch(text) for user, text in options.basic_auth.items())
     )

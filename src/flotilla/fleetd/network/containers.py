@@ -52,6 +52,14 @@ def wake(unit: str) -> None:
             os.close(pipe)
 
 
+def is_alive(lease: Lease) -> bool:
+    """Whether a container's first process is there, by the kernel alone. Another one may have got its number."""
+    try:
+        return bool(lease.pid) and lease.container in Path(f"/proc/{lease.pid}/cgroup").read_text("utf-8", "replace")
+    except OSError:
+        return False
+
+
 def resolv_conf(resolver: str, service: NetworkService) -> str:
     """Return a container's /etc/resolv.conf. Of lines with one keyword, the last one counts."""
     search = [f"search {' '.join(domains)}"] if (domains := machine_settings("search")) else []
@@ -227,6 +235,20 @@ class Containers:
             for other in [one for one in self.leases.values() if one.unit == lease.unit and one.key != lease.key]:
                 self._set(replace(other, leaving=bool(other.pid)))
             self.save()
+
+    def without_engine(self, name: str, is_leaving: bool) -> list[Lease]:
+        """Return the running containers of a name while the engine does not answer."""
+        for lease in list(self.leases.values()):
+            if lease.pid and not is_alive(lease):
+                self._set(replace(lease, pid=0))
+            elif lease.pid and is_leaving and lease.names[:1] == (name.lower(),):
+                self._set(replace(lease, leaving=True))
+        return [one for one in self.leases.values() if one.pid and one.names[:1] == (name.lower(),)]
+
+    @property
+    def unhealthy(self) -> tuple[str, ...]:
+        """The units whose containers fail their health checks."""
+        return tuple(sorted({one.unit for one in self.leases.values() if one.state == UNHEALTHY and not one.paused}))
 
     async def set_leaving(self, container: str) -> Lease | None:
         """Note that a container is about to be stopped; returns its lease as it was. Raises OSError."""

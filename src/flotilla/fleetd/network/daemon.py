@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """flotilla-network.service: wires the parts together, and answers requests at its control socket.
 
-A request and its answer are one line of JSON each. ``action`` is ``join``, ``up`` or ``leave`` from the program
-"container", or ``report`` from fleetd.
+A request and its answer are one line of JSON each. ``action`` is ``join``, ``up``, ``leave`` or ``processes`` from the
+program "container", or ``report`` from fleetd. To ``health`` there is a line at each change, for as long as it is read.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ import os
 import signal
 import socket
 import sys
+import time
 from collections.abc import Awaitable, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
@@ -27,8 +28,10 @@ from urllib.parse import urlsplit
 from ... import etcd as e
 from ...common import codec
 from ...common.config import Config, ConfigError, load
+from ...common.faults import ENGINE, NETWORK, Health
 from ...common.network import (
     ETCD_GATEWAY_PORT,
+    PROXY_DOWN,
     READY,
     SETTINGS_FILE,
     Endpoints,
@@ -40,6 +43,7 @@ from ...common.network import (
 )
 from ...common.sd_notify import notify
 from ..files import Cipher, FileStore
+from ..network_client import HEARTBEAT
 from . import announcer, haproxy, kernel, leases, mesh, probe, proxy
 from .containers import Containers
 from .engine import Engine
@@ -48,6 +52,7 @@ from .resolver import Resolver
 from .rules import BridgePort
 from .system import Job
 from .view import View
+from .vitals import Vitals
 
 log = logging.getLogger("flotilla.network")
 
@@ -101,6 +106,8 @@ class NetworkDaemon:
         self._announcer = announcer.Announcer(config.socket)
         self._known = View(settings, machine, metadata=config.metadata, etcd_hosts=_etcd_hosts(config))
         self._is_stale = True
+        self._vitals = Vitals(self._engine, self._is_cut_off, self._on_change)
+        self._health_changed = asyncio.Event()
         self._own = Peer(socket.gethostname(), "", settings.address, settings.port)
         self._links: dict[str, Link] = {}
         self._tunnels: object = None
@@ -153,10 +160,20 @@ class NetworkDaemon:
     def _others(self) -> dict[str, Peer]:
         return {machine: peer for machine, peer in self.view().peers.items() if machine != self._machine}
 
+    def _is_cut_off(self) -> bool:
+        """Whether none of the machines that etcd has as present answers."""
+        view = self.view()
+        links = [link for machine, link in self._links.items() if machine in view.present]
+        if is_silent := bool(links) and not any(link.mtu for link in links):
+            self._probe.kick()
+        return is_silent and self._machine in view.present and self._registry.is_current.is_set()
+
     # what starts work
 
     def _on_change(self) -> None:
         self._is_stale = True
+        changed, self._health_changed = self._health_changed, asyncio.Event()
+        changed.set()
         for job in (
             self._register,
             self._publish,
@@ -191,6 +208,19 @@ class NetworkDaemon:
                 self._probe.kick()
                 self._save()
             self._repair()
+
+    async def _watch_proxy(self) -> None:
+        """Tell keepalived whether this machine can hold a floating address, once one has made the file for that."""
+        path, failures = Path(PROXY_DOWN), 1
+        while True:
+            await asyncio.sleep(1.0 if path.exists() else 2.0)
+            if path.exists():
+                view = self.view()
+                failures = 0 if await proxy.is_serving() else failures + 1
+                # if the others are cut off too, no machine would have the address
+                is_alone = NETWORK in self._vitals.faults and bool(view.present - view.cut_off - {self._machine})
+                if path.read_text("ascii") != (text := f"{int(failures > 1 or is_alone)}\n"):
+                    path.write_text(text, "ascii")
 
     def _save(self) -> None:
         try:
@@ -299,11 +329,28 @@ class NetworkDaemon:
         await _within(ETCD_SECONDS, self._rules.done(), self._publish.done())
 
     async def _leave(self, container: str) -> None:
-        lease = await self._containers.set_leaving(container)
+        if ENGINE in self._vitals.faults:
+            lease = next(iter(self._containers.without_engine(container, is_leaving=False)), None)
+            self._containers.without_engine(container, is_leaving=True)
+        else:
+            lease = await self._containers.set_leaving(container)
         if lease and lease.state == READY:
             await self._tell_others()
             if self.view().ready(lease.service):  # else there is nowhere to turn to
                 await asyncio.sleep(LINGER)
+
+    async def _tell_health(self, writer: asyncio.StreamWriter) -> None:
+        told, due = None, 0.0
+        while True:
+            changed, faults = self._health_changed, self._vitals.faults
+            if ENGINE in faults:
+                self._containers.without_engine("", is_leaving=False)  # no events tell of those that end
+            health = Health(faults, self._containers.unhealthy)
+            if health != told or time.monotonic() >= due:
+                told, due = health, time.monotonic() + HEARTBEAT
+                writer.write(json.dumps(codec.encode(health)).encode() + b"\n")
+                await writer.drain()
+            await _within(due - time.monotonic(), changed.wait())
 
     async def report(self) -> NetworkReport:
         """Apply what etcd holds now, and return how the network is."""
@@ -343,11 +390,16 @@ class NetworkDaemon:
             await self._tell_others()
         elif action == "leave":
             await self._leave(request["container"])
-        return {}
+        elif action == "processes":
+            found = self._containers.without_engine(request["container"], is_leaving=False)
+            return {"processes": [(one.pid, one.stop_signal) for one in found]}
+        return {"engine_fault": ENGINE in self._vitals.faults}
 
     async def _serve_request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            answer = await self._answer(json.loads(await reader.readline()))
+            if (request := json.loads(await reader.readline()))["action"] == "health":
+                await self._tell_health(writer)
+            answer = await self._answer(request)
         except (OSError, ValueError, KeyError, TypeError) as error:
             answer = {"error": str(error)}
         writer.write(json.dumps(answer).encode() + b"\n")
@@ -395,6 +447,7 @@ class NetworkDaemon:
         works = [job.run() for job in self._jobs if job not in self._local_jobs]
         works += [self._registry.run(), self._containers.follow(), self._containers.attach()]
         works += [kernel.watch(self._repair), self._tick(), self._serve(sockets)]
+        works += [self._vitals.run(), self._watch_proxy()]
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()
         await _within(ETCD_SECONDS, self._tunnel.done())

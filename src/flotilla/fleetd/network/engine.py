@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import socket
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -50,6 +51,23 @@ class Engine:
         if response.status >= 400 and response.status != 404:
             raise OSError(f"the container engine refuses {method} {path}: {text.strip()[:300]}")
         return json.loads(text) if text and response.status != 404 else None
+
+    async def ping(self, seconds: float) -> None:
+        """Return when it has answered. It is asked every few seconds, and so without aiohttp."""
+        loop = asyncio.get_running_loop()
+        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as connection:
+            connection.connect(SOCKET)
+            connection.send(b"HEAD /_ping HTTP/1.0\r\n\r\n")
+            async with asyncio.timeout(seconds):
+                if b" 200 " not in await loop.sock_recv(connection, 1024):
+                    raise OSError("the container engine has hung up")
+
+    async def root(self) -> str:
+        """Return the folder with its images and volumes; "" while it does not answer."""
+        try:
+            return str((await self._ask("GET", "/info") or {}).get("DockerRootDir", ""))
+        except OSError:
+            return ""
 
     async def inspect(self, container: str) -> Json | None:
         """Return what the engine knows of a container, by id or name."""

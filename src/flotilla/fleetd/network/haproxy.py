@@ -5,11 +5,12 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
-from ...common.network import Route, allowed_values
+from ...common.network import NO_OPTIONS, Route, access_log, allowed_values, title
 from .checks import is_route
 from .view import View
 
@@ -25,7 +26,16 @@ FORWARDING_HEADERS = (
     "|(x[-_])?((true|cluster)[-_])?client[-_]ip|(x[-_]real|cf[-_]connecting)[-_]ip)$'"
 )
 #: A failed check keeps new connections away, and ends none: the network may be gone for a moment only.
-SERVER_OPTIONS = "check inter 1s fastinter 250ms downinter 250ms fall 2 rise 1"
+_CHECK = "check inter 1s fastinter 250ms downinter 250ms fall 2 rise 1"
+_HOST = "req.hdr(host),host_only"
+#: Seconds for which a client or a service may be silent, and for which a stream of gRPC may.
+TIMEOUT, GRPC_TIMEOUT = 60, 86400
+# journald takes the priority and the identifier from the line. The query is left out, as it may hold a token.
+_ACCESS_LOG = (
+    "no log",
+    "log /run/systemd/journal/dev-log format raw local0 notice notice",
+    """log-format '<30>%[var(txn.log)]: %ci "%HM %[var(txn.host)]%HPO" %ST %B %Ta ms %si'""",
+)
 _HEAD = (
     "global",
     "log stdout format raw local0 notice",
@@ -38,8 +48,8 @@ _HEAD = (
     # A machine without power answers nothing, so this holds up a request until another replica gets it. It leaves time
     # for a tunnel's handshake with a machine that is 300 ms away.
     "timeout connect 1s",
-    "timeout client 60s",
-    "timeout server 60s",
+    f"timeout client {TIMEOUT}s",
+    f"timeout server {TIMEOUT}s",
     "timeout http-request 10s",
     # what is no single request, such as a WebSocket, may rest for hours
     "timeout tunnel 24h",
@@ -62,19 +72,26 @@ class Configuration:
     :ivar lines: all but the servers; a change of these needs a reload
     :ivar backends: the lines of each backend, by its name
     :ivar servers: ``ADDRESS:PORT`` of each backend's servers, which change without a reload
+    :ivar pages: the text of each file that the lines name, by its path
     """
 
     lines: tuple[str, ...] = ()
     backends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     servers: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    pages: Mapping[str, str] = field(default_factory=dict)
 
     def text(self, version: str) -> str:
         """Return the file. A running HAProxy shows ``version`` as its description."""
         lines = [*self.lines[:1], f"description {version}", *self.lines[1:]]
         for name, own in self.backends.items():
             lines += [f"backend {name}", *own]
-            lines += [f"server {server_name(one)} {one} {SERVER_OPTIONS}" for one in sorted(self.servers[name])]
+            lines += [f"server {server_name(one)} {one} {server_options(name)}" for one in sorted(self.servers[name])]
         return "".join(f"{line}\n" for line in lines)
+
+
+def server_options(backend: str) -> str:
+    """Return the options of each server of the backend with this name."""
+    return f"{_CHECK} proto h2" if backend.split(":")[3] == "grpc" else _CHECK
 
 
 def server_name(place: str) -> str:
@@ -113,8 +130,19 @@ def select(view: View, refusal: Callable[[str, Route], str]) -> tuple[list[Serve
     return served, errors
 
 
+def _resolved(view: View, route: Route) -> Route:
+    """Return a route to another application's service with that service. Its announcements end when etcd stalls."""
+    name = route.announced
+    for service in () if route.service else filter(None, map(view.services.get, (name, name.rpartition(".")[0]))):
+        for port in service.announce:
+            if title(service.name, service.announce, port) == name:
+                return replace(route, service=service.name, target=port)
+    return route
+
+
 def _servers(view: View, route: Route) -> frozenset[str]:
     """The service's own replicas, and whatever else is announced under its name, such as units from before."""
+    route = _resolved(view, route)
     own = {_place(one.address, route.target) for one in view.ready(route.service)}
     units = {one.unit for one in view.ready(route.service)}
     announced = (one for one in view.announced if one.service == route.announced and one.unit not in units)
@@ -124,16 +152,69 @@ def _servers(view: View, route: Route) -> frozenset[str]:
     )
 
 
+def _digest(*values: object) -> str:
+    return hashlib.sha256(repr(values).encode(errors="replace")).hexdigest()[:12]
+
+
 def _backend_name(application: str, route: Route) -> str:
-    return f"{application}:{route.proxy}:{route.announced}:{route.mode}"
+    """Routes to one service share a backend, unless they have rules of their own."""
+    own = f":{_digest(route.path, route.redirect, route.options)}" * bool(route.redirect or route.options != NO_OPTIONS)
+    return f"{application}:{route.proxy}:{route.announced}:{'grpc' if route.options.grpc else route.mode}{own}"
 
 
-def _backend(route: Route) -> Iterator[str]:
+def _users(route: Route) -> str:
+    return f"users-{_digest(sorted(route.options.basic_auth.items()))}"
+
+
+def _page(route: Route) -> str:
+    return f"{DIRECTORY}/page-{_digest(route.options.maintenance)}.html"
+
+
+def _timeout(route: Route) -> int:
+    return route.options.timeout or (GRPC_TIMEOUT if route.options.grpc else TIMEOUT)
+
+
+def _guards(route: Route) -> Iterator[str]:
+    """Yield the rules that turn clients away. Behind a trusted proxy the client is the last one that this names."""
+    options, is_http = route.options, route.mode == "http"
+    yield from (f"acl allowed src {one}" for one in options.allow)
+    if options.allow and is_http and route.trusted_proxies:
+        yield from (f"acl forwarded req.hdr_ip(x-forwarded-for,-1) {one}" for one in options.allow)
+        trusted = f"{{ src {' '.join(route.trusted_proxies)} }}"
+        yield f"http-request deny unless !{trusted} allowed or {trusted} forwarded"
+    elif options.allow:
+        yield f"{'http-request deny' if is_http else 'tcp-request content reject'} unless allowed"
+    if options.basic_auth:
+        yield f"http-request auth realm restricted unless {{ http_auth({_users(route)}) }}"
+
+
+def _answers(route: Route) -> Iterator[str]:
+    """Yield the rules by which the proxy answers itself, or changes the path."""
+    if route.options.maintenance:
+        page = f'content-type "text/html; charset=utf-8" file {_page(route)}'
+        yield f"http-request return status 503 {page} hdr retry-after 60 hdr cache-control no-store"
+    if route.options.strip_path:
+        yield rf"http-request replace-path '^{route.path.replace('.', '[.]')}(/+|$)(.*)' '/\2'"
+    if route.redirect:
+        yield f"http-request redirect prefix {re.sub(r'[*][^:]*', f'%[{_HOST}]', route.redirect)} code 308"
+
+
+def _backend(application: str, route: Route) -> Iterator[str]:
     yield from (f"mode {route.mode}", "balance roundrobin")
+    if route.options.timeout or route.options.grpc:
+        yield f"timeout {'server' if route.mode == 'http' else 'tunnel'} {_timeout(route)}s"
+    if route.options.access_log:
+        yield f"http-request set-var(txn.log) str({access_log(application)})"
+        yield f"http-request set-var(txn.host) {_HOST},url_enc"
+        yield "http-request set-log-level notice"
+    yield from _guards(route)
     if route.mode != "http":
         return
+    yield from _answers(route)
     unless = f" unless {{ src {' '.join(route.trusted_proxies)} }}" if route.trusted_proxies else ""
     yield f"http-request del-header {FORWARDING_HEADERS} -m reg{unless}"
+    if route.options.strip_path:
+        yield f"http-request set-header X-Forwarded-Prefix {route.path}"
     yield "http-request set-header X-Forwarded-Proto https if { ssl_fc }"
     yield "option forwardfor"
     # What may have been done once already is not sent again, nor what the program has failed at, or still works on.
@@ -151,36 +232,72 @@ def certificate_list(address: str, port: int) -> str:
     return f"{DIRECTORY}/certificates-{address}-{port}.list"
 
 
-def _frontend(routes: Sequence[Served], has_ipv6: bool) -> Iterator[str]:
-    first = routes[0][1]
+def _for_host(route: Route) -> str:
+    if route.host.startswith("*"):
+        return f"{{ {_HOST} -i -m reg ^[^.]+{route.host[1:].replace('.', '[.]')}$ }}"
+    return f"{{ {_HOST} -i {route.host} }}" if route.host else ""
+
+
+def _for_path(route: Route) -> str:
+    """A service may take /ADMIN and /admin;x for /admin, so a route that guards a path has those too."""
+    is_guarded = route.options.allow or route.options.basic_auth
+    pattern = f"^{route.path.replace('.', '[.]')}([/;]|$)"
+    return f"{{ var(txn.path){' -i' * bool(is_guarded)} -m reg '{pattern}' }}" if route.path else ""
+
+
+def _paths(routes: Sequence[Route]) -> Iterator[str]:
+    """Yield the rules that judge a path as a service would read it, and refuse one that could be read in two ways."""
+    if hosts := sorted({_for_host(one) for one in routes if one.path}):
+        yield "http-request set-var(txn.path) path,url_dec,regsub(/+,/,g)"
+        yield r"acl unclear var(txn.path) -m reg '/[.][.]?([/;]|$)|\\|;.*/'"
+        yield "acl unclear path -i -m sub %00"
+        for host in hosts:
+            yield f"http-request deny deny_status 400 if {host} unclear or {host} !{{ var(txn.path) -m found }}"
+
+
+def _frontend(served: Sequence[Served], has_ipv6: bool) -> Iterator[str]:
+    routes = [route for _application, route in served]
+    first = routes[0]
     tls = f" ssl crt-list {certificate_list(first.address, first.port)} {TLS}" if first.tls else ""
     yield from (f"frontend port:{first.address}:{first.port}", f"mode {first.mode}")
     yield f"bind {_place(first.address, first.port)}{tls}"
     if has_ipv6 and not first.address:
         yield f"bind :::{first.port} v6only{tls}"
-    asks = {route.host: f"{{ req.hdr(host),host_only -i {route.host} }}" for _application, route in routes}
-    for _application, route in routes:
-        if route.redirect:
-            yield f"http-request redirect prefix {route.redirect} code 308 if {asks[route.host]} !{CHALLENGES}"
-    for application, route in routes:
-        if route.challenges:
-            yield f"use_backend {_backend_name(application, _challenges(route))} if {asks[route.host]} {CHALLENGES}"
-        if route.host and route.announced:
-            yield f"use_backend {_backend_name(application, route)} if {asks[route.host]}"
-    others = [_backend_name(application, route) for application, route in routes if not route.host]
+    if (longest := max(map(_timeout, routes))) > TIMEOUT:
+        yield f"timeout client {longest}s"
+    yield from _ACCESS_LOG if any(one.options.access_log for one in routes) else ()
+    yield from _paths(routes)
+    for application, route in (one for one in served if one[1].challenges):
+        yield f"use_backend {_backend_name(application, _challenges(route))} if {_for_host(route)} {CHALLENGES}"
+    # the first that fits counts: names before wildcards before any host, and of each the longest path
+    for application, route in sorted(served, key=lambda one: (not one[1].host, "*" in one[1].host, -len(one[1].path))):
+        if route.host or route.path:
+            yield f"use_backend {_backend_name(application, route)} if {_for_host(route)} {_for_path(route)}".rstrip()
+    others = [_backend_name(application, route) for application, route in served if not (route.host or route.path)]
     yield f"default_backend {others[0] if others else 'no-host'}"
+
+
+def _user_lists(routes: Iterable[Route]) -> Iterator[str]:
+    for name, users in sorted(
+        {_users(one): one.options.basic_auth for one in routes if one.options.basic_auth}.items()
+    ):
+        yield f"userlist {name}"
+        yield from (f"user {user} password '{hashed}'" for user, hashed in sorted(users.items()))
 
 
 def configuration(view: View, served: Sequence[Served], has_ipv6: bool) -> Configuration:
     """Return the configuration for routes that :func:`select` has chosen; an empty one for none."""
     ports: dict[tuple[str, int], list[Served]] = {}
-    backends: dict[str, Route] = {}
+    backends: dict[str, Served] = {}
     for application, route in served:
         ports.setdefault((route.address, route.port), []).append((application, route))
-        backends |= {_backend_name(application, one): one for one in (route, _challenges(route)) if one.announced}
-    frontends = [line for _port, routes in sorted(ports.items()) for line in _frontend(routes, has_ipv6)]
+        own = (route, _challenges(route)) if route.challenges else (route,)
+        backends |= {_backend_name(application, one): (application, one) for one in own}
+    routes = [route for _application, route in served]
+    frontends = [line for _port, some in sorted(ports.items()) for line in _frontend(some, has_ipv6)]
     return Configuration(
-        (*_HEAD, *frontends) if served else (),
-        {name: tuple(_backend(route)) for name, route in backends.items()},
-        {name: _servers(view, route) for name, route in backends.items()},
+        (*_HEAD, *_user_lists(routes), *frontends) if served else (),
+        {name: tuple(_backend(*one)) for name, one in backends.items()},
+        {name: _servers(view, route) for name, (_application, route) in backends.items()},
+        {_page(one): one.options.maintenance for one in routes if one.options.maintenance},
     )

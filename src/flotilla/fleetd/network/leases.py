@@ -30,6 +30,8 @@ class Lease:
     :ivar pending: whether its container has yet to be made
     :ivar container: the container's id, "" while there is none
     :ivar pid: of its first process while it runs, else 0
+    :ivar paused: whether somebody has paused it, which makes it ``unhealthy`` too
+    :ivar stop_signal: the name or number of the signal that stops it; "" for SIGTERM
     :ivar up: whether its unit has said that it is up
     :ivar leaving: whether it is about to be stopped
     """
@@ -45,6 +47,8 @@ class Lease:
     unhealthy: bool = False
     up: bool = False
     leaving: bool = False
+    paused: bool = False
+    stop_signal: str = ""
 
     @property
     def has_address(self) -> bool:
@@ -99,6 +103,8 @@ def observed(lease: Lease, known: Mapping[str, Any]) -> Lease:
         names=tuple(dict.fromkeys(one.lower() for one in (name, known["Config"].get("Hostname")) if one)),
         pid=pid,
         unhealthy=bool(state.get("Paused")) or (state.get("Health") or {}).get("Status") == "unhealthy",
+        paused=bool(state.get("Paused")),
+        stop_signal=str(known["Config"].get("StopSignal") or ""),
         up=lease.up and is_same,
         leaving=lease.leaving and is_same,
     )

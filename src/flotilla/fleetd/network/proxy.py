@@ -18,11 +18,11 @@ from functools import lru_cache
 from pathlib import Path
 
 from ...common.atomic_file import write_atomic
-from ...common.network import CERTIFICATES, Route
+from ...common.network import CERTIFICATES, Route, certificate_file
 from ...common.releases import certificates_group
 from ..files import File
 from . import haproxy
-from .haproxy import ADMIN_SOCKET, SERVER_OPTIONS, Configuration, Served, server_name
+from .haproxy import ADMIN_SOCKET, Configuration, Served, server_name, server_options
 from .system import CommandError, run
 from .view import View
 
@@ -56,7 +56,7 @@ def store_certificates(groups: set[str], files: Sequence[File]) -> None:
 
 
 def _certificate(application: str, route: Route) -> Path:
-    return Path(CERTIFICATES, certificates_group(application), f"{route.host}.pem")
+    return Path(CERTIFICATES, certificates_group(application), certificate_file(route.host))
 
 
 def _bind_error(address: str, port: int) -> str:
@@ -94,6 +94,14 @@ async def _running_version() -> str:
     return next((line.partition(": ")[2] for line in lines if line.startswith("description: ")), "")
 
 
+async def is_serving() -> bool:
+    """Whether HAProxy answers within two seconds."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(2.0):
+            return bool(await _running_version())
+    return False
+
+
 class Proxy:
     """:ivar errors: for each application, why routes of it are not served"""
 
@@ -116,7 +124,8 @@ class Proxy:
     def _certificates(self, served: Sequence[Served]) -> dict[str, str]:
         """Return the text of each list of certificates. A host that has no usable one fails alone."""
         lists = {haproxy.certificate_list(route.address, route.port): "" for _application, route in served if route.tls}
-        for application, route in served:
+        # the routes of a host's paths have one certificate
+        for application, route in {(name, *route.key[:3]): (name, route) for name, route in served}.values():
             if route.tls and route.host and (path := _certificate(application, route)).exists():
                 # by the digest in a comment a new certificate changes the list
                 digest = hashlib.sha256(path.read_bytes()).hexdigest()
@@ -141,7 +150,7 @@ class Proxy:
 
     @staticmethod
     def _write(path: Path, configuration: Configuration, lists: Mapping[str, str], version: str) -> None:
-        for name, text in lists.items():
+        for name, text in {**lists, **configuration.pages}.items():
             write_atomic(Path(name), text, 0o600)
         write_atomic(path, configuration.text(version), 0o600)
 
@@ -199,7 +208,7 @@ class Proxy:
             for place in sorted(places):
                 name = f"{backend}/{server_name(place)}"
                 if (backend, place) not in present:
-                    said = await ask(f"experimental-mode on; add server {name} {place} {SERVER_OPTIONS}")
+                    said = await ask(f"experimental-mode on; add server {name} {place} {server_options(backend)}")
                     if "New server registered" not in said:
                         raise OSError(f"HAProxy does not add the server {name}: {said.strip()}")
                 if present.get((backend, place), "MAINT").startswith("MAINT"):

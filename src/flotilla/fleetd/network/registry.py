@@ -15,12 +15,14 @@ import ssl
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
+from functools import lru_cache
 from ipaddress import IPv4Network
 from pathlib import Path
 
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
 from ...common.config import Config, ConfigError, logins
+from ...common.faults import NETWORK
 from ...common.network import ApplicationNetwork, Endpoints, NetworkSettings, Peer
 from .. import services
 from ..keys import Keys
@@ -53,6 +55,14 @@ def free_subnet(settings: NetworkSettings, taken: Iterable[str], had: str) -> st
         if not any(subnet.overlaps(other) for other in used):
             return str(subnet)
     raise OSError(f"other machines have all {len(subnets)} subnets of network_container_range")
+
+
+@lru_cache(1024)
+def _is_cut_off(presence: bytes) -> bool:
+    # the engine reports a damaged record
+    with suppress(RecordError):
+        return NETWORK in decode_machine("", "", presence).faults
+    return False
 
 
 class Registry:
@@ -131,6 +141,9 @@ class Registry:
             view,
             peers={**peers, **view.peers},
             present=present,
+            cut_off=frozenset(
+                keys.split(kv.key)[1] for kv in self._below(keys.all("presence")) if _is_cut_off(kv.value)
+            ),
             applications=applications if is_present else {**view.applications, **applications},
             endpoints={**endpoints, **view.endpoints},
             announced=tuple(one for one in announced if one and checks.is_address(one.address)),

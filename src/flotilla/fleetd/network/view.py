@@ -30,6 +30,7 @@ class View:
     :ivar machine: the id of this machine
     :ivar peers: by machine id, this machine among them
     :ivar present: ids of the machines that fleet counts as alive
+    :ivar cut_off: those of them that say that they reach no other machine
     :ivar endpoints: by machine id
     :ivar metadata: of this machine
     :ivar etcd_hosts: addresses of etcd's members, which need not be machines
@@ -44,6 +45,7 @@ class View:
     announced: tuple[Announcement, ...] = ()
     metadata: Mapping[str, str] = field(default_factory=dict)
     etcd_hosts: tuple[str, ...] = ()
+    cut_off: frozenset[str] = frozenset()
     _names: dict[str, dict[str, list[NetworkService]]] = field(default_factory=dict, compare=False, init=False)
 
     @cached_property
@@ -71,7 +73,7 @@ class View:
         That a machine is absent may be etcd's fault alone. So its replicas count until they run elsewhere.
         """
         found = [
-            (machine == self.machine or machine in self.present, endpoint)
+            (machine == self.machine or (machine in self.present and machine not in self.cut_off), endpoint)
             for machine, endpoints in sorted(self.endpoints.items())
             if machine in self.peers or machine == self.machine
             for endpoint in endpoints

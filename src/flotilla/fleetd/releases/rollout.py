@@ -165,13 +165,15 @@ class Phase:
                 (machine, name)
                 for (machine, name), state in image.states.items()
                 if name in allowed and name in image.units and image.units[name].desired == LAUNCHED
-                if state.active == "failed" or state.sub.startswith("auto-restart")
+                if state.active == "failed" or state.sub.startswith("auto-restart") or state.unhealthy
             }
             for machine, name in sorted(down - before):
                 failures[name] += 1
                 end = time.monotonic() + release.monitor
-                if failures[name] >= allowed[name] or image.states[machine, name].active == "failed":
-                    text = f"Unit {name} failed on machine {machine} after it had come up"
+                state = image.states[machine, name]
+                if failures[name] >= allowed[name] or state.active == "failed" or state.unhealthy:
+                    what = "turned unhealthy" if state.unhealthy else "failed"
+                    text = f"Unit {name} {what} on machine {machine} after it had come up"
                     return await self._fail(release, Failure(text, name, machine))
             if time.monotonic() < end:
                 await self._pause(end)

@@ -5,12 +5,21 @@
 
 from __future__ import annotations
 
-from ...common.network import ApplicationNetwork, NetworkService
+from dataclasses import replace
+
+from ...common.network import ApplicationNetwork, NetworkService, Route
 
 
 def _services(before: ApplicationNetwork, after: ApplicationNetwork) -> tuple[NetworkService, ...]:
     """Return the services of both, those that stay as the new release has them."""
     return (*after.services, *(service for service in before.services if not after.service(service.name)))
+
+
+def _guarded(old: Route, new: Route) -> Route:
+    """A maintenance page and a limit on clients hold before the first new replica starts, and until the last is up."""
+    had, has = old.options, new.options
+    allow, users, page = has.allow or had.allow, has.basic_auth or had.basic_auth, has.maintenance or had.maintenance
+    return replace(old, options=replace(had, allow=allow, basic_auth=users, maintenance=page))
 
 
 def while_coming(before: ApplicationNetwork, after: ApplicationNetwork) -> ApplicationNetwork:
@@ -23,7 +32,8 @@ def while_coming(before: ApplicationNetwork, after: ApplicationNetwork) -> Appli
     kept = (old.get(route.key, route) for route in after.routes)
     pairs = zip(kept, after.routes, strict=True)
     routes = (
-        one if (one.mode, one.tls, one.challenges) == (new.mode, new.tls, new.challenges) else new for one, new in pairs
+        _guarded(one, new) if (one.mode, one.tls, one.challenges) == (new.mode, new.tls, new.challenges) else new
+        for one, new in pairs
     )
     return ApplicationNetwork(_services(before, after), tuple(routes))
 

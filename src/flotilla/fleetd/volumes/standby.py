@@ -12,11 +12,14 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
+from ...common.faults import DISK, KINDS, MEMORY, NETWORK, SYSTEMD
 from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
 from ...common.unit.file import requirements
 from ...common.volumes import STANDBY, MovePlan, StoredSnapshot
+from ..engine.healing import widespread
 from ..engine.host import counted
 from ..engine.image import Image
+from ..model import LAUNCHED
 from .leader import Leader, WorkError, generations
 from .store import moving, write_records
 from .users import Protected, RefusedError, Users
@@ -38,6 +41,19 @@ def may_fail_over(own: Protected, users: Users, image: Image) -> bool:
     # what counts is what the machine was told
     told = ((name, image.assigns.get((own.machine, name))) for name in users.of(own.volumes))
     return all(requirements(name, one.options).on_partition == "stop" for name, one in told if one)
+
+
+def fault_of(own: Protected, users: Users, image: Image) -> str:
+    """Return the kind of the fault for which an application leaves its machine although that is present, or ""."""
+    machine = image.presence.get(own.machine)
+    kinds = machine.faults.keys() - widespread(image.presence) - {SYSTEMD} if machine and machine.faults else set()
+    if not kinds or own.machine in image.draining or own.error or not own.copy:
+        return ""
+    states = (image.states.get((own.machine, name)) for name in users.of(own.volumes))
+    is_down = any(one and one.job == LAUNCHED and one.active != "active" and not one.done for one in states)
+    # a container runs on without its engine, and a failover would lose what it has written since the last copy
+    harmful = kinds if is_down else kinds & {NETWORK, DISK}
+    return next((kind for kind in KINDS if kind in harmful), "")
 
 
 def is_overdue(own: Protected, now: float) -> bool:
@@ -89,6 +105,8 @@ class Standbys:
         """Seconds that the last copy of each application has taken."""
         self._stopped_at: dict[str, float] = {}
         """When each was last stopped to enter the pool (monotonic)."""
+        self._attempts: dict[str, tuple[str, tuple[int, ...]]] = {}
+        """The machine and the generations of each that has been tried to move from a fault."""
         self._drained_at: dict[str, float] = {}
         """When the standby machine of each was first seen drained (monotonic)."""
 
@@ -167,6 +185,24 @@ class Standbys:
             except RefusedError as error:
                 here = self._leader.snapshot(own.machine, application)
                 await self._leader.store([replace(here, error=f"its failover waits: {error}")])
+
+    async def leave_fault(self, application: str) -> None:
+        """Begin the move of an application whose machine has a fault: with a last copy if one can be made."""
+        users, own = self._look(application)
+        if not own or not own.copy or not (kind := fault_of(own, users, self._engine.image)):
+            return
+        # the first attempt has failed if the volumes are still here
+        attempt = own.machine, tuple(one.generation for one in own.volumes)
+        is_readable = kind in (DISK, MEMORY) and self._attempts.get(application) != attempt
+        if not is_readable and own.copy.late:
+            return
+        try:
+            origin = "" if is_readable else STANDBY
+            plan, self._attempts[application] = users.plan_move(own.volumes[0], own.copy.machine, origin), attempt
+            await self._begin(plan, stopped=True, origin=origin)
+        except RefusedError as error:
+            here = self._leader.snapshot(own.machine, application)
+            await self._leader.store([replace(here, error=f"it stays on a machine with a fault: {error}")])
 
     async def mark_late(self, application: str) -> None:
         """After a power cut or a loss of quorum any copy is overdue for a moment, although nothing was written."""

@@ -21,9 +21,9 @@ from ...common.volumes import ASIDE, STANDBY_RETRY, Volume
 from ..engine.engine import Engine
 from .leader import Leader, WorkError
 from .moves import Move
-from .standby import OVERDUE, Standbys, is_overdue, may_fail_over, needless
+from .standby import OVERDUE, Standbys, fault_of, is_overdue, may_fail_over, needless
 from .store import Ask, record_volumes, write_records
-from .users import Key, Users
+from .users import Key, Protected, Users
 
 log = logging.getLogger(__name__)
 
@@ -126,14 +126,20 @@ class VolumeUpkeep:
                 if may_fail_over(own, users, image):
                     yield ("failover", name), ("failover", name), 5.0, partial(standbys.fail_over, name)
                 continue
-            is_released = name not in image.applications or not image.applications[name].active
-            if (left := standbys.due_at(own) - now) > 0:
-                self._next_look = min(self._next_look, time.monotonic() + left)
-            elif (own.copy and own.copy.is_of(own.volumes)) or is_released:
-                yield ("standby", name), ("copy", name, own.machine), 0.5, partial(standbys.copy, name)
-            if own.copy and is_released and not image.is_gone(machine := own.copy.machine):
-                images = tuple(sorted({users.units[one].mark("Pinned") for one in users.of(own.volumes)} - {""}))
-                yield ("pull", machine), (machine, images), MEASURE_SECONDS, partial(standbys.pull, machine, images)
+            if fault_of(own, users, image):
+                yield ("failover", name), ("fault", name), 5.0, partial(standbys.leave_fault, name)
+            yield from self._copying(own, users)
+
+    def _copying(self, own: Protected, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+        image, standbys, name, now = self._engine.image, self._standbys, own.application, time.time()
+        is_released = name not in image.applications or not image.applications[name].active
+        if (left := standbys.due_at(own) - now) > 0:
+            self._next_look = min(self._next_look, time.monotonic() + left)
+        elif (own.copy and own.copy.is_of(own.volumes)) or is_released:
+            yield ("standby", name), ("copy", name, own.machine), 0.5, partial(standbys.copy, name)
+        if own.copy and is_released and not image.is_gone(machine := own.copy.machine):
+            images = tuple(sorted({users.units[one].mark("Pinned") for one in users.of(own.volumes)} - {""}))
+            yield ("pull", machine), (machine, images), MEASURE_SECONDS, partial(standbys.pull, machine, images)
 
     def _started(self, users: Users, volume: Volume) -> frozenset[str] | None:
         """Return the units that may have written to a volume; None while its first unit has yet to come."""

@@ -11,6 +11,8 @@ from .arguments import WORDS
 from .system import docker, write
 
 SOCKET = "/run/docker.sock"
+# Seconds that an inspection may take.
+SECONDS = 15.0
 
 
 class Away(OSError):
@@ -22,7 +24,7 @@ class Docker:
 
     def inspect(self, name: str) -> bytes:
         """What docker knows of a container, as JSON; b"" when there is none of that name."""
-        status, body, connection = self._ask("GET", f"{name}/json")
+        status, body, connection = self._ask("GET", f"{name}/json", seconds=SECONDS)
         while part := connection.recv(65536):
             body += part
         if status == 404:
@@ -74,9 +76,10 @@ class Docker:
         return "" if status == 201 else f"docker: it answered {status} {said.decode(errors='replace').strip()}\n"
 
     @staticmethod
-    def _ask(method: str, path: str, text: str = "") -> tuple[int, bytes, socket]:
+    def _ask(method: str, path: str, text: str = "", seconds: float | None = None) -> tuple[int, bytes, socket]:
         """Status, the beginning of the body, and the connection that has the rest."""
         connection = socket(AF_UNIX, SOCK_STREAM)
+        connection.settimeout(seconds)
         connection.connect(SOCKET)
         lines = f"Host: docker\r\nContent-Type: application/json\r\nContent-Length: {len(text)}"
         connection.sendall(f"{method} /containers/{path} HTTP/1.0\r\n{lines}\r\n\r\n{text}".encode())
@@ -97,7 +100,8 @@ class Podman:
         import subprocess
 
         # the exit status is judged below
-        done = subprocess.run(["docker", "inspect", "--type=container", name], capture_output=True, check=False)
+        command = ["timeout", "--verbose", str(4 * SECONDS), "docker", "inspect", "--type=container", name]
+        done = subprocess.run(command, capture_output=True, check=False)
         if done.returncode and b"no such" not in done.stderr.lower():
             raise Away(done.stderr.decode(errors="replace").strip())
         return b"" if done.returncode else done.stdout.strip()[1:-1]

@@ -51,6 +51,13 @@ def once(arguments: list[str]) -> NoReturn:
     os.execvp("docker", ["docker", "run", "--rm", "--label=flotilla", *arguments])
 
 
+def _stop_without_engine(name: str, grace: float) -> int:
+    from . import signals  # it loads what is seldom needed
+
+    signals.stop(name, grace)
+    return 0
+
+
 def main(words: list[str]) -> int:
     """Run the form that the arguments choose, and return the exit status."""
     if words[0] == "--update":
@@ -61,11 +68,16 @@ def main(words: list[str]) -> int:
         return run.resume(*words[1:])
     if words[0] == "--stop":
         run.Container(words[1]).note_stop(True)
-        network.tell_leaving(words[1])
+        if network.tell_leaving(words[1]):
+            return _stop_without_engine(words[1], float(words[2]))
         os.execvp("docker", ["docker", "stop", f"--time={words[2]}", words[1]])
     if words[0] == "--once":
         once(words[1:])
     if words[0] == "--remove":
+        if not run.Container(words[1]).engine_answers():
+            _stop_without_engine(words[1], 2.0)  # the next start removes what is left
+            run.Container(words[1]).note_stop(False)
+            return 0
         # systemd kills an update that takes too long: its container would have the volumes beside the next one
         run.Container(f"{words[1]}.new").remove()
         run.Container(words[1]).remove()

@@ -116,12 +116,32 @@ def tell_up(known: bytes) -> None:
         ask({"action": "up", "container": json.loads(known)["Id"]})
 
 
-def tell_leaving(name: str) -> None:
-    """Return when other machines no longer send new connections to a container that is about to be stopped."""
+def tell_leaving(name: str) -> bool:
+    """Return when other machines no longer send new connections to a container that is about to be stopped.
+
+    The result is whether the engine is known not to answer.
+    """
     try:
-        ask({"action": "leave", "container": name}, patience=3.0)
+        return bool(ask({"action": "leave", "container": name}, patience=3.0).get("engine_fault"))
     except OSError:  # it is stopped all the same, and they hear of it then
-        return
+        return False
+
+
+def has_engine_fault() -> bool:
+    """Whether the engine is known not to answer."""
+    try:
+        return bool(ask({"action": "engine"}, patience=0.5).get("engine_fault"))
+    except OSError:  # the engine itself is asked then
+        return False
+
+
+def processes(name: str) -> list[tuple[int, str]] | None:
+    """Return the first process and the stop signal of each container of this name; None if that is not known."""
+    try:
+        found = ask({"action": "processes", "container": name}, patience=3.0).get("processes")
+    except OSError:
+        return None
+    return None if found is None else [(int(pid), str(signal)) for pid, signal in found]
 
 
 def needs_no_process(known: bytes) -> bool:

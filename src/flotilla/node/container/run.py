@@ -67,6 +67,8 @@ class Container:
     def __init__(self, name: str) -> None:
         self.name = name
         self.status = ""
+        self.has_joined = False
+        """Whether the network service knows its process."""
         own = "DOCKER_HOST" not in os.environ and os.path.exists(SOCKET) and "podman" not in os.path.realpath(SOCKET)
         self.engine: Docker | Podman = Docker() if own else Podman()
 
@@ -180,6 +182,14 @@ class Container:
         except OSError:
             return
 
+    def engine_answers(self) -> bool:
+        if isinstance(self.engine, Podman):  # its command needs no daemon
+            return True
+        try:
+            return not network.has_engine_fault() and self.engine.inspect(self.name) is not None
+        except OSError:
+            return False
+
     def look(self) -> bytes:
         """Return the container's inspection as JSON, b"" if it is gone. Waits while the engine does not answer."""
         end = time.monotonic() + PATIENCE
@@ -187,6 +197,9 @@ class Container:
             try:
                 return self.engine.inspect(self.name)
             except OSError as error:
+                if self.has_joined and network.processes(self.name) == []:
+                    self.say(f"has ended, and docker does not answer: {error}")
+                    return b""
                 if time.monotonic() > end:
                     self.say(f"docker has not answered for {PATIENCE // 60} minutes: {error}")
                     sys.exit(1)
@@ -301,7 +314,7 @@ class Container:
         Until then it copies the output, which the thread ``early`` may do already. Where nothing has to be copied, it
         does not return while the container runs: a shell waits, and calls :func:`resume`.
         """
-        since = 0.0
+        since, self.has_joined = 0.0, network.has_joined(known)
         while True:
             pipe = network.open_pipe(known) if network.needs_no_process(known) else None
             if early:
@@ -539,6 +552,7 @@ def main(name: str, ready: str, arguments: list[str]) -> int:
 def resume(name: str, *counted: str) -> int:
     """Go on following a container that may have ended; returns its exit code. ``counted`` is of its Failures."""
     container, failures = Container(name), Failures(name, *counted)
+    container.has_joined = True
     os.close(container.updating())
     if code := container.follow(container.look(), failures):
         container.say(f"ended with {code}")

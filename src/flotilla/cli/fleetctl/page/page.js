@@ -191,7 +191,7 @@ function drawMachine(id) {
   li.state = state;
   li.className = `machine ${isMachine ? state : "none"}`;
   title.textContent = machineName(id);
-  note.textContent = state || (machine?.trouble || machine?.warnings ? "warning" : units.childElementCount);
+  note.textContent = state || (machine?.faults ? `${Object.keys(machine.faults).join(", ")} fault` : machine?.warnings ? "warning" : units.childElementCount);
 }
 
 function facts() {
@@ -219,6 +219,7 @@ function troubles() {
     const left = tiles.get(id)?.units.childElementCount;
     add(machineName(id), "gone", left ? `${left} of its units are not on other machines yet` : "its units are on other machines", id, [id, "is gone"]);
   }
+  for (const [id, { faults }] of records.presence) for (const [kind, text] of Object.entries(faults ?? {})) add(machineName(id), `${kind} fault`, text, id, [machineName(id), text]);
   for (const [url, answers] of Object.entries(records.notices.etcd)) if (!answers) add("etcd", "silent", `the member ${url} does not answer`, "", [url]);
   for (const mark of document.querySelectorAll(".unit.bad")) {
     const { key, name, word, reason, machine } = mark.place;
@@ -349,12 +350,12 @@ function aboutUnit({ name, machine, word, reason }) {
   return [["State", state && state.sub !== word ? `${word} (${state.sub})` : word], ["Machine", machineName(machine)], ["Why", named(reason)], ["Moved, as", named(records.target.get(name)?.moved)]];
 }
 
-function aboutMachine({ id, primaryIP, metadata, certificatesEnd, trouble, warnings }) {
+function aboutMachine({ id, primaryIP, metadata, certificatesEnd, faults, warnings }) {
   const all = Object.entries({ ...metadata, ...Object.fromEntries(records.metadata.get(id) ?? []) }).filter(([, value]) => value);
   return [
     ["Address", primaryIP], ["Load", detail.load?.[MACHINE]], ["Id", id], ["Metadata", all.map((pair) => pair.join("=")).join(", ")],
     ["State", records.drain.has(id) ? "draining: its units go to other machines, and none come" : "takes units"],
-    ["Certificates", certificatesEnd && `until ${day(certificatesEnd)}`], ["Trouble", trouble], ["Warnings", warnings?.join("; ")],
+    ["Certificates", certificatesEnd && `until ${day(certificatesEnd)}`], ["Faults", Object.values(faults ?? {}).join("; ")], ["Warnings", warnings?.join("; ")],
   ];
 }
 

@@ -1,0 +1,29 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""What can be wrong with a machine that is alive. ``docs/self-healing.md`` says what follows from each."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+ENGINE, DISK, NETWORK, MEMORY, SYSTEMD = KINDS = "engine", "disk", "network", "memory", "systemd"
+
+
+@dataclass(frozen=True)
+class Health:
+    """What a machine's network service tells its fleetd.
+
+    :ivar faults: by kind, the words that follow the machine's name, with a hint behind a colon
+    :ivar unhealthy: units whose containers have been up, and fail their health checks now
+    """
+
+    faults: Mapping[str, str] = field(default_factory=dict)
+    unhealthy: tuple[str, ...] = ()
+
+
+def cause(text: str) -> str:
+    """Return the words of a fault without its hint."""
+    return text.partition(": ")[0]

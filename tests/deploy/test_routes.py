@@ -1,0 +1,77 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The keys of routes, DNS challenges and floating addresses: what is refused, and where their secrets go."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from flotilla.common.network import ApplicationNetwork, RouteOptions
+from flotilla.deploy.render import files, units
+from flotilla.deploy.render import proxy as render
+from flotilla.deploy.spec.deployment import Deployment, read_descriptions
+from flotilla.deploy.spec.proxy import Proxy
+from flotilla.fleetd.releases import transition
+
+SITE = {"service": "web", "host": "shop.example"}
+ACME = {"email": "ops@shop.example"}
+
+
+def proxy(*listen: dict[str, Any], **more: Any) -> Proxy:
+    (found,) = read_descriptions(Proxy, [{"name": "front", "listen": list(listen or [SITE]), **more}], [])
+    return found
+
+
+@pytest.mark.parametrize(
+    ("given", "words"),
+    [
+        (proxy({**SITE, "path": "/a"}, {**SITE, "path": "/a/"}), "shop.example/a more than once"),
+        (proxy({**SITE, "path": "a"}), 'path "a"'),
+        (proxy({**SITE, "path": "/a/../b"}), 'path "/a/../b"'),
+        (proxy({**SITE, "strip_path": True}), "strip_path without path"),
+        (proxy({**SITE, "redirect": "https://a.example"}), "both service and redirect"),
+        (proxy({"host": "a.example"}), "neither service nor redirect"),
+        (proxy({"redirect": "a.example"}), 'redirect "a.example"'),
+        (proxy({**SITE, "timeout": -1}), "timeout -1"),
+        (proxy({**SITE, "allow": ["office"]}), 'allow "office"'),
+        (proxy({**SITE, "basic_auth": {"ada": "hidden"}}), "no hash of a password for ada"),
+        (proxy({**SITE, "maintenance": "x" * 20000}), "20000 bytes"),
+        (proxy({"service": "db", "mode": "tcp", "access_log": True}), "access_log with mode tcp"),
+        (proxy({**SITE, "host": "*.shop.example", "tls": True}, acme=ACME), "needs a DNS challenge"),
+        (proxy(acme={**ACME, "lego_url": "https://a.example/lego.tar.gz"}), "both lego_url and lego_sha256"),
+        (proxy(floating={}), "floating is empty"),
+        (proxy(floating={"address": "192.0.2.1/24"}), "without a prefix"),
+        (proxy(floating={"command": "true", "environment": {"A B": "hidden"}}), 'holds "A B"'),
+    ],
+)
+def test_bad_input_is_refused(given: Proxy, words: str) -> None:
+    (error,) = render.errors_of(given, 0)
+    assert words in error
+    assert "hidden" not in error
+
+
+def test_secrets_are_in_files_alone() -> None:
+    acme = {**ACME, "dns_provider": "exec", "dns_environment": {"TOKEN": "hidden"}}
+    floating = {"command": "echo hidden", "environment": {"TOKEN": "hidden"}}
+    front = proxy({**SITE, "host": "*.shop.example", "tls": True}, acme=acme, floating=floating)
+    assert render.errors_of(front, 0) == []
+    resolved = units.resolve(Deployment("shop", proxies=[front]), {})
+    texts = [unit.content for unit in units.units_of(resolved)]
+    assert "hidden" not in "".join([*texts, resolved.to_json()])
+    assert [
+        (file.name in text, "hidden" in file.content)
+        for file, text in zip(files.files_of(resolved), texts, strict=True)
+    ] == [(True, True)] * 2
+    assert not any(route.challenges for route in render.routes(front, ()))
+
+
+def test_a_maintenance_page_covers_the_whole_release() -> None:
+    (route,) = render.routes(proxy(), ())
+    served = ApplicationNetwork(routes=(route,))
+    closed = ApplicationNetwork(routes=(replace(route, options=RouteOptions(maintenance="soon")),))
+    assert transition.while_coming(served, closed) == transition.while_coming(closed, served) == closed
