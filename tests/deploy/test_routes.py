@@ -19,6 +19,7 @@ from flotilla.deploy.spec.proxy import Proxy
 from flotilla.fleetd.releases import transition
 
 SITE = {"service": "web", "host": "shop.example"}
+ADMIN = {"path": "/admin", "allow": ["192.0.2.1"]}
 ACME = {"email": "ops@shop.example"}
 
 
@@ -44,6 +45,8 @@ def proxy(*listen: dict[str, Any], **more: Any) -> Proxy:
         (proxy({"service": "db", "mode": "tcp", "access_log": True}), "access_log with mode tcp"),
         (proxy({**SITE, "host": "*.shop.example", "tls": True}, acme=ACME), "needs a DNS challenge"),
         (proxy(acme={**ACME, "lego_url": "https://a.example/lego.tar.gz"}), "both lego_url and lego_sha256"),
+        (proxy({**SITE, "tls": True}, {**SITE, **ADMIN}, acme=ACME), "leaves it open at port 443"),
+        (proxy({**SITE, "allow": ["fe80::1%eth0"]}), 'allow "fe80::1%eth0"'),
         (proxy(floating={}), "floating is empty"),
         (proxy(floating={"address": "192.0.2.1/24"}), "without a prefix"),
         (proxy(floating={"command": "true", "environment": {"A B": "hidden"}}), 'holds "A B"'),
@@ -75,3 +78,8 @@ def test_a_maintenance_page_covers_the_whole_release() -> None:
     served = ApplicationNetwork(routes=(route,))
     closed = ApplicationNetwork(routes=(replace(route, options=RouteOptions(maintenance="soon")),))
     assert transition.while_coming(served, closed) == transition.while_coming(closed, served) == closed
+
+
+def test_a_guarded_path_that_goes_stays_until_the_replicas_have_changed() -> None:
+    both = ApplicationNetwork(routes=tuple(render.routes(proxy(SITE, {**SITE, **ADMIN}), ())))
+    assert transition.while_coming(both, replace(both, routes=both.routes[:1])) == both

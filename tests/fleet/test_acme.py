@@ -8,7 +8,10 @@ from __future__ import annotations
 import base64
 import datetime
 import socket
+import sys
+import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -18,7 +21,7 @@ from flotilla.client.flags import Options
 from flotilla.client.session import Session
 from flotilla.common.limits import Certificate
 from flotilla.node import acme
-from flotilla.node.acme import challenge_error, is_valid, refusal, renewal
+from flotilla.node.acme import challenge_error, refusal, renewal
 
 NOW = datetime.datetime.now(datetime.UTC)
 DAY = datetime.timedelta(days=1)
@@ -34,10 +37,7 @@ LIMITED = """2026/12/20 08:25:44 [INFO] [shop.example] acme: Obtaining bundled S
 def test_a_certificate_is_renewed_in_the_last_third_of_its_life() -> None:
     certificate = Certificate("x", since=NOW - 10 * DAY, until=NOW + 80 * DAY)
     assert renewal(certificate) == pytest.approx((NOW + 50 * DAY).timestamp())
-    assert is_valid(certificate)
-    assert not is_valid(Certificate("x", since=NOW - 2 * DAY, until=NOW - DAY))
     assert renewal(Certificate("x", problem="no such file")) == 0
-    assert not is_valid(Certificate("x", problem="no such file"))
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_a_refusal_is_told_with_its_cure() -> None:
     assert refusal("a", "lego: nothing to say\n") == "no certificate for a: lego: nothing to say"
 
 
-def test_a_host_that_gets_no_certificate_keeps_no_other_from_its_renewal(
+def test_a_host_that_gets_no_certificate_any_more_is_only_a_warning(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     known = {
@@ -84,9 +84,14 @@ def test_a_host_that_gets_no_certificate_keeps_no_other_from_its_renewal(
     monkeypatch.setattr(acme.Issuer, "obtain", obtain)
     options = Options([*GLOBAL_FLAGS, *COMMANDS["acme"].flags])
     options.put("email", "ops@shop.example")
-    with pytest.raises(CtlError, match="gone"):
+    monkeypatch.setenv("RUNTIME_DIRECTORY", str(tmp_path))
+    monkeypatch.setattr(acme, "notify", asked.append)
+    monkeypatch.setattr(acme, "time", SimpleNamespace(time=time.time, sleep=sys.exit))
+    with pytest.raises(SystemExit):
         acme.acme(Session(options), ["front-acme", str(tmp_path), *known])
-    assert asked == ["old.example", "gone.example"]
+    assert asked == ["READY=1", "old.example", "gone.example"]
+    told = (tmp_path / "warning").read_text()
+    assert told == "the certificate of gone.example is not renewed: gone.example leads elsewhere\n"
 
 
 def pem(issuer: bytes) -> str:

@@ -61,7 +61,7 @@ def test_paths_wildcards_redirects_and_guards(shop: Application, lab: Lab) -> No
 
     ours["api"]["listen"] = [*api, {"host": HOST, "path": "/admin"}]
     said = shop.deploy({"web": app("web"), "api": app("api"), "rpc": rpc}, ours=ours, fails=True)
-    assert f"the path {HOST}/admin is wanted by" in said
+    assert f"{HOST}/admin more than once" in said
 
 
 def test_a_wildcard_certificate_by_dns_with_a_downloaded_lego(shop: Application, lab: Lab, tmp_path: Path) -> None:

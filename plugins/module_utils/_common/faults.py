@@ -17,10 +17,12 @@ class Health:
     """What a machine's network service tells its fleetd.
 
     :ivar faults: by kind, the words that follow the machine's name, with a hint behind a colon
+    :ivar recovering: those kinds that are not seen now, and have not been gone for long enough
     :ivar unhealthy: units whose containers have been up, and fail their health checks now
     """
 
     faults: Mapping[str, str] = field(default_factory=dict)
+    recovering: tuple[str, ...] = ()
     unhealthy: tuple[str, ...] = ()
 
 

@@ -143,6 +143,11 @@ class RouteOptions:
     maintenance: str = ""
     access_log: bool = False
 
+    @property
+    def guards(self) -> bool:
+        """Whether it turns some clients away."""
+        return bool(self.allow or self.basic_auth)
+
 
 NO_OPTIONS = RouteOptions()
 

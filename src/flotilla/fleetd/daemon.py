@@ -291,7 +291,8 @@ class Daemon:
 
     def _on_health(self, health: Health) -> None:
         self.presence.tell_faults(health.faults, "vitals")
-        self.executor.faults = health.faults
+        self.presence.tell_recovering(health.recovering)
+        self.executor.faults = {kind: text for kind, text in health.faults.items() if kind not in health.recovering}
         self.agent.failures.on_unhealthy(health.unhealthy)
 
     def _on_systemd_lost(self) -> None:

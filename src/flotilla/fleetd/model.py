@@ -126,6 +126,8 @@ class Machine:
     """When it was started, in seconds since the epoch, by its own clock; 0: not told."""
     faults: dict[str, str] = field(default_factory=dict, hash=False)
     """Why it cannot do all of its work, as in :class:`~..common.faults.Health`."""
+    recovering: tuple[str, ...] = ()
+    """Kinds of those that seem to be over: no unit leaves for them, and none comes yet."""
     warnings: tuple[str, ...] = ()
     """What will fail here before long, a sentence each with a hint."""
     podman: str = ""
@@ -437,7 +439,7 @@ def decode_places(key: str, text: bytes | str) -> dict[str, str]:
 
 def encode_machine(machine: Machine) -> str:
     always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "version")
-    if_any = ("booted", "certificates_end", "name", "podman", "faults", "warnings")
+    if_any = ("booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings")
     return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
 
 
@@ -453,6 +455,7 @@ def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
         memory=int(_number(key, record, "memory")),
         cpus=_number(key, record, "cpus"),
         booted=int(_number(key, record, "booted")),
+        recovering=_list(key, record, "recovering"),
         faults=_texts(key, record, "faults"),
         warnings=_list(key, record, "warnings"),
         name=_text(key, record, "name"),

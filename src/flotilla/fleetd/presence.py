@@ -195,6 +195,10 @@ class Presence:
         self._faults[about] = faults
         self._tell(replace(self.machine, faults={key: one[key] for one in self._faults.values() for key in one}))
 
+    def tell_recovering(self, kinds: tuple[str, ...]) -> None:
+        """Say which faults seem to be over."""
+        self._tell(replace(self.machine, recovering=kinds))
+
     def tell_certificates_end(self, end: int) -> None:
         """Say when the first certificate of this machine ends, in seconds since the epoch."""
         self._tell(replace(self.machine, certificates_end=end))

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from ..client.errors import CtlError, UsageError
-from ..client.session import Session
+from ..client.session import Session, local_machine_id
 from ..common.atomic_file import write_atomic
 from ..common.network import PROXY_DOWN, SETTINGS_FILE
 from ..common.sd_notify import notify
@@ -169,9 +169,20 @@ def _point_here(command: str, secrets: Mapping[str, str], address: str) -> str:
     return f"floating.command has ended with {done.returncode}: {said}" if done.returncode else ""
 
 
-def hold(address: str, file: str) -> NoReturn:
+def _is_placed_here(session: Session, unit: str) -> bool:
+    """A machine that is cut off from the cluster runs on, and would take the address from its successor."""
+    try:
+        found = session.client.units_named({unit})
+    except CtlError:
+        return False
+    return unit in found and found[unit].machine_id == local_machine_id()
+
+
+def hold(session: Session, address: str, unit: str, file: str) -> NoReturn:
     """Point the address at this machine, again and again, for as long as its proxy works."""
     settings = json.loads(Path(file).read_bytes())
+    if not _is_placed_here(session, unit):
+        raise CtlError(f"the cluster does not confirm that {unit} is to run here: see 'fleetctl explain {unit}'")
     _await_proxy()
     if address and not _interfaces_with(address):  # hosters route it to the machine as it is
         output("ip", "address", "add", f"{address}/32", "dev", "lo")
@@ -182,7 +193,7 @@ def hold(address: str, file: str) -> NoReturn:
     due = time.monotonic() + AGAIN
     while not _is_proxy_down():
         time.sleep(1)
-        if time.monotonic() > due:
+        if time.monotonic() > due and _is_placed_here(session, unit):
             problem = _point_here(settings["command"], settings["environment"], address)
             warn([f"the floating address may not move when this machine fails, as {problem}"] if problem else [])
             due = time.monotonic() + (RETRY if problem else AGAIN)
@@ -197,8 +208,8 @@ def floating(session: Session, arguments: list[str]) -> int:
         leave(address)
     elif arguments == ["share"] and address:
         share(address)
-    elif len(arguments) == 2 and arguments[0] == "hold":
-        hold(address, arguments[1])
+    elif len(arguments) == 3 and arguments[0] == "hold":
+        hold(session, address, arguments[1], arguments[2])
     else:
-        raise UsageError("give share or leave with --address, hold FILE, or release")
+        raise UsageError("give share or leave with --address, hold UNIT FILE, or release")
     return 0

@@ -96,3 +96,12 @@ def test_a_replica_that_keeps_failing_is_tried_on_three_machines(more: str) -> N
     assert [cluster.fail() for _ in range(4)] == ["b", "c", "c", "c"]
     assert cluster.target.moved.startswith("leaves machine a and b, where it kept failing")
     assert cluster.fail(was_stable=True) == "a"
+
+
+def test_no_more_units_leave_than_others_have_room_for() -> None:
+    options = tuple(parse_unit(f"{REPLICA}[X-Fleet]\nMemoryReservation=600M\n"))
+    units = {name: Unit(name, options, "launched") for name in ("a.service", "b.service")}
+    machines = {"a": Machine("a", memory=2**31, faults={"engine": "is ill"}), "b": Machine("b", memory=2**30)}
+    assigns = {("a", name): Assignment(name, options, "launched") for name in units}
+    changes = plan(Snapshot(units, machines, dict.fromkeys(units, Target("a")), assigns))
+    assert [change.name for change in changes if change.unassign] == ["a.service"]

@@ -59,8 +59,6 @@ def test_applications_share_a_port_by_host_names() -> None:
                 {"trusted_proxies": ("} || {",)},
                 {"path": "/a b"},
                 {"host": "a.*.example"},
-                {"options": RouteOptions(allow=("a\nb",))},
-                {"options": RouteOptions(basic_auth={"ada": "plain"})},
             )
         ),
     ],
@@ -103,3 +101,10 @@ def test_a_guard_holds_for_its_own_route_alone() -> None:
     guarded = replace(SHOP, path="/admin", options=RouteOptions(allow=("192.0.2.1",)))
     backends = haproxy.configuration(view(), [("shop", SHOP), ("shop", guarded)], False).backends
     assert ["http-request deny unless allowed" in lines for lines in backends.values()] == [False, True]
+
+
+@pytest.mark.parametrize("options", [RouteOptions(allow=("a\nb",)), RouteOptions(basic_auth={"ada": "plain"})])
+def test_a_route_with_a_damaged_guard_is_closed(options: RouteOptions) -> None:
+    served, errors = select(SHOP, replace(SHOP, path="/admin", options=options))
+    assert (served[-1].path, served[-1].options) == ("/admin", RouteOptions(allow=("0.0.0.0/32",)))
+    assert "damaged" in errors["shop"][0]

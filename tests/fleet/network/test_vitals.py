@@ -40,16 +40,16 @@ def test_one_look_that_hangs_is_enough() -> None:
 
 
 def test_disks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert [vitals.disk_problem(str(one), 1) for one in (tmp_path, tmp_path / "missing")] == ["", ""]
+    assert [vitals.disk_problem(str(one), 1, "") for one in (tmp_path, tmp_path / "missing")] == ["", ""]
     assert not list(tmp_path.iterdir())
-    assert vitals.disk_problem(str(tmp_path), 2**62).startswith(f"has a full disk at {tmp_path}: ")
+    assert vitals.disk_problem(str(tmp_path), 2**62, "").startswith(f"has a full disk at {tmp_path}: ")
 
     def refuse(*_arguments: object) -> None:
         raise OSError(errno.EROFS, "")
 
     with monkeypatch.context() as patch:
         patch.setattr(os, "open", refuse)
-        assert vitals.disk_problem(str(tmp_path), 1).startswith("has a read-only disk")
+        assert vitals.disk_problem(str(tmp_path), 1, "").startswith("has a read-only disk")
 
 
 @pytest.mark.parametrize(

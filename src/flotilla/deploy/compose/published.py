@@ -68,6 +68,23 @@ def take_sites(ours: Description) -> Sites | None:
     return Sites(entries, settings) if entries or settings else None
 
 
+def _with_sites(found: list[Description], new: Description, report: Report) -> list[Description]:
+    """Add a service's proxy. Services that share a host name share one, as the host has one certificate."""
+
+    def hosts(proxy: Description) -> set[str]:
+        return {str(entry["host"]).lower() for entry in proxy["listen"] if entry.get("host")}
+
+    sharing = [one for one in found if hosts(one) & hosts(new)]
+    first, *others = *sharing, new
+    merged = dict(first)
+    for other in others:
+        merged["listen"] = [*merged["listen"], *other["listen"]]
+        for key in (key for key in _OF_PROXY[1:] if key in other):
+            if merged.setdefault(key, other[key]) != other[key]:
+                report.refuse("x-flotilla", f"services that share a host name differ in {key}: give it to one of them")
+    return [*(one for one in found if one not in sharing), merged]
+
+
 def proxies(
     project: Project,
     drafts: t.Mapping[str, Description],
@@ -80,7 +97,7 @@ def proxies(
 
     :param ours: ports at which other proxies of the deployment listen in place of the first one
     """
-    found, served = [], dict[str, set[int]]()
+    found, served = list[Description](), dict[str, set[int]]()
     for name, own in sites.items():
         if own:
             draft = drafts[name]
@@ -91,7 +108,9 @@ def proxies(
                 for entry in own.entries
                 for target in [entry.pop("target", 0)]
             ]
-            found.append({"name": project.named(f"{name}-sites"), "listen": listen, **own.settings})
+            found = _with_sites(
+                found, {"name": project.named(f"{name}-sites"), "listen": listen, **own.settings}, report
+            )
             ports = (str(entry.get("port") or (443 if entry.get("tls") else 80)) for entry in listen)
             served[name] = {int(port) for port in ports if port.isdecimal()} | {80 for one in listen if one.get("tls")}
     by_sites = {port: f"by listen of service {name}" for name, ports in served.items() for port in ports}

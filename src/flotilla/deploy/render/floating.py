@@ -20,7 +20,7 @@ def sections(proxy: Proxy) -> dict[str, Sections]:
     name, metadata = f"{proxy.name}-floating", [("MachineMetadata", text) for text in proxy.metadata]
     command = f"{FLEETCTL} floating" + f" --address={floating.address}" * bool(floating.address)
     if floating.command:
-        service = [("ExecStart", f"{command} hold {proxy.secret_files.get('floating', '')}"), ("RestartSec", "2")]
+        service = [("ExecStart", f"{command} hold %n {proxy.secret_files.get('floating', '')}"), ("RestartSec", "2")]
         # the hoster takes a moment to send clients to the next machine
         service += [("TimeoutStartSec", "180"), ("ExecStop", "/bin/sleep 5")]
         placement = [*metadata, ("StartFirst", "true")]

@@ -62,7 +62,7 @@ def _options(entry: Listen) -> RouteOptions:
         entry.strip_path,
         entry.timeout,
         entry.mode == "grpc",
-        tuple(entry.allow),
+        tuple(str(ipaddress.ip_network(one)) for one in entry.allow),  # HAProxy reads some masks otherwise
         dict(entry.basic_auth),
         entry.maintenance,
         entry.access_log,

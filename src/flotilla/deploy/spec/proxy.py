@@ -206,7 +206,22 @@ def errors(proxy: Proxy, now: float) -> list[str]:
         for one in proxy.listen
         if one.tls and certificates.setdefault(one.host, one.tls) != one.tls
     ]
-    return [*errors, *_acme_errors(proxy), *_dns_errors(proxy), *_floating_errors(proxy.floating)]
+    return [*errors, *_open_paths(proxy), *_acme_errors(proxy), *_dns_errors(proxy), *_floating_errors(proxy.floating)]
+
+
+def _open_paths(proxy: Proxy) -> Iterator[str]:
+    """Yield an error for each path that is guarded at one port, and reaches the same service at another."""
+    for entry in (one for one in proxy.listen if one.path and (one.allow or one.basic_auth)):
+        fitting = (
+            one for one in proxy.listen if one.host == entry.host and f"{entry.path}/".startswith(f"{one.path}/")
+        )
+        winners = {one.port: one for one in sorted(fitting, key=lambda one: len(one.path))}
+        for port, one in sorted(winners.items()):
+            if one.path != entry.path and one.service == entry.service and not (one.allow or one.basic_auth):
+                yield (
+                    f"listen guards {entry.host}{entry.path} at port {entry.port}, and leaves it open at port {port}:"
+                    " give it an entry there too, with the same tls as its host"
+                )
 
 
 def _target_errors(entry: Listen) -> Iterator[str]:
@@ -229,7 +244,7 @@ def _option_errors(entry: Listen) -> Iterator[str]:
         yield f"timeout {entry.timeout}: give 1 to {LONGEST_TIMEOUT} seconds"
     for text in entry.allow:
         try:
-            ipaddress.ip_network(text)
+            ipaddress.ip_network(text.replace("%", "?"))  # any text may follow as the zone of an IPv6 address
         except ValueError:
             yield f'allow "{text}": give addresses and networks, such as 192.0.2.0/24'
     for user, hashed in entry.basic_auth.items():

@@ -52,7 +52,7 @@ class Healing:
 
     def fault(self, unit: Unit, host: Host) -> str:
         """Return the words for the fault from which a unit suffers on its host, or ""."""
-        kinds = [kind for kind in host.faults(unit.needs) if kind not in self._staying]
+        kinds = [kind for kind in host.faults(unit.needs) if kind not in (*self._staying, *host.machine.recovering)]
         if not kinds or (unit.desired == LAUNCHED and runs_once(unit.options)):  # a job would begin again
             return ""
         state = self._snap.states.get((host.machine.id, unit.name))

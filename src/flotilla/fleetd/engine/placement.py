@@ -63,7 +63,7 @@ class Placement:
         self.spread_globals()
         self._drop_unfit(lambda: sorted(self.placed, key=lambda name: (name not in self.yielding, name)))
         self._move_on_request()
-        self._heal()
+        self._heal(singles)
         self._place(singles)
         self.reasons.update((name, HAS_RUN) for name in self.done)
 
@@ -293,8 +293,11 @@ class Placement:
     def failed_on(self, unit: Unit) -> Failed:
         return self.failed.get(unit.name) or self.healing.failed(unit)
 
-    def _heal(self) -> None:
+    def _heal(self, singles: Iterable[str]) -> None:
         """Send off the units that suffer on their machine, if another one takes them. Nothing leaves its data."""
+        # those that are on their way need room too
+        waiting = [self.snap.units[name] for name in singles if name not in self.placed and name in self.running]
+        reserved: dict[str, Host | None] = {}
         for name in sorted(self.placed):
             unit = self.snap.units[name]
             if name not in self.placed or unit.needs.returns or name in self.homes or name in self.done:
@@ -302,21 +305,30 @@ class Placement:
             host = self.hosts[here := self.placed[name]]
             fault = self.healing.fault(unit, host)
             failed = None if fault else self.healing.after_failure(unit, here)
-            if not (fault or failed) or not self._has_other_place(unit, failed.machines if failed else (here,)):
+            if not (fault or failed):
                 continue
-            if failed:
+            reserved |= {one.name: self._reserve(one, ()) for one in waiting if one.name not in reserved}
+            reserved[name] = self._reserve(unit, failed.machines if failed else (here,))
+            if reserved[name] and failed:
                 self.failed[name], machines = failed, " and ".join(failed.machines)
                 self._take(name, f"leaves machine {machines}, where it kept failing; at most {MOST_MACHINES} are tried")
-            else:
+            elif reserved[name]:
                 self._take(name, f"leaves machine {here}, which {fault}")
             self._make_way(name, host)
+        for name, other in reserved.items():
+            if other:
+                other.remove(name)
 
-    def _has_other_place(self, unit: Unit, avoided: Iterable[str]) -> bool:
-        name, needs, others = unit.name, unit.needs, (self.hosts[one] for one in self.hosts.keys() - avoided)
-        return any(
-            not (self.refusal(name, needs, one) or one.no_room(name, needs) or self._refuses_follower(name, one))
-            for one in others
-        )
+    def _reserve(self, unit: Unit, avoided: Iterable[str]) -> Host | None:
+        """Have a host that would take a unit hold it, and return that."""
+        name, needs = unit.name, unit.needs
+        for host in sorted(
+            (self.hosts[one] for one in self.hosts.keys() - avoided), key=lambda one: (len(one.holds), one.machine.id)
+        ):
+            if not (self.refusal(name, needs, host) or host.no_room(name, needs) or self._refuses_follower(name, host)):
+                host.add(name, needs)
+                return host
+        return None
 
     # -- placing ------------------------------------------------------------------
 

@@ -28,7 +28,7 @@ from urllib.parse import urlsplit
 from ... import etcd as e
 from ...common import codec
 from ...common.config import Config, ConfigError, load
-from ...common.faults import ENGINE, NETWORK, Health
+from ...common.faults import NETWORK, Health
 from ...common.network import (
     ETCD_GATEWAY_PORT,
     PROXY_DOWN,
@@ -329,7 +329,7 @@ class NetworkDaemon:
         await _within(ETCD_SECONDS, self._rules.done(), self._publish.done())
 
     async def _leave(self, container: str) -> None:
-        if ENGINE in self._vitals.faults:
+        if self._vitals.has_no_engine:
             lease = next(iter(self._containers.without_engine(container, is_leaving=False)), None)
             self._containers.without_engine(container, is_leaving=True)
         else:
@@ -343,9 +343,9 @@ class NetworkDaemon:
         told, due = None, 0.0
         while True:
             changed, faults = self._health_changed, self._vitals.faults
-            if ENGINE in faults:
+            if self._vitals.has_no_engine:
                 self._containers.without_engine("", is_leaving=False)  # no events tell of those that end
-            health = Health(faults, self._containers.unhealthy)
+            health = Health(faults, self._vitals.recovering, self._containers.unhealthy)
             if health != told or time.monotonic() >= due:
                 told, due = health, time.monotonic() + HEARTBEAT
                 writer.write(json.dumps(codec.encode(health)).encode() + b"\n")
@@ -393,7 +393,7 @@ class NetworkDaemon:
         elif action == "processes":
             found = self._containers.without_engine(request["container"], is_leaving=False)
             return {"processes": [(one.pid, one.stop_signal) for one in found]}
-        return {"engine_fault": ENGINE in self._vitals.faults}
+        return {"engine_fault": self._vitals.has_no_engine}
 
     async def _serve_request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

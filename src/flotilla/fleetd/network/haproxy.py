@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from ...common.network import NO_OPTIONS, Route, access_log, allowed_values, title
+from ...common.network import NO_OPTIONS, Route, RouteOptions, access_log, allowed_values, title
 from .checks import is_route
 from .view import View
 
@@ -27,6 +27,7 @@ FORWARDING_HEADERS = (
 )
 #: A failed check keeps new connections away, and ends none: the network may be gone for a moment only.
 _CHECK = "check inter 1s fastinter 250ms downinter 250ms fall 2 rise 1"
+_CLOSED = RouteOptions(allow=("0.0.0.0/32",))
 _HOST = "req.hdr(host),host_only"
 #: Seconds for which a client or a service may be silent, and for which a stream of gRPC may.
 TIMEOUT, GRPC_TIMEOUT = 60, 86400
@@ -125,6 +126,10 @@ def select(view: View, refusal: Callable[[str, Route], str]) -> tuple[list[Serve
             )
             if error := damaged or next(taken, "") or refusal(application, route):
                 errors.setdefault(application, []).append(error)
+                closed = replace(route, trusted_proxies=(), options=_CLOSED)
+                # else a shorter path would take its requests, without its guard
+                if route.options.guards and is_route(closed) and not refusal(application, closed):
+                    served += [(application, closed)] * (not any(closed.conflict(other) for _owner, other in served))
             else:
                 served.append((application, route))
     return served, errors
@@ -240,19 +245,24 @@ def _for_host(route: Route) -> str:
 
 def _for_path(route: Route) -> str:
     """A service may take /ADMIN and /admin;x for /admin, so a route that guards a path has those too."""
-    is_guarded = route.options.allow or route.options.basic_auth
     pattern = f"^{route.path.replace('.', '[.]')}([/;]|$)"
-    return f"{{ var(txn.path){' -i' * bool(is_guarded)} -m reg '{pattern}' }}" if route.path else ""
+    return f"{{ var(txn.path){' -i' * route.options.guards} -m reg '{pattern}' }}" if route.path else ""
 
 
 def _paths(routes: Sequence[Route]) -> Iterator[str]:
     """Yield the rules that judge a path as a service would read it, and refuse one that could be read in two ways."""
-    if hosts := sorted({_for_host(one) for one in routes if one.path}):
-        yield "http-request set-var(txn.path) path,url_dec,regsub(/+,/,g)"
-        yield r"acl unclear var(txn.path) -m reg '/[.][.]?([/;]|$)|\\|;.*/'"
-        yield "acl unclear path -i -m sub %00"
-        for host in hosts:
-            yield f"http-request deny deny_status 400 if {host} unclear or {host} !{{ var(txn.path) -m found }}"
+    if not (with_paths := {one.host: one for one in routes if one.path}):
+        return
+    yield "http-request set-var(txn.path) path,url_dec,regsub(/+,/,g)"
+    yield r"acl unclear var(txn.path) -m reg '/[.][.]?([/;]|$)|\\|;.*/'"
+    yield "acl unclear path -i -m sub %00"
+    # hosts that have no paths, maybe of other applications, are left alone
+    yield from ("acl name always_false", "acl wildcard always_false")
+    for one in (one for one in routes if one.host and one.host not in with_paths):
+        yield f"acl {'wildcard' if '*' in one.host else 'name'} {_for_host(one)[2:-2]}"
+    for host, one in sorted(with_paths.items()):
+        asked = f"{_for_host(one)} !name" if host else "!name !wildcard"
+        yield f"http-request deny deny_status 400 if {asked} unclear or {asked} !{{ var(txn.path) -m found }}"
 
 
 def _frontend(served: Sequence[Served], has_ipv6: bool) -> Iterator[str]:

@@ -46,6 +46,10 @@ class Faults:
         self._recovery: dict[str, tuple[float, float]] = {}
         """For each kind the seconds that it has to be gone, and when it ended last."""
 
+    @property
+    def recovering(self) -> tuple[str, ...]:
+        return tuple(sorted(self.current.keys() & self._since))
+
     def see(self, kind: str, problem: str, begun: float, moment: float) -> None:
         """Enter a look that began and ended at these moments; ``problem`` is "" if all was well."""
         seconds, ended = self._recovery.get(kind, (0.0, -math.inf))
@@ -60,15 +64,18 @@ class Faults:
             del self.current[kind], self._since[kind]
 
 
-def disk_problem(folder: str, least: int) -> str:
-    """Return why a folder takes no files, or "". It blocks for as long as the disk does."""
+def disk_problem(folder: str, least: int, root: str = "/proc/1/root") -> str:
+    """Return why a folder takes no files, or "". It blocks for as long as the disk does.
+
+    :param root: of the machine's own view, as this service has /usr read-only and no /home
+    """
     hint = f"see 'journalctl -k', and check the file system of {folder}"
     try:
-        usage = os.statvfs(folder)
+        usage = os.statvfs(path := root + folder)
         if usage.f_bavail * usage.f_frsize < least or (usage.f_files and usage.f_favail < 100):
             return f"has a full disk at {folder}: make {size_text(ROOMY)} free, as by 'docker image prune --all'"
         # after an error ext4 refuses writes, and may still call itself writable
-        os.close(os.open(folder, os.O_TMPFILE | os.O_WRONLY, 0o600))
+        os.close(os.open(path, os.O_TMPFILE | os.O_WRONLY, 0o600))
     except OSError as error:
         # others say that this service may not look there, or that the file system has no files without a name
         if error.errno in (errno.EROFS, errno.EIO):
@@ -108,11 +115,20 @@ class Vitals:
     def faults(self) -> Mapping[str, str]:
         return dict(self._faults.current)
 
+    @property
+    def recovering(self) -> tuple[str, ...]:
+        return self._faults.recovering
+
+    @property
+    def has_no_engine(self) -> bool:
+        return ENGINE in self._faults.current and ENGINE not in self.recovering
+
     def _see(self, kind: str, problem: str, begun: float) -> None:
-        had = kind in self._faults.current
+        had, recovering = kind in self._faults.current, self.recovering
         self._faults.see(kind, problem, begun, time.monotonic())
         if had != (kind in self._faults.current):
             log.warning("this machine %s", problem or f"has no fault of its {kind} any more")
+        if had != (kind in self._faults.current) or recovering != self.recovering:
             self._changed()
 
     async def run(self) -> None:

@@ -15,27 +15,29 @@ def _services(before: ApplicationNetwork, after: ApplicationNetwork) -> tuple[Ne
     return (*after.services, *(service for service in before.services if not after.service(service.name)))
 
 
-def _guarded(old: Route, new: Route) -> Route:
+def _meanwhile(new: Route, before: ApplicationNetwork) -> Route:
     """A maintenance page and a limit on clients hold before the first new replica starts, and until the last is up."""
-    had, has = old.options, new.options
+    old = next((one for one in before.routes if one.key == new.key), None)
+    kept = old if old and (old.mode, old.tls, old.challenges) == (new.mode, new.tls, new.challenges) else new
+    moved = (one for one in before.routes if one.host and one.announced and one.key[2:] == new.key[2:])
+    earlier = old or next(moved, new)
+    had, has = earlier.options if earlier.mode == new.mode else new.options, new.options
     allow, users, page = has.allow or had.allow, has.basic_auth or had.basic_auth, has.maintenance or had.maintenance
-    return replace(old, options=replace(had, allow=allow, basic_auth=users, maintenance=page))
+    return replace(kept, options=replace(kept.options, allow=allow, basic_auth=users, maintenance=page))
 
 
 def while_coming(before: ApplicationNetwork, after: ApplicationNetwork) -> ApplicationNetwork:
     """Return what holds until the new replicas are up.
 
-    A route that stays still leads to its old service. One that goes is gone, as a container may need its port. One that
-    comes is there, as a certificate authority has to reach it.
+    A route that stays still leads to its old service. One that goes is gone, as a container may need its port, unless
+    another route would take the requests that it guards. One that comes is there, as a certificate authority has to
+    reach it.
     """
-    old = {route.key: route for route in before.routes}
-    kept = (old.get(route.key, route) for route in after.routes)
-    pairs = zip(kept, after.routes, strict=True)
-    routes = (
-        _guarded(one, new) if (one.mode, one.tls, one.challenges) == (new.mode, new.tls, new.challenges) else new
-        for one, new in pairs
-    )
-    return ApplicationNetwork(_services(before, after), tuple(routes))
+    ports = {(one.address, one.port, one.mode, one.tls) for one in after.routes}
+    keys = {one.key for one in after.routes}
+    going = (one for one in before.routes if one.key not in keys and one.options.guards)
+    guarding = (one for one in going if (one.address, one.port, one.mode, one.tls) in ports)
+    return ApplicationNetwork(_services(before, after), (*(_meanwhile(one, before) for one in after.routes), *guarding))
 
 
 def while_going(before: ApplicationNetwork, after: ApplicationNetwork) -> ApplicationNetwork:

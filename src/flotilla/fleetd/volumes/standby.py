@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from ...common.faults import DISK, KINDS, MEMORY, NETWORK, SYSTEMD
 from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
-from ...common.unit.file import requirements
+from ...common.unit.file import requirements, runs_once
 from ...common.volumes import STANDBY, MovePlan, StoredSnapshot
 from ..engine.healing import widespread
 from ..engine.host import counted
@@ -45,15 +45,16 @@ def may_fail_over(own: Protected, users: Users, image: Image) -> bool:
 
 def fault_of(own: Protected, users: Users, image: Image) -> str:
     """Return the kind of the fault for which an application leaves its machine although that is present, or ""."""
-    machine = image.presence.get(own.machine)
-    kinds = machine.faults.keys() - widespread(image.presence) - {SYSTEMD} if machine and machine.faults else set()
-    if not kinds or own.machine in image.draining or own.error or not own.copy:
+    machine, application = image.presence.get(own.machine), image.applications.get(own.application)
+    if not machine or not machine.faults or own.machine in image.draining or (application and application.active):
         return ""
-    states = (image.states.get((own.machine, name)) for name in users.of(own.volumes))
-    is_down = any(one and one.job == LAUNCHED and one.active != "active" and not one.done for one in states)
+    kinds = machine.faults.keys() - widespread(image.presence) - {SYSTEMD, *machine.recovering}
+    services = (name for name in users.of(own.volumes) if not runs_once(users.units[name].options))
+    states = (image.states.get((own.machine, name)) for name in services)
+    is_down = any(one and one.job == LAUNCHED and one.active in ("activating", "failed") for one in states)
     # a container runs on without its engine, and a failover would lose what it has written since the last copy
     harmful = kinds if is_down else kinds & {NETWORK, DISK}
-    return next((kind for kind in KINDS if kind in harmful), "")
+    return next((kind for kind in KINDS if kind in harmful and own.copy and not own.error), "")
 
 
 def is_overdue(own: Protected, now: float) -> bool:
@@ -105,8 +106,8 @@ class Standbys:
         """Seconds that the last copy of each application has taken."""
         self._stopped_at: dict[str, float] = {}
         """When each was last stopped to enter the pool (monotonic)."""
-        self._attempts: dict[str, tuple[str, tuple[int, ...]]] = {}
-        """The machine and the generations of each that has been tried to move from a fault."""
+        self._attempts: dict[tuple[str, str], dict[str, float]] = {}
+        """When a move from a fault was begun (monotonic), by application and machine, and then by its origin."""
         self._drained_at: dict[str, float] = {}
         """When the standby machine of each was first seen drained (monotonic)."""
 
@@ -171,10 +172,11 @@ class Standbys:
             await self._begin(MovePlan(now.volumes, target=now.machine), stopped=True)
         return False
 
-    async def _begin(self, plan: MovePlan, stopped: bool = False, origin: str = "") -> None:
+    async def _begin(self, plan: MovePlan, stopped: bool = False, origin: str = "") -> bool:
         engine, records = self._engine, moving(plan, stopped, origin)
         if revision := await write_records(self._leader.etcd, engine.image, records, guards=[engine.guard]):
             await engine.changed_since(revision - 1)
+        return bool(revision)
 
     async def fail_over(self, application: str) -> None:
         """Begin the move of an application whose machine is lost, or record why it has to wait."""
@@ -186,20 +188,25 @@ class Standbys:
                 here = self._leader.snapshot(own.machine, application)
                 await self._leader.store([replace(here, error=f"its failover waits: {error}")])
 
+    def forget_ended_faults(self) -> None:
+        present = self._engine.image.presence
+        self._attempts = {
+            key: one for key, one in self._attempts.items() if key[1] in present and present[key[1]].faults
+        }
+
     async def leave_fault(self, application: str) -> None:
         """Begin the move of an application whose machine has a fault: with a last copy if one can be made."""
         users, own = self._look(application)
         if not own or not own.copy or not (kind := fault_of(own, users, self._engine.image)):
             return
-        # the first attempt has failed if the volumes are still here
-        attempt = own.machine, tuple(one.generation for one in own.volumes)
-        is_readable = kind in (DISK, MEMORY) and self._attempts.get(application) != attempt
-        if not is_readable and own.copy.late:
+        # an attempt has failed if the volumes are still here
+        tried = self._attempts.setdefault((application, own.machine), {})
+        origin = "" if kind in (DISK, MEMORY) and "" not in tried else STANDBY
+        if origin and (own.copy.late or time.monotonic() < tried.get(origin, -PATIENCE) + PATIENCE):
             return
         try:
-            origin = "" if is_readable else STANDBY
-            plan, self._attempts[application] = users.plan_move(own.volumes[0], own.copy.machine, origin), attempt
-            await self._begin(plan, stopped=True, origin=origin)
+            if await self._begin(users.plan_move(own.volumes[0], own.copy.machine, origin), True, origin):
+                tried[origin] = time.monotonic()
         except RefusedError as error:
             here = self._leader.snapshot(own.machine, application)
             await self._leader.store([replace(here, error=f"it stays on a machine with a fault: {error}")])

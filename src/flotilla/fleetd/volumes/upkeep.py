@@ -109,6 +109,7 @@ class VolumeUpkeep:
 
     def _standby_work(self, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         image, standbys, now = self._engine.image, self._standbys, time.time()
+        standbys.forget_ended_faults()
         for snapshot in needless(users, image):
             yield (
                 ("standby", snapshot.application),
