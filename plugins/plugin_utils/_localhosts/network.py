@@ -41,7 +41,8 @@ def rules(cluster: Cluster) -> list[Rule]:
         Rule(
             "nat",
             "POSTROUTING",
-            ("-s", subnet, "!", "-d", subnet, *mark("out"), "-j", "MASQUERADE"),
+            # not multicast between the hosts, whose source VRRP has in its checksum
+            ("-s", subnet, "!", "-d", subnet, "!", "-o", bridge, *mark("out"), "-j", "MASQUERADE"),
         ),
         Rule("filter", "FORWARD", ("-i", bridge, *mark("from"), "-j", "ACCEPT")),
         Rule(

@@ -16,7 +16,7 @@ import os
 import socket
 import subprocess
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -83,17 +83,28 @@ def refusal(address: str) -> str:
         return f"the floating address {address} is in use by this machine: take a free one"
     if not (link := _link(address)) or link[0].startswith(("flotilla", "docker", "podman", "br-")):
         return f"the floating address {address} is in none of its networks: take one that is, or give floating.command"
-    # the kernel asks by ARP, which a host answers whatever its firewall does
-    run("ip", "neighbour", "delete", address, "dev", link[0])
     try:
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-            probe.sendto(b"", (address, 9))
+        holder = _neighbour(address, link[0], 1.2)
     except OSError as error:
         return f"the floating address {address} is none that a host can have ({error.strerror}): take another one"
-    time.sleep(1.2)
-    if found := [one["lladdr"] for one in _ip("neighbour", "show", address) if one.get("lladdr")]:
-        return f"the floating address {address} is in use by {found[0]}: take a free one"
-    return ""
+    return f"the floating address {address} is in use by {holder}: take a free one" if holder else ""
+
+
+def _neighbour(address: str, interface: str, seconds: float) -> str:
+    """Return the MAC address of who answers ARP for an address in so many seconds, or "". Raises OSError."""
+    run("ip", "neighbour", "delete", address, "dev", interface)  # mostly there is none
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        probe.sendto(b"", (address, 9))
+    time.sleep(seconds)
+    return next((one["lladdr"] for one in _ip("neighbour", "show", address) if one.get("lladdr")), "")
+
+
+def await_holder(address: str) -> None:
+    """Return when some machine has the address, which keepalived decides only after it has said that it is up."""
+    link, end = _link(address), time.monotonic() + 30
+    while link and not _interfaces_with(address) and not _neighbour(address, link[0], 0.2):
+        if time.monotonic() > end:
+            raise CtlError(f"no machine takes {address}, as {_NO_PROXY}")
 
 
 def _ask_for_proxy_state() -> None:
@@ -200,16 +211,17 @@ def hold(session: Session, address: str, unit: str, file: str) -> NoReturn:
     raise CtlError(_NO_PROXY)
 
 
+_OF_KEEPALIVED: dict[str, Callable[[str], None]] = {"share": share, "await": await_holder, "leave": leave}
+
+
 def floating(session: Session, arguments: list[str]) -> int:
     address = session.options.text("address")
     if arguments == ["release"]:
         release(address)
-    elif arguments == ["leave"] and address:
-        leave(address)
-    elif arguments == ["share"] and address:
-        share(address)
+    elif address and len(arguments) == 1 and arguments[0] in _OF_KEEPALIVED:
+        _OF_KEEPALIVED[arguments[0]](address)
     elif len(arguments) == 3 and arguments[0] == "hold":
         hold(session, address, arguments[1], arguments[2])
     else:
-        raise UsageError("give share or leave with --address, hold UNIT FILE, or release")
+        raise UsageError("give share, await or leave with --address, hold UNIT FILE, or release")
     return 0

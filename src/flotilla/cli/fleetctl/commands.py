@@ -210,7 +210,7 @@ COMMANDS = {
     "floating": Command(
         "...node.floating:floating",
         "keep an address at a machine whose proxy works, by keepalived or by a hoster's command",
-        "share|leave|release|hold [UNIT FILE]",
+        "share|await|leave|release|hold [UNIT FILE]",
         (Flag("address", "", "the floating address"),),
         example="fleetctl floating --address=192.0.2.100 share",
         for_units=True,

@@ -25,7 +25,8 @@ def sections(proxy: Proxy) -> dict[str, Sections]:
         service += [("TimeoutStartSec", "180"), ("ExecStop", "/bin/sleep 5")]
         placement = [*metadata, ("StartFirst", "true")]
     else:
-        service = [("ExecStart", f"{command} share"), ("ExecStop", f"{command} leave"), ("RestartSec", "1")]
+        service = [("ExecStart", f"{command} share"), ("ExecStartPost", f"{command} await")]
+        service += [("ExecStop", f"{command} leave"), ("RestartSec", "1")]
         # a late advertisement would make a second machine take the address
         service += [("CPUWeight", "1000"), ("KillMode", "mixed")]
         placement = [("Global", "true"), *metadata, ("RollingUpdate", "1")]
