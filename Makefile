@@ -161,6 +161,10 @@ test-volumes: venv base ## volumes that move, are lost, copied and taken over; s
 test-healing: venv apt-lists base ## sick machines, replicas that fail, routes' keys, DNS challenges and floating addresses: about half an hour
 	$(BIN)/pytest -v -rP tests/healing --ignore=tests/healing/test_chaos.py
 
+.PHONY: bench-healing
+bench-healing: venv base ## idle processor time beside 051072ef, Swarm with a sick docker, and faults at load 30 (LOAD_MINUTES=60)
+	@$(BIN)/python tests/bench/bench_healing.py
+
 .PHONY: bench-volumes
 bench-volumes: venv base ## PostgreSQL with 1 GB under writes: a move, a failover, and what a standby costs: about ten minutes
 	$(BIN)/pytest -s tests/bench/bench_volumes.py

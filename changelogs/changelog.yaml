@@ -597,6 +597,8 @@ releases:
           where it has had data, or for a project folder that cannot be copied, unless
           ``--new-volumes`` is given; and if it names another application's volume
           that is not declared as external.
+        - service - a replica that has been healthy and fails its health check is
+          restarted. Set ``restart_unhealthy`` to false to keep it running.
         - service - a single replica gets a volume for each ``VOLUME`` of its image,
           which replaces its container once at the next deployment. As before, that
           replacement loses what the old container has there.
@@ -608,6 +610,8 @@ releases:
           has it on a machine where the service does not run.
         - compose - a writable project folder is the same folder for all services
           that mount it, or a folder inside it.
+        - fleet - proxies keep the replicas that they know when a stall of etcd has
+          ended all leases.
         - fleetctl - a Quadlet that names another one by podman's name is no longer
           started before that one.
         - network - ``reset.yml`` no longer leaves the socket of the network service
@@ -615,6 +619,9 @@ releases:
         - network - an ``internal`` service reaches a service with ``network_mode``
           ``host`` that it ``uses``.
         - network - open connections are no longer reset while a tunnel restarts.
+        - playbooks - ``status.yml`` no longer waits for ever for a docker that hangs.
+        - service - a host that gets no new certificate is a notice, and no longer
+          fails the deployments of its application.
         - service - renaming a service, or giving it a volume of another one, no longer
           starts it empty on another machine.
         - service - the update of a service without published ports and health check
@@ -624,6 +631,8 @@ releases:
       major_changes:
         - fleet - ``Data=`` in ``[X-Fleet]`` names a volume or folder that decides
           where a unit runs. A unit does not start if that is gone.
+        - fleet - replicas leave a machine whose engine, disk or tunnels do not work,
+          and one that keeps failing is tried on other machines; see ``docs/self-healing.md``.
         - flotilla - ``up --adopt`` (``service_adopt``) takes an application over
           from docker compose on one of the machines, with its data.
         - flotilla - ``volume ls``, ``inspect``, ``move``, ``cp``, ``rm`` and ``restore``;
@@ -632,10 +641,16 @@ releases:
           from its secrets, a snapshot and the backups.
         - service - ``etcd`` gives a service its application's own keys in etcd; ``examples/patroni``
           runs PostgreSQL on that.
+        - service - ``floating`` keeps an address at a machine whose proxy works,
+          by keepalived or by a hoster's command.
+        - service - ``listen`` has paths, wildcard hosts, redirects, time-outs, gRPC,
+          allowed addresses, passwords, a maintenance page and an access log; ``acme``
+          has DNS challenges. See ``docs/routes.md``.
         - service - ``standby`` keeps a copy of an application's volumes on a second
           machine, and starts it there when its own dies; see ``docs/standby.md``.
       minor_changes:
         - fleet, network - machines get the packages btrfs-progs and python3-h2.
+        - fleet_machine_info - returns ``faults``.
         - flotilla - ``volume restore`` restores on another machine if the volume's
           own is down, and has ``--lost`` and ``--standby``.
       release_summary: The cluster has a record of each volume, runs services and
@@ -646,6 +661,7 @@ releases:
         - network - traffic to a service with ``network_mode`` ``host`` goes through
           the encrypted tunnels. The service has to listen at 0.0.0.0.
     fragments:
+      - healing.yml
       - network-fixes.yml
       - standby.yml
       - volumes.yml

@@ -24,7 +24,7 @@ APP = "/usr/local/lib/app.py"
 _DISK = """set -e; truncate --size=3G /var/docker.img; mkfs.ext4 -q /var/docker.img; mkdir -p /var/lib/docker
 mkdir -p /etc/systemd/system/docker.service.d; cat >/etc/systemd/system/docker.service.d/disk.conf <<END
 [Service]
-ExecStartPre=/bin/sh -c 'mountpoint -q /var/lib/docker || mount -o loop,discard /var/docker.img /var/lib/docker'
+ExecStartPre=/bin/sh -c 'findmnt -n -o SOURCE /var/lib/docker | grep -q loop || mount /var/docker.img /var/lib/docker'
 END
 systemctl daemon-reload; mount -o loop,discard /var/docker.img /var/lib/docker"""
 _TUNNELS = "chain in { type filter hook prerouting priority -500; udp dport 51871 drop; }"

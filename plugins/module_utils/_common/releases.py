@@ -320,6 +320,8 @@ class ClusterMachine:
     metadata: Mapping[str, str] = field(default_factory=dict)
     draining: bool = False
     subnet: str = ""
+    faults: tuple[str, ...] = ()
+    """The kinds of those that it has."""
 
 
 @dataclass(frozen=True)

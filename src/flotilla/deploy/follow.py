@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, UnreachableError
+from ..common.faults import NETWORK
 from ..common.machine_requests import MachineReport
 from ..common.network import ApplicationNetwork
 from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
@@ -147,6 +148,9 @@ def network_errors(application: str, network: ApplicationNetwork, reports: Seque
 def await_network(cluster: Cluster, application: str) -> None:
     """Return when the names and routes of all machines lead to the replicas that are up now. Raises CtlError."""
     state, reports = cluster.network(application)
+    # a few machines that are known to be cut off count like dead ones
+    cut_off = {one.id for one in state.machines if NETWORK in one.faults}
+    reports = [one for one in reports if one.machine not in cut_off or 2 * len(cut_off) > len(state.machines)]
     if errors := list(network_errors(application, state.own_network, reports)):
         raise CtlError(f"The replicas are up, but {'; '.join(errors[:3])}")
 

@@ -103,7 +103,15 @@ def cluster_machines(image: Image, peers: Mapping[str, Peer]) -> tuple[ClusterMa
     machines = sorted(image.machines().values(), key=lambda one: (one.name, one.id))
     subnets = {machine: peer.subnet for machine, peer in peers.items()}
     return tuple(
-        ClusterMachine(one.id, one.name or one.id[:8], one.ip, one.metadata, one.draining, subnets.get(one.id, ""))
+        ClusterMachine(
+            one.id,
+            one.name or one.id[:8],
+            one.ip,
+            one.metadata,
+            one.draining,
+            subnets.get(one.id, ""),
+            tuple(one.faults),
+        )
         for one in machines
     )
 
