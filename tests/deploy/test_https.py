@@ -76,9 +76,10 @@ def test_hosts_share_a_port_and_have_services_of_their_own() -> None:
 def test_plain_http_leads_to_https_and_the_authority_to_what_answers_it() -> None:
     plan = planned(SHOP, {**SHOP, "host": "b.example", "port": 8443}, {"service": "old", "port": 80})
     parts = sections(plan, Announcement(service="front-acme", unit="u", machine="a", address="192.0.2.1", port=62100))
-    asked = [line for line in parts["port::80"] if line.startswith("http-request redirect prefix ")]
+    backends = [line.split()[1] for line in parts["port::80"] if line.startswith("use_backend ")]
+    assert backends[:2] == ["shop:front:front-acme:http"] * 2
+    asked = [line for name in backends[2:] for line in parts[name] if line.startswith("http-request redirect prefix ")]
     assert [line.split()[3] for line in asked] == ["https://shop.example", "https://b.example:8443"]
-    assert all(line.endswith("!{ path_beg /.well-known/acme-challenge/ }") for line in asked)
     challenge = "{ req.hdr(host),host_only -i shop.example } { path_beg /.well-known/acme-challenge/ }"
     assert f"use_backend shop:front:front-acme:http if {challenge}" in parts["port::80"]
     assert parts["port::80"][-1] == "default_backend shop:front:old:http"
@@ -86,8 +87,9 @@ def test_plain_http_leads_to_https_and_the_authority_to_what_answers_it() -> Non
 
 
 def test_a_host_with_an_entry_for_plain_http_is_not_sent_away() -> None:
-    port = sections(planned(SHOP, {"service": "web", "host": "shop.example"}))["port::80"]
-    assert not any("redirect" in line for line in port)
+    parts = sections(planned(SHOP, {"service": "web", "host": "shop.example"}))
+    port = parts["port::80"]
+    assert not any("redirect" in line for lines in parts.values() for line in lines)
     assert "use_backend shop:front:web:http if { req.hdr(host),host_only -i shop.example }" in port
 
 

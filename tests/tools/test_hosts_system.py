@@ -89,7 +89,8 @@ CLUSTER = Cluster("local", "core-", ipaddress.IPv4Network("10.79.7.0/24"))
 def test_rules_are_found_again_in_what_iptables_saves() -> None:
     saved = (
         "# Generated\n*nat\n:POSTROUTING ACCEPT [0:0]\n"
-        '-A POSTROUTING -s 10.79.7.0/24 ! -d 10.79.7.0/24 -m comment --comment "flotilla:local:out" -j MASQUERADE\n'
+        "-A POSTROUTING -s 10.79.7.0/24 ! -d 10.79.7.0/24 ! -o flo-local"
+        ' -m comment --comment "flotilla:local:out" -j MASQUERADE\n'
         "-A POSTROUTING -s 10.79.9.0/24 -m comment --comment flotilla:local-2:out -j MASQUERADE\nCOMMIT\n"
         "*filter\n-A FORWARD -i flo-local -m comment --comment flotilla:local:from -j ACCEPT\n-A FORWARD -j DROP\n"
         "-A FORWARD -o flo-local -m conntrack --ctstate RELATED,ESTABLISHED -m comment --comment flotilla:local:to"
@@ -100,7 +101,7 @@ def test_rules_are_found_again_in_what_iptables_saves() -> None:
 
 def test_rules_as_input_of_iptables_restore() -> None:
     text = network.restore_text([("-I", rule) for rule in network.rules(CLUSTER)])
-    assert text.startswith("*nat\n-I POSTROUTING -s 10.79.7.0/24 ! -d 10.79.7.0/24 -m comment")
+    assert text.startswith("*nat\n-I POSTROUTING -s 10.79.7.0/24 ! -d 10.79.7.0/24 ! -o flo-local -m comment")
     assert text.count("COMMIT\n") == 2
     assert "'" not in text
 

@@ -26,6 +26,8 @@ _SLOW_COPY = 50e6
 STANDBY, BACKUP = "standby", "backup"
 #: The beginning of a token in ``Volume.leftovers`` for data that are kept, under their name and that token.
 ASIDE = "aside-"
+#: Where a machine has the volumes with snapshots, and the unit that mounts a file there if no disk is.
+POOL_FOLDER, POOL_UNIT = "/var/lib/flotilla/pool", "flotilla-pool.service"
 #: Seconds after which the leader tries a standby copy again.
 STANDBY_RETRY = 15.0
 

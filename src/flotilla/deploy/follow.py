@@ -15,10 +15,10 @@ from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, UnreachableError
-from ..common.faults import NETWORK
 from ..common.machine_requests import MachineReport
 from ..common.network import ApplicationNetwork
 from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
+from ..common.unit.faults import NETWORK
 from ..common.volumes import STANDBY_RETRY
 from .errors import RefusedError, ReleaseFailedError
 from .plan import ReleasePlan

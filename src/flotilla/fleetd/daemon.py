@@ -28,8 +28,8 @@ from aiohttp import web
 from .. import __version__
 from .. import etcd as e
 from ..common.config import Config, ConfigError, Login, load, logins
-from ..common.faults import SYSTEMD, Health
 from ..common.sd_notify import notify
+from ..common.unit.faults import SYSTEMD, Health
 from . import member, network_client
 from .agent.agent import Agent
 from .agent.fencing import LATER, fence, fence_later, must_fence

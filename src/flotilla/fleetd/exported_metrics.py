@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from .. import etcd as e
-from ..common import faults
+from ..common.unit import faults
 from .agent.agent import Agent
 from .engine.engine import Engine
 from .engine.notices import KINDS

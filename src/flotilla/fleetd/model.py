@@ -125,7 +125,7 @@ class Machine:
     booted: int = 0
     """When it was started, in seconds since the epoch, by its own clock; 0: not told."""
     faults: dict[str, str] = field(default_factory=dict, hash=False)
-    """Why it cannot do all of its work, as in :class:`~..common.faults.Health`."""
+    """Why it cannot do all of its work, as in :class:`~..common.unit.faults.Health`."""
     recovering: tuple[str, ...] = ()
     """Kinds of those that seem to be over: no unit leaves for them, and none comes yet."""
     warnings: tuple[str, ...] = ()

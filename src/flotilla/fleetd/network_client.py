@@ -13,8 +13,8 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 
 from ..common import codec
-from ..common.faults import NETWORK, Health
 from ..common.network import CONTROL_SOCKET, NetworkReport
+from ..common.unit.faults import NETWORK, Health
 
 SECONDS = 30.0
 #: Seconds after which the service repeats the machine's health, and after which its silence is a fault.

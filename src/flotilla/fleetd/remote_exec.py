@@ -24,9 +24,9 @@ from typing import Any
 
 from .. import etcd as e
 from ..common import codec
-from ..common.faults import DISK, ENGINE, NETWORK
 from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.network import is_access_log
+from ..common.unit.faults import DISK, ENGINE, NETWORK
 from ..common.unit.name import UnitNameError, validate_unit_name
 from ..common.unit.quadlet import restart_command, service_of
 from . import docker_api, network_client, usage

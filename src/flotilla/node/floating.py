@@ -109,6 +109,7 @@ def await_holder(address: str) -> None:
 
 def _ask_for_proxy_state() -> None:
     """The network service looks at the proxy only while the file is there. Until it has, the proxy counts as down."""
+    # an earlier start has made it
     with contextlib.suppress(FileExistsError), open(PROXY_DOWN, "x", encoding="ascii") as file:
         file.write("1\n")
 
@@ -166,7 +167,7 @@ def _point_here(command: str, secrets: Mapping[str, str], address: str) -> str:
     own["MACHINE_ADDRESS"] = json.loads(Path(SETTINGS_FILE).read_bytes())["address"]
     environment = {"PATH": os.environ["PATH"], **own, **secrets}
     words = ["timeout", "--verbose", "--signal=KILL", str(COMMAND_SECONDS), "sh", "-ec", 'eval "$(cat)"']
-    done = subprocess.run(  # its exit status is judged below
+    done = subprocess.run(
         words,
         input=command,
         env=environment,
@@ -174,7 +175,7 @@ def _point_here(command: str, secrets: Mapping[str, str], address: str) -> str:
         stderr=subprocess.STDOUT,
         text=True,
         errors="replace",
-        check=False,
+        check=False,  # its exit status is judged below
     )
     said = " ".join(without_secrets(done.stdout, secrets.values()).split())[-300:]
     return f"floating.command has ended with {done.returncode}: {said}" if done.returncode else ""

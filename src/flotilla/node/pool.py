@@ -21,10 +21,10 @@ from pathlib import Path
 from ..client.errors import CtlError
 from ..common.atomic_file import write_atomic
 from ..common.releases import APPLICATION_NAME
+from ..common.volumes import POOL_FOLDER, POOL_UNIT
 from .programs import output, reason, run
 
-POOL = Path("/var/lib/flotilla/pool")
-UNIT = Path("/etc/systemd/system/flotilla-pool.service")
+POOL, UNIT = Path(POOL_FOLDER), Path("/etc/systemd/system", POOL_UNIT)
 _SNAPSHOT = "snapshot-"
 # Without copy-on-write between snapshots, and without a second page cache, a database commits half again as fast.
 _UNIT_TEXT = """\
@@ -37,6 +37,8 @@ Before=docker.service fleet.service
 [Service]
 Type=oneshot
 RemainAfterExit=yes
+# btrfs turns read-only for good when the disk below it has been full.
+ExecStart=/bin/sh -c '! findmnt --options=ro {pool} || umount {pool}'
 ExecStart=/bin/sh -c 'mountpoint -q {pool} || mount -t btrfs -o loop,noatime,nodatacow,nodiscard {image} {pool}'
 # Some file systems have no direct I/O. The pool is only slower there.
 ExecStart=-/bin/sh -c 'losetup --direct-io=on "$(findmnt -n -o SOURCE {pool})"'
@@ -74,7 +76,7 @@ def mount(create: bool = False) -> None:
     POOL.mkdir(mode=0o700, parents=True, exist_ok=True)
     with POOL.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if _is_there():
+        if _is_there() and not (UNIT.exists() and os.statvfs(POOL).f_flag & os.ST_RDONLY):
             return
         if create:
             _make(_image())

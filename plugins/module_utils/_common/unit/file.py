@@ -19,8 +19,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import cast
 
-from ..faults import DISK, ENGINE, NETWORK
 from .claim import Claim
+from .faults import DISK, ENGINE, NETWORK
 from .glob import glob_match
 from .name import expand, quote
 from .option import UnitOption

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
 
-from ...common.faults import MEMORY, SYSTEMD, cause
+from ...common.unit.faults import MEMORY, SYSTEMD, cause
 from ...common.unit.file import runs_once
 from ..model import LAUNCHED, NOT_FAILED, Failed, Machine, Target, Unit
 from .host import Host, group_of

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import lru_cache
 
-from ...common.faults import MEMORY, SYSTEMD, cause
 from ...common.unit.claim import collision
+from ...common.unit.faults import MEMORY, SYSTEMD, cause
 from ...common.unit.file import Requirements
 from ...common.unit.glob import glob_match
 from ...common.unit.name import instance_of, template_of

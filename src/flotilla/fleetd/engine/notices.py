@@ -15,8 +15,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, NamedTuple
 
-from ...common.faults import SYSTEMD
 from ...common.releases import ROLLED_BACK
+from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
 from ...common.volumes import time_text

@@ -28,7 +28,6 @@ from urllib.parse import urlsplit
 from ... import etcd as e
 from ...common import codec
 from ...common.config import Config, ConfigError, load
-from ...common.faults import NETWORK, Health
 from ...common.network import (
     ETCD_GATEWAY_PORT,
     PROXY_DOWN,
@@ -42,6 +41,7 @@ from ...common.network import (
     Peer,
 )
 from ...common.sd_notify import notify
+from ...common.unit.faults import NETWORK, Health
 from ..files import Cipher, FileStore
 from ..network_client import HEARTBEAT
 from . import announcer, haproxy, kernel, leases, mesh, probe, proxy

@@ -22,8 +22,8 @@ from pathlib import Path
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
 from ...common.config import Config, ConfigError, logins
-from ...common.faults import NETWORK
 from ...common.network import ApplicationNetwork, Endpoints, NetworkSettings, Peer
+from ...common.unit.faults import NETWORK
 from .. import services
 from ..keys import Keys
 from ..model import RecordError, decode_all, decode_machine, encode_record

@@ -15,10 +15,11 @@ import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from ...common.faults import DISK, ENGINE, MEMORY, NETWORK
-from ...common.volumes import size_text
+from ...common.unit.faults import DISK, ENGINE, MEMORY, NETWORK
+from ...common.volumes import POOL_FOLDER, POOL_UNIT, size_text
 from ..docker_api import SOCKET, is_podman
 from .engine import Engine
+from .system import succeeds
 
 log = logging.getLogger(__name__)
 
@@ -83,6 +84,10 @@ def disk_problem(folder: str, least: int, root: str = "/proc/1/root") -> str:
     return ""
 
 
+def _is_pool_read_only() -> bool:
+    return os.path.ismount(POOL_FOLDER) and bool(os.statvfs(POOL_FOLDER).f_flag & os.ST_RDONLY)
+
+
 def memory_problem(meminfo: str, pressure: Callable[[], str]) -> str:
     """Return whether memory is exhausted, by /proc/meminfo and /proc/pressure/memory.
 
@@ -109,7 +114,7 @@ class Vitals:
 
     def __init__(self, engine: Engine, is_cut_off: Callable[[], bool], changed: Callable[[], None]) -> None:
         self._engine, self._is_cut_off, self._changed = engine, is_cut_off, changed
-        self._faults, self._root = Faults(), ""
+        self._faults, self._root, self._next_mount = Faults(), "", 0.0
 
     @property
     def faults(self) -> Mapping[str, str]:
@@ -155,8 +160,15 @@ class Vitals:
             look = asyncio.ensure_future(asyncio.to_thread(next, filter(None, problems), ""))
             while not (await asyncio.wait([look], timeout=DISK_SECONDS))[0]:
                 self._see(DISK, "has a disk that does not answer: see 'journalctl -k' there", begun)
-            self._see(DISK, look.result(), begun)
-            await asyncio.sleep(LOOK_SECONDS if look.result() else 2 * LOOK_SECONDS)
+            self._see(DISK, problem := look.result() or await self._pool_problem(), begun)
+            await asyncio.sleep(LOOK_SECONDS if problem else 2 * LOOK_SECONDS)
+
+    async def _pool_problem(self) -> str:
+        """The pool is mounted anew only once this is a fault, for which its applications have begun to leave."""
+        if _is_pool_read_only() and DISK in self._faults.current and time.monotonic() > self._next_mount:
+            self._next_mount = time.monotonic() + DISK_SECONDS
+            await succeeds("systemctl", "restart", POOL_UNIT)
+        return f"has a read-only disk at {POOL_FOLDER}: see 'journalctl -k', and reboot it" * _is_pool_read_only()
 
     async def _watch_others(self) -> None:
         hint = "open the UDP port of the tunnels (network_port), or see 'journalctl -u flotilla-network' there"

@@ -12,8 +12,8 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ...common.faults import DISK, KINDS, MEMORY, NETWORK, SYSTEMD
 from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
+from ...common.unit.faults import DISK, KINDS, MEMORY, NETWORK, SYSTEMD
 from ...common.unit.file import requirements, runs_once
 from ...common.volumes import STANDBY, MovePlan, StoredSnapshot
 from ..engine.healing import widespread

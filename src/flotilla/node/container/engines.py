@@ -99,8 +99,8 @@ class Podman:
     def inspect(self, name: str) -> bytes:
         import subprocess
 
-        # the exit status is judged below
         command = ["timeout", "--verbose", str(4 * SECONDS), "docker", "inspect", "--type=container", name]
+        # the exit status is judged below
         done = subprocess.run(command, capture_output=True, check=False)
         if done.returncode and b"no such" not in done.stderr.lower():
             raise Away(done.stderr.decode(errors="replace").strip())

@@ -58,6 +58,22 @@ def _stop_without_engine(name: str, grace: float) -> int:
     return 0
 
 
+def _remove(name: str) -> int:
+    # systemd kills an update that takes too long: its container would have the volumes beside the next one
+    new, container = run.Container(f"{name}.new"), run.Container(name)
+    is_away = not isinstance(container.engine, Podman) and network.has_engine_fault()
+    for one in (new, container):
+        is_away = is_away or (not one.remove() and one.was_not_answered)
+    container.note_stop(False)
+    if is_away:
+        return _stop_without_engine(name, 2.0)  # the next start removes what is left
+    if os.path.exists(JOINED_FILES):
+        from .files import remove_unused_joined
+
+        remove_unused_joined()
+    return 0
+
+
 def main(words: list[str]) -> int:
     """Run the form that the arguments choose, and return the exit status."""
     if words[0] == "--update":
@@ -74,17 +90,5 @@ def main(words: list[str]) -> int:
     if words[0] == "--once":
         once(words[1:])
     if words[0] == "--remove":
-        if not run.Container(words[1]).engine_answers():
-            _stop_without_engine(words[1], 2.0)  # the next start removes what is left
-            run.Container(words[1]).note_stop(False)
-            return 0
-        # systemd kills an update that takes too long: its container would have the volumes beside the next one
-        run.Container(f"{words[1]}.new").remove()
-        run.Container(words[1]).remove()
-        run.Container(words[1]).note_stop(False)
-        if os.path.exists(JOINED_FILES):
-            from .files import remove_unused_joined
-
-            remove_unused_joined()
-        return 0
+        return _remove(words[1])
     return run.main(words[0], words[1], words[2:])

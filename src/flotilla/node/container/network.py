@@ -130,8 +130,8 @@ def tell_leaving(name: str) -> bool:
 def has_engine_fault() -> bool:
     """Whether the engine is known not to answer."""
     try:
-        return bool(ask({"action": "engine"}, patience=0.5).get("engine_fault"))
-    except OSError:  # the engine itself is asked then
+        return bool(_exchange({"action": "engine"}, 1.0).get("engine_fault"))
+    except (OSError, ValueError):  # the engine itself is asked then
         return False
 
 

@@ -67,6 +67,7 @@ class Container:
     def __init__(self, name: str) -> None:
         self.name = name
         self.status = ""
+        self.was_not_answered = False
         self.has_joined = False
         """Whether the network service knows its process."""
         own = "DOCKER_HOST" not in os.environ and os.path.exists(SOCKET) and "podman" not in os.path.realpath(SOCKET)
@@ -125,6 +126,7 @@ class Container:
         try:
             known = self.engine.inspect(self.name)
         except OSError:
+            self.was_not_answered = True
             return False
         labels = json.loads(known)["Config"].get("Labels") if known else None
         ours = any(label.startswith("flotilla") for label in labels or ())
@@ -181,14 +183,6 @@ class Container:
                 os.close(os.open(f"{IMAGES}/{rest[:64].decode()}", os.O_CREAT | os.O_TRUNC | os.O_WRONLY, 0o644))
         except OSError:
             return
-
-    def engine_answers(self) -> bool:
-        if isinstance(self.engine, Podman):  # its command needs no daemon
-            return True
-        try:
-            return not network.has_engine_fault() and self.engine.inspect(self.name) is not None
-        except OSError:
-            return False
 
     def look(self) -> bytes:
         """Return the container's inspection as JSON, b"" if it is gone. Waits while the engine does not answer."""
