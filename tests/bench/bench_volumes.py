@@ -24,7 +24,7 @@ from support.shop_with_data import Shop
 
 SCALE = round(68 * float(os.environ.get("VOLUME_GB", "1")))
 SECONDS = 60
-PGBENCH = "PGPASSWORD=secret pgbench -h 127.0.0.1 -U postgres"
+PGBENCH = "PGDATABASE=postgres pgbench -h 127.0.0.1 -U postgres"
 START = """chown postgres /data; PATH=$$(echo /usr/lib/postgresql/*/bin):$$PATH
 run="setpriv --reuid=postgres --regid=postgres --init-groups"
 test -e /data/pg || { $$run initdb -A trust /data/pg && echo host all all all trust >>/data/pg/pg_hba.conf; }
@@ -67,7 +67,7 @@ def test_figures(tmp_path: Path) -> None:
     with postgresql.cluster(tmp_path, "benchvol") as lab:
         deploy(shop := Shop(lab, tmp_path / "shop"))
         lab.on(
-            shop.host(), f"{PGBENCH} --initialize --init-steps=dtGvp --scale={SCALE}; {postgresql.PSQL} -c CHECKPOINT"
+            shop.host(), f"{PGBENCH} --initialize --init-steps=dtGvp --scale={SCALE} && {postgresql.PSQL} -c CHECKPOINT"
         )
         print(f"transactions a second on ext4: {(plain := rate(shop)):.0f}", flush=True)
         with under_load(lab, client := lab.others(shop.host())[0], "a restart in place"):
