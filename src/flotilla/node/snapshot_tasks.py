@@ -189,8 +189,11 @@ def send_snapshot(task: VolumeTask) -> VolumeReport:
             volume_tasks.hand_over(storage, task.volumes[storage.name], task.token)
         own = _prune(task)
         output("btrfs", "--quiet", "subvolume", "snapshot", "-r", str(subvolumes.pop()), str(path))
+        folders = {one.name: one.folder.name for one in storages}
+        if task.final:  # this machine is the standby from then on
+            _folders_file(task.name, task.snapshot).write_text(json.dumps(folders))
+            output("sync", str(_folders_file(task.name, task.snapshot)), str(path.parent))
         with _connect(task) as connection:
-            folders = {one.name: one.folder.name for one in storages}
             _say(connection, password=task.password, folders=folders, backups=volume_tasks.backup_records(task.units))
             theirs = _hear(connection)
             parent = max(set(own).intersection(theirs["snapshots"]), default="")
