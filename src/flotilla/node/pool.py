@@ -13,9 +13,14 @@ functions raise CtlError and OSError.
 from __future__ import annotations
 
 import fcntl
+import itertools
 import json
 import os
+import re
 import shutil
+import subprocess
+from collections.abc import Iterator
+from operator import itemgetter
 from pathlib import Path
 
 from ..client.errors import CtlError
@@ -26,6 +31,9 @@ from .programs import output, reason, run
 
 POOL, UNIT = Path(POOL_FOLDER), Path("/etc/systemd/system", POOL_UNIT)
 _SNAPSHOT = "snapshot-"
+#: Bytes that are read ahead of a copy, in pieces that are not larger than the second.
+PREFETCH_MOST, _SMALL = 512 << 20, 128 << 10
+_EXTENT = re.compile(r"update_extent +([^\s\\]+) +offset=(\d+) len=(\d+)\n")
 # Without copy-on-write between snapshots, and without a second page cache, a database commits half again as fast.
 _UNIT_TEXT = """\
 [Unit]
@@ -137,3 +145,27 @@ def trim() -> None:
     if UNIT.exists():
         script = f"btrfs subvolume sync {POOL} && btrfs filesystem sync {POOL} && fstrim {POOL}"
         run("systemd-run", "--quiet", "--collect", "--unit=flotilla-pool-trim", "sh", "-c", script)  # one may run now
+
+
+def _changed_pieces(parent: Path, snapshot: Path) -> Iterator[tuple[str, int, int]]:
+    """Yield path, offset and length of what differs between two snapshots. Paths that need escapes are left out."""
+    script = 'btrfs --quiet send --no-data -p "$1" "$2" | btrfs receive --dump'
+    words = ["sh", "-c", script, "sh", str(parent), str(snapshot)]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, errors="replace") as listing:
+        for line in listing.stdout or ():
+            if match := _EXTENT.fullmatch(line):
+                yield os.path.normpath(snapshot.parent / match[1]), int(match[2]), int(match[3])
+
+
+def prefetch(parent: Path, snapshot: Path) -> None:
+    """Have the kernel read all small changes at once. btrfs send waits for each, and a database has thousands."""
+    left = PREFETCH_MOST
+    for path, pieces in itertools.groupby(_changed_pieces(parent, snapshot), key=itemgetter(0)):
+        # a new file has another name there, and a link in its place may lead anywhere
+        if os.path.realpath(path) != path or not os.path.isfile(path):
+            continue
+        with open(path, "rb", buffering=0) as file:
+            for _path, offset, length in (one for one in pieces if one[2] <= _SMALL):
+                os.posix_fadvise(file.fileno(), offset, length, os.POSIX_FADV_WILLNEED)
+                if (left := left - length) < 0:
+                    return

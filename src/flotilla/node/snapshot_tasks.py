@@ -21,6 +21,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -201,6 +202,9 @@ def send_snapshot(task: VolumeTask) -> VolumeReport:
             if theirs["free"] < needed:
                 raise CtlError(f"the other machine has {size_text(theirs['free'])} free, and needs {size_text(needed)}")
             options = ("-p", str(pool.snapshot_path(task.name, parent))) if parent else ()
+            if parent:
+                pair = pool.snapshot_path(task.name, parent), path
+                threading.Thread(target=pool.prefetch, args=pair, daemon=True).start()
             _stream(connection, lock, "send", *options, str(path))
     return VolumeReport(task.name, exists=True)
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -42,6 +43,8 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 #: Seconds that units may take to stop.
 STOP_SECONDS = 3900.0
+#: Seconds of a copy after which so little has changed that another one would not shorten the pause.
+SHORT_COPY = 3.0
 
 
 class Move:
@@ -72,7 +75,7 @@ class Move:
 
     async def _move(self) -> None:
         if not self._group()[0].stopped:
-            sizes = {one.name: one.size for one in await self._copy(final=False)}
+            sizes = {one.name: one.size for one in await self._catch_up()}
             await self._write(
                 lambda group: [replace(one, stopped=True, size=sizes.get(one.name, one.size)) for one in group]
             )
@@ -85,6 +88,16 @@ class Move:
         last = [one for one in stored if group and one.machine in (self._source, self._target) and one.is_of(group)]
         turned = [replace(one, source=self._target, generations=next_generations) for one in last]
         await self._write(moved, remove=True, snapshots=turned)
+
+    async def _catch_up(self) -> Sequence[VolumeReport]:
+        """Copy while the units run, for as long as that makes the last copy much shorter."""
+        before = math.inf
+        while True:
+            begun = time.monotonic()
+            reports, seconds = await self._copy(final=False), time.monotonic() - begun
+            if seconds < SHORT_COPY or seconds > 0.7 * before:
+                return reports
+            before = seconds
 
     async def _enter_pool(self) -> None:
         await self._watching(self._until_stopped())
