@@ -27,10 +27,10 @@ def no_snapshot_is_left(lab: Lab) -> Iterator[None]:
     wait("empty pools", 90, lambda: not "".join(lab.on_all(listing).values()), pause=2)
 
 
-def deploy(shop: Shop, fails: bool = False) -> str:
-    file = {"services": SERVICES, "volumes": {"data": {}, "more": {}}, "x-flotilla": {"db": {"standby": "10s"}}}
+def deploy(shop: Shop, interval: str = "10s") -> str:
+    file = {"services": SERVICES, "volumes": {"data": {}, "more": {}}, "x-flotilla": {"db": {"standby": interval}}}
     shop.write({"compose.yaml": json.dumps(file)})
-    return shop.up(fails=fails)
+    return shop.up()
 
 
 def await_copy(shop: Shop) -> str:
@@ -83,6 +83,18 @@ def test_an_application_survives_its_machines(shop: Shop, lab: Lab) -> None:
         aside = sorted(name for name in shop.volumes() if ".aside-" in name)
         assert shop.in_volume(dying, DESCRIBED, aside[0]) == before
         shop.flotilla("volume", "rm", "--yes", *aside)
+
+
+def test_the_machine_that_a_volume_has_left_is_its_standby_at_once(shop: Shop, lab: Lab) -> None:
+    deploy(shop, "1h")
+    first = shop.host()
+    assert say(lab, "7") == "7"
+    shop.flotilla("volume", "move", "data")
+    lab.kill(shop.host())
+    wait("the ledger on the standby", 90, lambda: "7" in rows(lab), pause=0.2)
+    lab.revive()
+    wait("the old data", 120, lambda: sum(".aside-" in name for name in shop.volumes()) == 2, pause=2)
+    assert shop.host() == first
 
 
 def test_a_reboot_switches_over_and_a_wiped_volume_does_not_replace_its_copy(shop: Shop, lab: Lab) -> None:
