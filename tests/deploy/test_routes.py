@@ -41,7 +41,10 @@ def proxy(*listen: dict[str, Any], **more: Any) -> Proxy:
         (proxy({**SITE, "timeout": -1}), "timeout -1"),
         (proxy({**SITE, "allow": ["office"]}), 'allow "office"'),
         (proxy({**SITE, "basic_auth": {"ada": "hidden"}}), "no hash of a password for ada"),
-        (proxy({**SITE, "maintenance": "x" * 20000}), "20000 bytes"),
+        (proxy({**SITE, "maintenance": "<" * 20000}), "20000 bytes"),
+        (proxy({**SITE, "maintenance": False}), "maintenance without HTML"),
+        (proxy({**SITE, "basic_auth": {"ada:hidden": None}}), "a user in basic_auth"),
+        (proxy(SITE, {**SITE, **ADMIN}, {"service": "web"}), "leaves it open at port 80"),
         (proxy({"service": "db", "mode": "tcp", "access_log": True}), "access_log with mode tcp"),
         (proxy({**SITE, "host": "*.shop.example", "tls": True}, acme=ACME), "needs a DNS challenge"),
         (proxy(acme={**ACME, "lego_url": "https://a.example/lego.tar.gz"}), "both lego_url and lego_sha256"),
@@ -49,7 +52,7 @@ def proxy(*listen: dict[str, Any], **more: Any) -> Proxy:
         (proxy({**SITE, "allow": ["fe80::1%eth0"]}), 'allow "fe80::1%eth0"'),
         (proxy(floating={}), "floating is empty"),
         (proxy(floating={"address": "192.0.2.1/24"}), "without a prefix"),
-        (proxy(floating={"command": "true", "environment": {"A B": "hidden"}}), 'holds "A B"'),
+        (proxy(floating={"command": "true", "environment": {"A=hidden": None}}), "environment holds a"),
     ],
 )
 def test_bad_input_is_refused(given: Proxy, words: str) -> None:

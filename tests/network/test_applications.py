@@ -162,7 +162,7 @@ def test_connections_go_to_healthy_replicas_and_a_crash_is_noticed(make: Make, l
     check = {"test": ["CMD", "test", "!", "-e", "/tmp/sick"], "interval": "1s", "retries": 1}
     api = peer("api", healthcheck=check, scale=3)
     api["command"] = ["sh", "-c", f"echo began; NAME=$$(hostname) exec python3 -IS {PEER} serve 7000"]
-    shop.deploy({"api": api, "client": peer("client")})
+    shop.deploy({"api": api, "client": peer("client")}, ours={"api": {"restart_unhealthy": False}})
 
     def answering() -> set[str]:
         return set(shop.ask("client", *["api:7000"] * 12))

@@ -14,6 +14,8 @@ from ...common.machine_requests import Image
 from ..claims import reads_socket
 from ..spec import order as _service_order
 from ..spec.deployment import Build
+from ..spec.keys import keys_of
+from ..spec.service import Service
 from . import builds, container, differences, jobs, keys, mounts, networks, published, secret_arguments
 from .container import Description
 from .report import Model, Project, Report
@@ -22,7 +24,6 @@ from .source import Source
 #: Key of a compose file for what it cannot say: keys of ``service_list``, by the names of services.
 OURS = "x-flotilla"
 # its keys for numbers, which are texts when they come from variables
-_KEPT_IF_EMPTY = ("wait_for_ports", "restart_unhealthy")
 _NUMBERS = ("replicas", "parallel", "start_timeout", "stop_timeout", "monitor")
 #: A port or a span of them, and its protocol.
 _PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(\w+))?")
@@ -120,9 +121,10 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         {
             key: value
             for key, value in draft.items()
-            if (value not in (None, "", [], {}) and value is not False) or key in _KEPT_IF_EMPTY
+            if (value not in (None, "", [], {}) and value is not False) or key in kept
         }
-        for draft in drafts.values()
+        for name, draft in drafts.items()
+        for kept in [_kept_if_empty(ours.get(name, {}))]
     ]
     external = sorted(mounts.external(project.model, used).values())
     uncopied = {volume: error for mount in mounted.values() for volume, error in mount.uncopied.items()}
@@ -295,9 +297,16 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], known: Known, 
             report.warn(f"services.{name}.volumes", f"containers write to the journal, and to no files there: {hint}")
 
 
+def _kept_if_empty(ours: Model) -> set[str]:
+    """Return the keys that count even with a false or empty value. A misspelt one has to be refused."""
+    return {"wait_for_ports", "restart_unhealthy", *(ours.keys() - keys_of(Service).keys())}
+
+
 def _ours(model: Model, report: Report) -> Model:
     """What the compose file says in this collection's own words, by the names of services."""
     ours = model.get(OURS) or {}
+    for name in (name for name, service in model["services"].items() if OURS in service):
+        report.warn(f"services.{name}.{OURS}", f"is ignored here: write it at the top of the file, as {OURS}.{name}")
     if not isinstance(ours, dict):
         report.refuse(OURS, "must map service names to service_list keys, such as web: {replicas: 2}")
         return {}

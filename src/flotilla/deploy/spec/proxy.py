@@ -210,17 +210,16 @@ def errors(proxy: Proxy, now: float) -> list[str]:
 
 
 def _open_paths(proxy: Proxy) -> Iterator[str]:
-    """Yield an error for each path that is guarded at one port, and reaches the same service at another."""
+    """Yield an error for each guarded path that reaches the same service by another port, or without its host."""
     for entry in (one for one in proxy.listen if one.path and (one.allow or one.basic_auth)):
-        fitting = (
-            one for one in proxy.listen if one.host == entry.host and f"{entry.path}/".startswith(f"{one.path}/")
-        )
-        winners = {one.port: one for one in sorted(fitting, key=lambda one: len(one.path))}
-        for port, one in sorted(winners.items()):
+        near = (one for one in proxy.listen if one.host in (entry.host, ""))
+        fitting = (one for one in near if f"{entry.path}/".startswith(f"{one.path}/"))
+        winners = {(one.port, one.host): one for one in sorted(fitting, key=lambda one: len(one.path))}
+        for (port, host), one in sorted(winners.items()):
             if one.path != entry.path and one.service == entry.service and not (one.allow or one.basic_auth):
                 yield (
-                    f"listen guards {entry.host}{entry.path} at port {entry.port}, and leaves it open at port {port}:"
-                    " give it an entry there too, with the same tls as its host"
+                    f"listen guards {entry.host}{entry.path} at port {entry.port}, and leaves it open at port {port}"
+                    f" for {host or 'any host'}: give it an entry there too, with the same tls as its host"
                 )
 
 
@@ -249,10 +248,12 @@ def _option_errors(entry: Listen) -> Iterator[str]:
             yield f'allow "{text}": give addresses and networks, such as 192.0.2.0/24'
     for user, hashed in entry.basic_auth.items():
         if not syntax.USER.fullmatch(user):
-            yield f'the user "{user}" in basic_auth: use letters, digits, ".", "_", "@" and "-"'
+            yield 'a user in basic_auth that is no name: write "USER: HASH", with letters, digits and "._@-"'
         elif not isinstance(hashed, str) or not syntax.PASSWORD_HASH.fullmatch(hashed):
             hint = "give what 'openssl passwd -6' prints, in a compose file with each $ doubled"
             yield f"no hash of a password for {user} in basic_auth: {hint}"
+    if entry.maintenance and "<" not in entry.maintenance:
+        yield 'maintenance without HTML: give the page itself, such as "<p>Back at ten</p>", or leave the key out'
     if (size := len(entry.maintenance.encode(errors="replace"))) > PAGE_MAX:
         yield f"a maintenance page of {size} bytes: make it at most {PAGE_MAX}"
 
@@ -260,7 +261,7 @@ def _option_errors(entry: Listen) -> Iterator[str]:
 def _variable_errors(name: str, variables: Mapping[str, object]) -> Iterator[str]:
     for variable, value in variables.items():
         if not _VARIABLE.fullmatch(variable) or not isinstance(value, (str, int)) or "\0" in str(value):
-            yield f'{name} holds "{variable}": give names of letters, digits and "_", each with a string'
+            yield f'{name} holds a variable that is none: write "NAME: VALUE", with letters, digits and "_" in NAME'
 
 
 def _dns_errors(proxy: Proxy) -> Iterator[str]:
@@ -271,6 +272,8 @@ def _dns_errors(proxy: Proxy) -> Iterator[str]:
         yield "acme has dns_environment or dns_resolvers without dns_provider: add that"
     if (acme.lego_url or acme.lego_sha256) and not (acme.lego_url and re.fullmatch("[0-9a-f]{64}", acme.lego_sha256)):
         yield "acme needs both lego_url and lego_sha256, the 64 digits that 'sha256sum' prints of that archive"
+    if re.match("[^/]*//[^/]*@", acme.lego_url):
+        yield "acme.lego_url has a user or password, which everybody could read in its unit: give a URL without"
     yield from _variable_errors("acme.dns_environment", acme.dns_environment)
 
 
