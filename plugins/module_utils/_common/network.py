@@ -290,6 +290,11 @@ def allowed_values(metadata: Iterable[str]) -> dict[str, set[str]]:
     return values
 
 
+def has_metadata(machine: Mapping[str, str], wanted: Iterable[str]) -> bool:
+    """Whether the metadata of a machine meet ``KEY=VALUE`` constraints."""
+    return all(machine.get(key) in values for key, values in allowed_values(wanted).items())
+
+
 def names_for(client: str, applications: Mapping[str, ApplicationNetwork]) -> dict[str, list[NetworkService]]:
     """Map each name that a service resolves, in lower case, to the services behind it.
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ..common.machine_requests import MachineReport, MachineRequest
-from ..common.network import BRIDGE, RESOLVER_PORT, allowed_values
+from ..common.network import BRIDGE, RESOLVER_PORT, has_metadata
 from ..common.releases import ClusterState, Release
 from ..common.unit.name import expand
 from ..common.volumes import is_folder
@@ -50,8 +50,7 @@ def _has_new_options(release: Release) -> bool:
 def _of_proxies(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport]) -> Iterator[str]:
     metadata = {machine.id: machine.metadata for machine in state.machines}
     for one in deployment.proxies:
-        wanted = allowed_values(one.metadata).items()
-        own = [report for report in reports if all(metadata.get(report.machine, {}).get(k) in v for k, v in wanted)]
+        own = [report for report in reports if has_metadata(metadata.get(report.machine, {}), one.metadata)]
         for name in (_shared_address(one), one.acme.dns_provider):
             refusing = [report for report in own if name in report.refusals]
             yield from (f"proxy {one.name}: on {first.name}, {first.refusals[name]}" for first in refusing[:1])

@@ -242,9 +242,7 @@ def _option_errors(entry: Listen) -> Iterator[str]:
     if not 0 <= entry.timeout <= LONGEST_TIMEOUT:
         yield f"timeout {entry.timeout}: give 1 to {LONGEST_TIMEOUT} seconds"
     for text in entry.allow:
-        try:
-            ipaddress.ip_network(text.replace("%", "?"))  # any text may follow as the zone of an IPv6 address
-        except ValueError:
+        if not syntax.is_network(text):
             yield f'allow "{text}": give addresses and networks, such as 192.0.2.0/24'
     for user, hashed in entry.basic_auth.items():
         if not syntax.USER.fullmatch(user):

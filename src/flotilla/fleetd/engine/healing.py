@@ -23,15 +23,16 @@ from .snapshot import Snapshot
 MOST_MACHINES = 3
 
 
-def widespread(machines: Mapping[str, Machine], share: float = 0.5) -> set[str]:
-    """Return the kinds of faults that more than this share of the machines have."""
+def widespread(machines: Mapping[str, Machine]) -> set[str]:
+    """Return the kinds of faults that more than half of the machines have."""
     counts = Counter(kind for one in machines.values() for kind in one.faults)
-    return {kind for kind, count in counts.items() if count > share * len(machines)}
+    return {kind for kind, count in counts.items() if 2 * count > len(machines)}
 
 
 def without_common_faults(machines: Mapping[str, Machine]) -> Mapping[str, Machine]:
     """Return the machines without the faults that all of them have: a unit has to be tried somewhere."""
-    if not (common := widespread(machines, 1 - 0.5 / max(len(machines), 1)) - {SYSTEMD}):
+    common = {kind for kind in widespread(machines) - {SYSTEMD} if all(kind in one.faults for one in machines.values())}
+    if not common:
         return machines
     return {
         key: replace(one, faults={kind: text for kind, text in one.faults.items() if kind not in common})
@@ -49,6 +50,11 @@ class Healing:
         self._failing = Counter(
             group_of(name) for (_machine, name), one in snapshot.states.items() if one.keeps_failing
         )
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether any machine has a fault, or any unit keeps failing."""
+        return bool(self._failing) or any(one.faults for one in self._snap.machines.values())
 
     def fault(self, unit: Unit, host: Host) -> str:
         """Return the words for the fault from which a unit suffers on its host, or ""."""

@@ -63,7 +63,8 @@ class Placement:
         self.spread_globals()
         self._drop_unfit(lambda: sorted(self.placed, key=lambda name: (name not in self.yielding, name)))
         self._move_on_request()
-        self._heal(singles)
+        if self.healing.is_needed:
+            self._heal(singles)
         self._place(singles)
         self.reasons.update((name, HAS_RUN) for name in self.done)
 

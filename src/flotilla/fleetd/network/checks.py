@@ -13,10 +13,10 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import lru_cache
-from ipaddress import IPv4Network, ip_network
+from ipaddress import IPv4Network
 
 from ...common.network import SERVICE_NUMBERS, ApplicationNetwork, Endpoint, NetworkSettings, Peer, Route
-from ...common.route_syntax import PASSWORD_HASH, PATH, URL, USER
+from ...common.route_syntax import PASSWORD_HASH, PATH, URL, USER, is_network
 
 log = logging.getLogger(__name__)
 
@@ -25,23 +25,15 @@ _NAME = re.compile(r"\w[\w.-]*", re.ASCII)
 _KEY = re.compile(r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")  # 32 bytes in base64
 
 
-def _is_network(text: str) -> bool:
-    try:
-        ip_network(text)
-    except ValueError:
-        return False
-    return "%" not in text  # any text may follow as the zone of an IPv6 address
-
-
 @lru_cache(8192)
 def is_address(text: str) -> bool:
-    return "/" not in text and _is_network(text)
+    return "/" not in text and is_network(text)
 
 
 @lru_cache(8192)
 def is_within(text: str, network: str) -> bool:
     """Whether a text is an IPv4 address or network in this one."""
-    return ":" not in text and _is_network(text) and IPv4Network(text).subnet_of(IPv4Network(network))
+    return ":" not in text and is_network(text) and IPv4Network(text).subnet_of(IPv4Network(network))
 
 
 @lru_cache(8192)
@@ -99,6 +91,6 @@ def is_route(route: Route) -> bool:
         and route.mode in ("http", "tcp")
         and bool(not route.redirect or URL.fullmatch(route.redirect))
         and bool(not route.path or PATH.fullmatch(route.path))
-        and all(map(_is_network, (*route.trusted_proxies, *options.allow)))
+        and all(map(is_network, (*route.trusted_proxies, *options.allow)))
         and all(USER.fullmatch(user) and PASSWORD_HASH.fullmatch(text) for user, text in options.basic_auth.items())
     )

@@ -236,14 +236,22 @@ class Containers:
                 self._set(replace(other, leaving=bool(other.pid)))
             self.save()
 
-    def without_engine(self, name: str, is_leaving: bool) -> list[Lease]:
-        """Return the running containers of a name while the engine does not answer."""
-        for lease in list(self.leases.values()):
-            if lease.pid and not is_alive(lease):
-                self._set(replace(lease, pid=0))
-            elif lease.pid and is_leaving and lease.names[:1] == (name.lower(),):
-                self._set(replace(lease, leaving=True))
+    def note_ended(self) -> None:
+        """Ask the kernel which containers have ended, as no events tell while the engine does not answer."""
+        for lease in [one for one in self.leases.values() if one.pid and not is_alive(one)]:
+            self._set(replace(lease, pid=0))
+
+    def running(self, name: str) -> list[Lease]:
+        """Return the running containers of a name, without asking the engine."""
+        self.note_ended()
         return [one for one in self.leases.values() if one.pid and one.names[:1] == (name.lower(),)]
+
+    def set_leaving_without_engine(self, name: str) -> Lease | None:
+        """As :meth:`set_leaving`, for all running containers of a name."""
+        found = self.running(name)
+        for lease in found:
+            self._set(replace(lease, leaving=True))
+        return next(iter(found), None)
 
     @property
     def unhealthy(self) -> tuple[str, ...]:

@@ -330,8 +330,7 @@ class NetworkDaemon:
 
     async def _leave(self, container: str) -> None:
         if self._vitals.has_no_engine:
-            lease = next(iter(self._containers.without_engine(container, is_leaving=False)), None)
-            self._containers.without_engine(container, is_leaving=True)
+            lease = self._containers.set_leaving_without_engine(container)
         else:
             lease = await self._containers.set_leaving(container)
         if lease and lease.state == READY:
@@ -344,7 +343,7 @@ class NetworkDaemon:
         while True:
             changed, faults = self._health_changed, self._vitals.faults
             if self._vitals.has_no_engine:
-                self._containers.without_engine("", is_leaving=False)  # no events tell of those that end
+                self._containers.note_ended()
             health = Health(faults, self._vitals.recovering, self._containers.unhealthy)
             if health != told or time.monotonic() >= due:
                 told, due = health, time.monotonic() + HEARTBEAT
@@ -391,7 +390,7 @@ class NetworkDaemon:
         elif action == "leave":
             await self._leave(request["container"])
         elif action == "processes":
-            found = self._containers.without_engine(request["container"], is_leaving=False)
+            found = self._containers.running(request["container"])
             return {"processes": [(one.pid, one.stop_signal) for one in found]}
         return {"engine_fault": self._vitals.has_no_engine}
 

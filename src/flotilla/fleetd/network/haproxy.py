@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from ...common.network import NO_OPTIONS, Route, RouteOptions, access_log, allowed_values, title
+from ...common.network import NO_OPTIONS, Route, RouteOptions, access_log, has_metadata, title
 from .checks import is_route
 from .view import View
 
@@ -74,25 +74,27 @@ class Configuration:
     :ivar backends: the lines of each backend, by its name
     :ivar servers: ``ADDRESS:PORT`` of each backend's servers, which change without a reload
     :ivar pages: the text of each file that the lines name, by its path
+    :ivar grpc: the backends whose servers speak HTTP/2
     """
 
     lines: tuple[str, ...] = ()
     backends: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     servers: Mapping[str, frozenset[str]] = field(default_factory=dict)
     pages: Mapping[str, str] = field(default_factory=dict)
+    grpc: frozenset[str] = frozenset()
+
+    def server_options(self, backend: str) -> str:
+        """Return the options of each server of a backend."""
+        return f"{_CHECK} proto h2" if backend in self.grpc else _CHECK
 
     def text(self, version: str) -> str:
         """Return the file. A running HAProxy shows ``version`` as its description."""
         lines = [*self.lines[:1], f"description {version}", *self.lines[1:]]
         for name, own in self.backends.items():
+            options = self.server_options(name)
             lines += [f"backend {name}", *own]
-            lines += [f"server {server_name(one)} {one} {server_options(name)}" for one in sorted(self.servers[name])]
+            lines += [f"server {server_name(one)} {one} {options}" for one in sorted(self.servers[name])]
         return "".join(f"{line}\n" for line in lines)
-
-
-def server_options(backend: str) -> str:
-    """Return the options of each server of the backend with this name."""
-    return f"{_CHECK} proto h2" if backend.split(":")[3] == "grpc" else _CHECK
 
 
 def server_name(place: str) -> str:
@@ -113,7 +115,7 @@ def select(view: View, refusal: Callable[[str, Route], str]) -> tuple[list[Serve
     errors: dict[str, list[str]] = {}
     for application, network in sorted(view.applications.items()):
         for route in network.routes:
-            if any(view.metadata.get(key) not in values for key, values in allowed_values(route.metadata).items()):
+            if not has_metadata(view.metadata, route.metadata):
                 continue
             # a plan refuses these, unless two applications were deployed at the same moment
             taken = (
@@ -237,10 +239,14 @@ def certificate_list(address: str, port: int) -> str:
     return f"{DIRECTORY}/certificates-{address}-{port}.list"
 
 
-def _for_host(route: Route) -> str:
+def _is_host(route: Route) -> str:
     if route.host.startswith("*"):
-        return f"{{ {_HOST} -i -m reg ^[^.]+{route.host[1:].replace('.', '[.]')}$ }}"
-    return f"{{ {_HOST} -i {route.host} }}" if route.host else ""
+        return f"{_HOST} -i -m reg ^[^.]+{route.host[1:].replace('.', '[.]')}$"
+    return f"{_HOST} -i {route.host}"
+
+
+def _for_host(route: Route) -> str:
+    return f"{{ {_is_host(route)} }}" if route.host else ""
 
 
 def _for_path(route: Route) -> str:
@@ -259,7 +265,7 @@ def _paths(routes: Sequence[Route]) -> Iterator[str]:
     # hosts that have no paths, maybe of other applications, are left alone
     yield from ("acl name always_false", "acl wildcard always_false")
     for one in (one for one in routes if one.host and one.host not in with_paths):
-        yield f"acl {'wildcard' if '*' in one.host else 'name'} {_for_host(one)[2:-2]}"
+        yield f"acl {'wildcard' if '*' in one.host else 'name'} {_is_host(one)}"
     for host, one in sorted(with_paths.items()):
         asked = f"{_for_host(one)} !name" if host else "!name !wildcard"
         yield f"http-request deny deny_status 400 if {asked} unclear or {asked} !{{ var(txn.path) -m found }}"
@@ -310,4 +316,5 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool) -> Confi
         {name: tuple(_backend(*one)) for name, one in backends.items()},
         {name: _servers(view, route) for name, (_application, route) in backends.items()},
         {_page(one): one.options.maintenance for one in routes if one.options.maintenance},
+        frozenset(name for name, (_application, route) in backends.items() if route.options.grpc),
     )

@@ -22,7 +22,7 @@ from ...common.network import CERTIFICATES, Route, certificate_file
 from ...common.releases import certificates_group
 from ..files import File
 from . import haproxy
-from .haproxy import ADMIN_SOCKET, Configuration, Served, server_name, server_options
+from .haproxy import ADMIN_SOCKET, Configuration, Served, server_name
 from .system import CommandError, run
 from .view import View
 
@@ -208,7 +208,9 @@ class Proxy:
             for place in sorted(places):
                 name = f"{backend}/{server_name(place)}"
                 if (backend, place) not in present:
-                    said = await ask(f"experimental-mode on; add server {name} {place} {server_options(backend)}")
+                    said = await ask(
+                        f"experimental-mode on; add server {name} {place} {wanted.server_options(backend)}"
+                    )
                     if "New server registered" not in said:
                         raise OSError(f"HAProxy does not add the server {name}: {said.strip()}")
                 if present.get((backend, place), "MAINT").startswith("MAINT"):
