@@ -64,15 +64,16 @@ async def test_a_lease_that_etcd_neither_renews_nor_ends(left: int, overdue: lis
 
 @pytest.mark.parametrize("seconds", [0.1, 2 * TTL])
 async def test_a_restart_moves_nothing_however_long_it_takes(pair: list[FakeMachine], seconds: float) -> None:
-    await put(pair[0], "u.service")
+    await put(pair[0], "u.service", "[Service]\nExecStart=/bin/sleep 1d\n[X-Fleet]\nOnPartition=stop\n")
     await wait_async("running", 15, lambda: len(active(*pair)) == 1)
     one, other = pair if pair[0].systemd.active else reversed(pair)
+    state = await other.etcd.get(one.keys.state(one.id, "u.service"))
     lease, key = one.presence.lease, one.keys.presence(one.id)
     assert lease is not None
     lease.deadline -= 1
     await one.presence.outlast_restart()
     assert lease.left > TTL - 0.5
-    assert presence.trusted_until(one.state_files) == pytest.approx(lease.deadline)
+    assert presence.trusted_until(one.state_files) == pytest.approx(presence.now() + presence.RESTART_SECONDS, abs=2)
     await one.crash()
     await asyncio.sleep(seconds)
     one.build()
@@ -83,6 +84,8 @@ async def test_a_restart_moves_nothing_however_long_it_takes(pair: list[FakeMach
     assert one.systemd.starts["u.service"] == 1
     assert not one.systemd.stops
     assert not other.systemd.calls["start"]
+    assert (await other.etcd.get(state.key)).create == state.create, "the unit has counted as stopped meanwhile"
+    assert presence.trusted_until(one.state_files) <= presence.now() + TTL
     # a machine that dies now is missed as soon as any other
     kv = await other.etcd.get(key)
     assert kv is not None

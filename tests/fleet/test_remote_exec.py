@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from support.etcd import EtcdProcess
 
+from flotilla.common.machine_requests import MachineRequest
 from flotilla.etcd import Etcd, EtcdError, op_put
 from flotilla.fleetd import remote_exec
 from flotilla.fleetd.keys import Keys
@@ -56,6 +57,16 @@ async def whole(etcd: tuple[Etcd, Keys], request: Request) -> Answer:
 async def test_status_and_its_exit_code(etcd: tuple[Etcd, Keys]) -> None:
     answer = await whole(etcd, Request("status", "u.service"))
     assert answer == Answer("status --full --no-pager -- u.service\n", 3)
+
+
+@pytest.mark.parametrize(("status", "failure"), [(0, ""), (1, "{}\nbroken pipe")])
+async def test_the_error_stream_spoils_no_report(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, status: int, failure: str
+) -> None:
+    (tmp_path / "systemd-run").write_text(f"#!/bin/sh\ncat >/dev/null; echo {{}}; echo broken pipe >&2; exit {status}")
+    (tmp_path / "systemd-run").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    assert (await remote_exec.ask_this_machine(MachineRequest())).failure == failure
 
 
 async def test_journal_lines(etcd: tuple[Etcd, Keys]) -> None:

@@ -87,6 +87,12 @@ def test_a_move_takes_snapshots_and_leaves_a_standby_behind(shop: Shop, second: 
     wait("no snapshots", SECONDS, lambda: dropped <= set(shop.cluster.tasks), pause=0.05)
 
 
+def test_a_machine_that_shuts_down_gives_a_last_copy(shop: Shop, second: str) -> None:
+    shop.cluster.run(shop.cluster.api.volumes.hand_over("a" * 32))
+    volume = status(shop).volume
+    assert (volume.machine[0], volume.loss, ("a", "send-snapshot", True) in shop.cluster.tasks) == (second, "", True)
+
+
 def test_a_drained_standby_machine_is_replaced(shop: Shop, second: str, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.cluster.run(shop.cluster.api.set_drain(second * 32, True))
     assert "can take no failover" in status(shop).standby.error

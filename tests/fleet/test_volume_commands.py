@@ -123,6 +123,18 @@ def test_a_drain_takes_volumes_along(shop: Shop, flags: list[str], status: int, 
     assert runs_on(shop) in places
 
 
+@pytest.mark.parametrize(("is_last", "flags", "places"), [(False, [], ("b", "c")), (True, ["--keep-volumes"], ("",))])
+def test_a_unit_runs_on_when_a_drain_fails_to_move_its_volumes(
+    shop: Shop, capfd: pytest.CaptureFixture[str], is_last: bool, flags: list[str], places: tuple[str, ...]
+) -> None:
+    shop.cluster.failures |= {(letter, "receive", is_last): "has 1 MiB free" for letter in "bc"}
+    assert fleetctl(["drain", "core-a"]) == 1
+    assert ("has 1 MiB free; drain again" in capfd.readouterr().err, runs_on(shop)) == (True, "a")
+    shop.cluster.failures.clear()
+    fleetctl(["drain", *flags, "core-a"])
+    assert runs_on(shop) in places
+
+
 def test_a_unit_does_not_start_without_its_volume_until_that_is_given_up(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:

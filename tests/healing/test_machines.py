@@ -90,19 +90,32 @@ def test_a_replica_that_keeps_failing_is_tried_on_other_machines_and_then_stays(
     assert f"is on {last}." in lab.fleetctl("explain shop-picky@1")
 
 
-@pytest.mark.parametrize("kind", ["broken", "full"])
-def test_an_application_with_a_standby_leaves_with_its_data(shop: Application, lab: Lab, kind: str) -> None:
+def test_an_application_with_a_standby_leaves_a_full_disk(shop: Application, lab: Lab) -> None:
     db = app("db", ports=["8080:8000"], volumes=["data:/data"])
     shop.deploy({"db": db}, ours={"db": {**MACHINE, "standby": "10s"}}, volumes={"data": {}})
     sick = shop.host("db")
     well = lab.others(sick)[0]
     get(lab.address(well), "/rows/1", 8080)
     time.sleep(12)
-    with fault(lab, sick, kind):
+    with fault(lab, sick, "full"):
         wait("the database elsewhere", 150, lambda: serving(lab, well) not in ("", sick), pause=0.5)
         assert get(lab.address(well), "/rows/", 8080) == (200, {"rows": [1]})
         assert lab.on(sick, "grep -l NAME=db /proc/[0-9]*/environ 2>/dev/null || :") == ""
         print(shop.flotilla("volume", "ls"))
+
+
+@pytest.mark.parametrize("kind", ["broken", "hung"])
+def test_a_machine_without_its_engine_gives_a_last_copy(shop: Application, lab: Lab, kind: str) -> None:
+    db = app("db", ports=["8080:8000"], volumes=["data:/data"])
+    shop.deploy({"db": db}, ours={"db": {**MACHINE, "standby": "1h"}}, volumes={"data": {}})
+    well = lab.others(sick := shop.host("db"))[0]
+    get(lab.address(well), "/rows/1", 8080)
+    with fault(lab, sick, kind):
+        if kind == "hung":  # its container runs on, and leaves on request
+            wait("the fault", 60, lambda: faults(lab), pause=1)
+            shop.flotilla("volume", "move", "data")
+        wait("the database elsewhere", 150, lambda: serving(lab, well) not in ("", sick), pause=0.5)
+        assert get(lab.address(well), "/rows/", 8080) == (200, {"rows": [1]})
 
 
 def test_a_disk_that_was_full_for_a_moment_leaves_no_database_read_only(shop: Application, lab: Lab) -> None:

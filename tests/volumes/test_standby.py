@@ -97,6 +97,19 @@ def test_the_machine_that_a_volume_has_left_is_its_standby_at_once(shop: Shop, l
     assert shop.host() == first
 
 
+def test_a_shutdown_by_hand_loses_no_row(shop: Shop, lab: Lab) -> None:
+    deploy(shop, "1h")
+    for target in lab.hosts[1:]:  # docker and podman
+        shop.flotilla("volume", "move", "data", target)
+        wait("no leftover", 60, lambda: " ".join(lab.on_all("docker volume ls -q").values()).count("shop_data") == 1)
+        with writing(lab) as times:
+            lab.stop(target)
+        print(f"a shutdown of {target}: no answer for {gap(times):.1f} s")
+        lab.revive()
+        wait("no old copy", 90, lambda target=target: not lab.on(target, "docker volume ls --quiet"))
+    assert "with its standby copy of" not in shop.flotilla("volume", "ls")
+
+
 def test_a_reboot_switches_over_and_a_wiped_volume_does_not_replace_its_copy(shop: Shop, lab: Lab) -> None:
     deploy(shop)
     first, standby = shop.host(), await_copy(shop)

@@ -141,6 +141,18 @@ def test_nothing_starts_without_its_data_until_a_person_says_so(shop: Shop, lab:
     assert shop.host() != first
 
 
+def test_a_volume_that_is_removed_after_a_crash_is_not_made_anew(shop: Shop, lab: Lab) -> None:
+    shop.deploy({"db": {**IDLE, "volumes": ["data:/d"]}})
+    for host in lab.hosts[1:]:  # docker and podman
+        shop.sh("db", "echo rows >/d/file")
+        shop.flotilla("volume", "move", "data", host)
+        lab.on(host, "docker kill shop-db-1; timeout 20 sh -c 'until docker volume rm shop_data; do sleep 0.2; done'")
+        wait("the refusal", 60, lambda: "has had data on this machine, and is gone" in shop.flotilla("ps"), pause=1)
+        assert not lab.on(host, "docker volume ls --quiet")
+        shop.flotilla("volume", "rm", "--yes", "data")
+        wait("a new beginning", 90, lambda: lab.active("shop-db@1.service"))
+
+
 def test_an_application_of_docker_compose_is_taken_over(shop: Shop, lab: Lab) -> None:
     """The case V2. The containers have the labels and mounts that docker compose gives them."""
     host, labels = lab.hosts[1], "--label=com.docker.compose.project=shop --label=com.docker.compose.service=db"
@@ -222,7 +234,8 @@ def test_the_module_fills_a_volume_and_restores_it_on_another_machine(shop: Shop
     lab.on(first := lab.hosts[1], "mkdir -p /opt/shop/old; echo brought >/opt/shop/old/file")
     assert changed(machine=first, copy_of="/opt/shop/old") == [1, 1, 0]
     lab.on_all("mkdir -p /srv/shop")
-    backup = {"target": "/srv/shop/backups", "password": "word"}
+    # the cluster remembers the other test's repository, and would miss its backups
+    backup = {"target": "/srv/shop/other", "password": "word"}
     file = {"services": {"db": {**IDLE, "volumes": ["data:/d"]}}, "volumes": {"data": {}}}
     shop.write({"compose.yaml": json.dumps({**file, "x-flotilla": {"db": {"backup": backup}}})})
     shop.up()

@@ -174,6 +174,14 @@ class MachineRequest:
     dns_providers: tuple[str, ...] = ()
 
     @property
+    def needs_engine(self) -> bool:
+        """Whether docker or podman has to answer. Volumes that have snapshots are sent without it."""
+        sends = [
+            one.action == SEND_SNAPSHOT or (one.action == ENTER_POOL and not one.final) for one in self.volume_tasks
+        ]
+        return not (self.network or (sends and all(sends)))
+
+    @property
     def seconds(self) -> int:
         """How long a machine may take to answer."""
         actions = {task.action for task in self.volume_tasks}

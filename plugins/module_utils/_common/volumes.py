@@ -45,6 +45,7 @@ class Volume:
     :ivar token: names that move, also on the machines' disks
     :ivar stopped: whether that move has made its first copy, so that the units which use it have to stop
     :ivar error: why its last move failed
+    :ivar for_drain: whether a drain has begun that move; if it fails, the units run on and the drain fails
     :ivar leftovers: ids of the machines that may still have a copy from a move, each with that move's token
     :ivar origin: STANDBY or BACKUP if that move does not copy it from its machine
     :ivar until: for BACKUP, the time of the newest backup to take, in ISO 8601; "" for any
@@ -68,6 +69,7 @@ class Volume:
     until: str = ""
     loss: str = ""
     loss_time: int = 0
+    for_drain: bool = False
 
     @property
     def key(self) -> tuple[str, str]:

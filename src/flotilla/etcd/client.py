@@ -18,7 +18,7 @@ import random
 import re
 import ssl
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -468,7 +468,7 @@ class Etcd:
 
     # -- watches ---------------------------------------------------------------------
 
-    async def watch(self, prefix: str, revision: int) -> AsyncIterator[tuple[e.WatchEvent, ...]]:
+    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[tuple[e.WatchEvent, ...], None]:
         """Batches of changes below the prefix from ``revision`` on, in order.
 
         Ends with :class:`EtcdError` when the stream is lost: watch again from the revision after the last batch, or, on

@@ -448,7 +448,8 @@ class Daemon:
 
     async def _shut_down(self) -> None:
         """``systemctl stop`` drains the machine, as upstream did; a restart leaves everything running."""
-        drain = await self._is_final_stop()
+        if drain := await self._is_final_stop():
+            await self.registry.volumes.hand_over(self.machine.id)
         with contextlib.suppress(e.EtcdError):  # the lease ends by itself
             await self.engine.resign()
         if not drain:

@@ -167,6 +167,7 @@ class Presence:
         self._warnings: dict[str, tuple[str, ...]] = {}
         self._faults: dict[str, Mapping[str, str]] = {}
         self._nonce = ""
+        self._is_ending = False
         self._deadline, self._lapsed_at = math.inf, -math.inf
 
     def lapsed_at(self) -> float:
@@ -218,15 +219,35 @@ class Presence:
             self._changed.set()
 
     async def outlast_restart(self) -> None:
-        """Leave the next process time to start: the whole lease, and a longer one for the record of the machine."""
-        if self.lease is None:
+        """Leave the next process time to start: the machine and its states get a longer lease, and so does its fence.
+
+        This process writes neither of them afterwards.
+        """
+        if (lease := self.lease) is None:
             return
-        await self.lease.renew()
-        self._remember_deadline(self.lease)
+        await lease.renew()
+        self._remember_deadline(lease)
+        self._is_ending = True
+        await self.on_lease(None)
+        longer = await Lease.grant(self.etcd, max(RESTART_SECONDS, self.ttl))
         kv = await self.etcd.get(self.keys.presence(self.machine.id))
-        if kv is not None and kv.lease == self.lease.id:
-            longer = await Lease.grant(self.etcd, max(RESTART_SECONDS, self.ttl))
-            await self.etcd.txn([e.if_mod(kv.key, kv.mod)], [e.op_put(kv.key, self._record(self._nonce), longer.id)])
+        if kv is not None and kv.lease == lease.id and await self._put(kv.mod, self._nonce, longer):
+            await self._move_states(longer)
+            self.state_files.keep("deadline", {"boottime": longer.deadline})
+
+    async def _put(self, revision: int, nonce: str, lease: Lease) -> bool:
+        """Write the machine's record on a lease, unless it has changed since a revision; returns whether it was."""
+        if lease.deadline < trusted_until(self.state_files):  # first, as etcd's answer may be lost
+            self.state_files.keep("deadline", {"boottime": lease.deadline})
+        key = self.keys.presence(self.machine.id)
+        return (
+            await self.etcd.txn([e.if_mod(key, revision)], [e.op_put(key, self._record(nonce), lease.id)])
+        ).succeeded
+
+    async def _move_states(self, lease: Lease) -> None:
+        """The leader takes a unit without a state on a present machine for stopped, and may start it elsewhere."""
+        kvs = (await self.etcd.prefix(self.keys.state(self.machine.id, ""))).kvs
+        await e.write(self.etcd, [e.op_put(kv.key, kv.value.decode(errors="replace"), lease.id) for kv in kvs])
 
     async def withdraw(self) -> None:
         """Leave at once: the machine and all its states disappear from etcd."""
@@ -248,7 +269,8 @@ class Presence:
 
     def _remember_deadline(self, lease: Lease) -> None:
         self._lapsed_at, self._deadline = self.lapsed_at(), lease.deadline
-        self.state_files.keep("deadline", {"boottime": lease.deadline})
+        if not self._is_ending:
+            self.state_files.keep("deadline", {"boottime": lease.deadline})
 
     async def _look_after(self, lease: Lease) -> None:
         """Once in the life of a lease, and when it has changed, see that the record is there as it should be.
@@ -271,12 +293,11 @@ class Presence:
     async def _mend(self, key: str, lease: Lease) -> None:
         kv = await self.etcd.get(key)
         wanted = self._record(self._nonce)
-        if kv is not None and kv.lease == lease.id and kv.value.decode("utf-8", "replace") == wanted:
+        if self._is_ending or (kv and kv.lease == lease.id and kv.value.decode("utf-8", "replace") == wanted):
             return
         if kv is not None and kv.lease not in (0, lease.id) and not self._is_ours(kv):
             raise LeaseLost("another machine has taken its place")
-        result = await self.etcd.txn([e.if_mod(key, kv.mod if kv else 0)], [e.op_put(key, wanted, lease.id)])
-        if result.succeeded and (kv is None or kv.lease != lease.id):
+        if await self._put(kv.mod if kv else 0, self._nonce, lease) and (kv is None or kv.lease != lease.id):
             log.warning("%s was not as this machine had written it, and is written again", key)
 
     def _report(self, problem: str) -> None:
@@ -313,12 +334,11 @@ class Presence:
             ours = decode_machine(kv.key, self.machine.id, kv.value).nonce == nonce
         except RecordError:
             return False
-        if not ours or not kv.lease:
+        if not ours or not kv.lease or not await self._put(kv.mod, nonce, lease):
             return False
-        result = await self.etcd.txn([e.if_mod(kv.key, kv.mod)], [e.op_put(kv.key, self._record(nonce), lease.id)])
-        if result.succeeded:
-            await self._end_old_lease(kv.lease)
-        return result.succeeded
+        await self._move_states(lease)
+        await self._end_old_lease(kv.lease)
+        return True
 
     def _record(self, nonce: str) -> str:
         return encode_machine(replace(self.machine, nonce=nonce))
@@ -330,15 +350,15 @@ class Presence:
         # A record without a lease is no machine's: it would never expire.
         if kv is not None and kv.lease and not self._is_ours(kv):
             return None
+        is_restart = trusted_until(self.state_files) > now()  # not after a reboot, which has ended all units
         nonce = self._nonce = secrets.token_hex(8)
         lease = await Lease.grant(self.etcd, self.ttl)
         # Remembered before it is announced: should the answer be lost, the next try adopts what was written.
         self.state_files.keep("lease", {"lease": lease.id, "machine": self.machine.id, "nonce": nonce, "ttl": self.ttl})
-        result = await self.etcd.txn(
-            [e.if_mod(key, kv.mod if kv else 0)], [e.op_put(key, self._record(nonce), lease.id)]
-        )
-        if not result.succeeded:
+        if not await self._put(kv.mod if kv else 0, nonce, lease):
             return None
+        if is_restart:
+            await self._move_states(lease)
         if kv is not None and kv.lease:
             await self._end_old_lease(kv.lease)
         log.info("machine %s registered with lease %x, %d s", self.machine.id, lease.id, self.ttl)

@@ -17,6 +17,7 @@ import logging
 import math
 import secrets
 import time
+from asyncio.subprocess import DEVNULL, PIPE, STDOUT
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing, suppress
 from dataclasses import asdict, dataclass, replace
@@ -87,7 +88,9 @@ class RequestError(ValueError):
 
 def _outside_sandbox(seconds: int, *words: str) -> list[str]:
     """Return the call that runs fleetctl as a unit of its own, as podman does not work in fleetd's sandbox."""
-    return ["systemd-run", "--quiet", "--collect", "--pipe", f"--property=RuntimeMaxSec={seconds}", "fleetctl", *words]
+    # without the default dependencies it also starts during a shutdown, for the last copy of volumes
+    properties = (f"--property={one}" for one in (f"RuntimeMaxSec={seconds}", "DefaultDependencies=no"))
+    return ["systemd-run", "--quiet", "--collect", "--pipe", *properties, "fleetctl", *words]
 
 
 def machine_request(request: Request) -> MachineRequest:
@@ -256,7 +259,7 @@ class Executor:
 
     def _obstacle(self, wanted: MachineRequest) -> str:
         """Return the fault for which a request would hang or fail. A deployment leaves such a machine out."""
-        kinds = () if wanted.network else (ENGINE, DISK, NETWORK) if wanted.images else (ENGINE,)
+        kinds = (ENGINE, DISK, NETWORK) if wanted.images else (ENGINE,) if wanted.needs_engine else ()
         return next(filter(None, map(self.faults.get, kinds)), "")
 
     async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
@@ -294,13 +297,14 @@ class Executor:
 
 
 async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGenerator[Answer, None]:
-    """Run the program on this machine with ``data`` as its input, and give its output in pieces."""
-    stdin = asyncio.subprocess.PIPE if data else asyncio.subprocess.DEVNULL
+    """Run the program on this machine with ``data`` as its input, and give its output in pieces.
+
+    With ``data`` the output is a report, and the error stream is part of the answer only if the program fails.
+    """
+    stdin, stderr = (PIPE, PIPE) if data else (DEVNULL, STDOUT)
     try:
         words = command(request, service)
-        process = await asyncio.create_subprocess_exec(
-            *words, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, stdin=stdin
-        )
+        process = await asyncio.create_subprocess_exec(*words, stdin=stdin, stdout=PIPE, stderr=stderr)
     except (RequestError, OSError) as exc:
         yield Answer(f"{exc}\n", 2)
         return
@@ -309,13 +313,15 @@ async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGe
         process.stdin.write(data)
         process.stdin.close()
     decoder = codecs.getincrementaldecoder("utf-8")("replace")
+    errors = asyncio.create_task(process.stderr.read()) if process.stderr else None
     try:
         while data := await process.stdout.read(CHUNK):
             if request.follow:
                 # A burst of lines becomes one write, not one for each.
                 await asyncio.sleep(GATHER)
             yield Answer(decoder.decode(data))
-        yield Answer(decoder.decode(b"", final=True), await process.wait())
+        said, code = await errors if errors else b"", await process.wait()
+        yield Answer(decoder.decode(said[-CHUNK:] if code else b"", final=True), code)
     finally:
         if process.returncode is None:
             # it may have ended just now

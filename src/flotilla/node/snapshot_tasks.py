@@ -32,8 +32,9 @@ from ..common import machine_requests as requests
 from ..common.machine_requests import VolumeReport, VolumeTask
 from ..common.volumes import is_folder, size_text
 from . import pool, volume_tasks
+from .container.network import has_engine_fault
 from .programs import mesh_address, output, reason
-from .storage import Marker, Storage
+from .storage import Marker, Storage, StorageWithoutEngine
 from .volume_tasks import RESERVE, VANISHED
 
 #: Seconds for which each end waits for the other.
@@ -66,12 +67,15 @@ def _alone(application: str, create: bool = True) -> Iterator[int]:
 
 def _current(task: VolumeTask) -> list[Storage]:
     """Return the task's volumes that exist. None may have lost its data: its good copy would be replaced."""
-    found = [Storage(name) for name in task.volumes]
+    kind = StorageWithoutEngine if has_engine_fault() else Storage
+    found = [kind(name) for name in task.volumes]
     for storage in found:
         if is_folder(storage.name) or not storage.is_plain:
             raise CtlError(f"{storage.name} is no plain volume, and can have no snapshots: use one in its place")
         if generation := task.volumes[storage.name]:
             volume_tasks.require_current(storage, generation)
+        if storage.subvolume:  # it may have entered the pool under version 3.1
+            storage.note_entry()
     return [one for one in found if one.path is not None]
 
 

@@ -9,6 +9,7 @@ The marker of a volume lies beside its data in the engine's own folder, so it go
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import hashlib
 import json
@@ -24,10 +25,13 @@ from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.volumes import VOLUME_NAME, is_folder, overlaps
 from . import pool
+from .container.required_volumes import release
+from .container.subfolders import MOUNTS
 from .programs import output, reason, run
 
 FOLDER_MARKERS = Path("/var/lib/flotilla/volumes")
 INCOMING = "flotilla-incoming"
+ENGINE_SECONDS = 45
 
 
 @dataclass(frozen=True)
@@ -55,7 +59,7 @@ def digest(name: str) -> str:
 
 def inspect_volume(name: str) -> dict[str, Any]:
     """Return what the engine knows of the volume with just this name; {} if there is none. Raises CtlError."""
-    done = run("docker", "volume", "inspect", "--", name)
+    done = run("timeout", "--verbose", str(ENGINE_SECONDS), "docker", "volume", "inspect", "--", name)
     # podman takes the name for the beginning of others (findings/podman-volume-name-prefix.sh)
     if done.returncode and not re.search("no such volume|more than one result", done.stderr.lower()):
         raise CtlError(f"cannot inspect the volume {name}: {reason(done)}")
@@ -72,6 +76,10 @@ def exchange(one: Path, other: Path) -> None:
 
 def _mount_point(path: Path) -> str:
     return str(next(one for one in (path, *path.parents) if os.path.ismount(one)))
+
+
+def _entry_file(name: str) -> Path:
+    return FOLDER_MARKERS / f"{digest(name)}.entry"
 
 
 def _remove_entry(path: Path) -> None:
@@ -98,11 +106,14 @@ class Storage:
         self.is_plain = True
         self._look()
 
+    def _inspect(self) -> dict[str, Any]:
+        return inspect_volume(self.name)
+
     def _look(self) -> None:
         if is_folder(self.name):
             self.path = Path(self.name) if os.path.exists(self.name) else None
             return
-        known = inspect_volume(self.name)
+        known = self._inspect()
         self.entry = Path(known.get("Mountpoint", self.name))
         self.path = self.entry if known else None
         if known and self.entry.is_symlink() and (linked := self.entry.readlink()).is_relative_to(pool.POOL):
@@ -126,6 +137,14 @@ class Storage:
         if before:
             pool.remove_data(before)
         self.path = folder
+        self.note_entry()
+
+    def note_entry(self) -> None:
+        """Let :class:`StorageWithoutEngine` find it."""
+        with contextlib.suppress(OSError):  # a full disk must not prevent the last copy
+            if not (file := _entry_file(self.name)).exists() or file.read_text() != str(self.entry):
+                file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+                write_atomic(file, str(self.entry), 0o600)
 
     @property
     def folder(self) -> Path:
@@ -159,7 +178,7 @@ class Storage:
         ids = output("docker", "ps", "--quiet").split() if self.path else []
         # it fails for a container that has gone since, and still lists the others
         found = json.loads(run("docker", "inspect", "--type=container", *ids).stdout or "[]") if ids else []
-        subfolders = f"/run/flotilla/subfolders/{self.name}"
+        subfolders = f"{MOUNTS}/{self.name}"
 
         def is_it(source: str) -> bool:
             is_part = overlaps(str(self.entry), source) or source == str(self.path) or overlaps(subfolders, source)
@@ -232,6 +251,8 @@ class Storage:
             self.entry.mkdir(exist_ok=True)
             output("docker", "volume", "rm", "--", self.name)
         self.forget()
+        _entry_file(self.name).unlink(missing_ok=True)
+        release(self.name)
         self.path = None
 
     def _release(self) -> None:
@@ -275,3 +296,23 @@ class Storage:
         output("sync", "--file-system", str(self.folder))
         self.mark(marker)
         self.incoming().remove()
+
+
+class StorageWithoutEngine(Storage):
+    """A volume in the pool while docker or podman does not answer. It can be checked, marked and read."""
+
+    def _inspect(self) -> dict[str, Any]:
+        if not (file := _entry_file(self.name)).exists() or not Path(entry := file.read_text()).is_symlink():
+            raise CtlError(f"cannot find {self.name} while its container engine does not answer: repair that")
+        return {"Mountpoint": entry}
+
+    def containers(self, writable: bool) -> tuple[str, ...]:
+        """Return the processes that have it mounted, by the kernel's tables: see proc_pid_mountinfo(5)."""
+        own, found = f"/{self.folder.relative_to(pool.POOL)}/", []
+        for table in Path("/proc").glob("[0-9]*/mountinfo"):
+            with contextlib.suppress(OSError):  # the process has ended
+                mounts = (line.split()[3:6] for line in table.read_text(errors="replace").splitlines())
+                modes = [mode for root, place, mode in mounts if own in f"{root}/" and MOUNTS not in place]
+                if any(mode.startswith("rw") or not writable for mode in modes):
+                    found.append(f"the process {table.parent.name}")
+        return tuple(found)

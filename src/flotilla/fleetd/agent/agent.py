@@ -86,7 +86,7 @@ class Agent:
         self.states.on_transition = self.failures.on_state
         self.fence = Fence(state_files, self.publisher, self._on_fence)
         self.installer = Installer(systemd)
-        self.volumes = VolumeGuard(self.assignments, client, keys, machine_id)
+        self.volumes = VolumeGuard(self.assignments, client, keys, machine_id, units_directory.parent / "volumes")
         self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
         store = FileStore(client, keys, cipher or Cipher())
         self.files = UnitFiles(store, units_directory.parent / "files", units_directory, self._reload_or_restart)
@@ -462,6 +462,7 @@ class Agent:
         self.quadlets.forget(name)
         (self.units_directory / name).unlink(missing_ok=True)
         self.relocation.remove(name)
+        self.volumes.forget(name)
         self.files.release(name)
         self._set_local(name, None)
 

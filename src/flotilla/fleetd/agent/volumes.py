@@ -7,7 +7,9 @@
 from __future__ import annotations
 
 import logging
+import shutil
 import time
+from pathlib import Path
 
 from ... import etcd as e
 from ...common.machine_requests import CHECK, MachineRequest, VolumeTask
@@ -26,11 +28,15 @@ VALID_SECONDS = 5.0  # for which the check before a unit is installed also count
 
 
 class VolumeGuard:
-    """The engine places a unit by the records; only its machine can see that a volume has been removed or replaced."""
+    """The engine places a unit by the records; only its machine can see that a volume has been removed or replaced.
 
-    def __init__(self, assignments: Assignments, client: e.Etcd, keys: Keys, machine_id: str) -> None:
+    ``required`` gets a folder for each unit that has passed: see ``node/container/required_volumes.py``.
+    """
+
+    def __init__(self, assignments: Assignments, client: e.Etcd, keys: Keys, machine_id: str, required: Path) -> None:
         self._assignments, self._etcd, self._keys, self._machine_id = assignments, client, keys, machine_id
         self._passed: tuple[Assignment | None, float] = (None, 0.0)
+        self._required = required
         self.ask = ask_this_machine
 
     async def check(self, want: Assignment, is_installed: bool) -> None:
@@ -56,10 +62,15 @@ class VolumeGuard:
             log.warning("unit %s is restarted without a look at its volumes: %s", name, error)
         return ""
 
+    def forget(self, name: str) -> None:
+        """Require no volume of a unit any more."""
+        shutil.rmtree(self._required / name, ignore_errors=True)
+
     async def _check(self, want: Assignment) -> None:
         needs = requirements(want.name, want.options)
         names = (*needs.data, *data_of(want.name, want.options))
         if not names or needs.may_leave_data or needs.is_global or want.done:
+            self.forget(want.name)
             return
         prefix = self._keys.volume(self._machine_id)
         kvs = (await self._etcd.prefix(prefix)).kvs
@@ -72,3 +83,5 @@ class VolumeGuard:
         )
         if tasks and (report := await self.ask(MachineRequest(volume_tasks=tasks))).failure:
             raise NotUpError("; ".join(report.errors) or f"its volumes cannot be checked: {report.unreachable}")
+        self.forget(want.name)
+        (self._required / want.name).mkdir(parents=True, exist_ok=True)

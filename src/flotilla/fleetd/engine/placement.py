@@ -75,6 +75,7 @@ class Placement:
         singles = []
         self._hold_frozen()
         self._keep_unsaved()
+        self._keep_unmoved()
         for name in sorted(self.snap.units):
             unit = self.snap.units[name]
             if name in self.snap.frozen or name in self.fixed:
@@ -110,6 +111,21 @@ class Placement:
                 self.kept[unit.name] = backup.revision
             if host:
                 host.kept |= unsaved.with_followers(unit.name, self.snap)
+
+    def _keep_unmoved(self) -> None:
+        """Units whose volumes a drain has failed to move run on where those are."""
+        for name, home in self.homes.items():
+            failed = next((one for one in home.volumes if one.for_drain and one.error), None)
+            host, unit = self.hosts.get(home.machine), self.snap.units[name]
+            if not (failed and host and host.machine.draining) or name in self.fixed:
+                continue
+            host.kept |= unsaved.with_followers(name, self.snap)
+            if not self._is_done(unit, self.snap.targets.get(name, Target())):
+                self._fix(unit, home.machine)
+                self.reasons[name] = (
+                    f"{KEPT}{home.machine}, which is being drained, because {failed.name} did not move: {failed.error};"
+                    " drain again for another try, or with --keep-volumes to stop it"
+                )
 
     def _keeps_target(self, unit: Unit) -> bool:
         """Units that are finished, that stick, or that wait for a lost machine to be surely dead."""

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
-from ...common.unit.faults import DISK, KINDS, MEMORY, NETWORK, SYSTEMD
+from ...common.unit.faults import DISK, KINDS, NETWORK, SYSTEMD
 from ...common.unit.file import requirements, runs_once
 from ...common.volumes import STANDBY, MovePlan, StoredSnapshot
 from ..engine.healing import widespread
@@ -52,7 +52,7 @@ def fault_of(own: Protected, users: Users, image: Image) -> str:
     services = (name for name in users.of(own.volumes) if not runs_once(users.units[name].options))
     states = (image.states.get((own.machine, name)) for name in services)
     is_down = any(one and one.job == LAUNCHED and one.active in ("activating", "failed") for one in states)
-    # a container runs on without its engine, and a failover would lose what it has written since the last copy
+    # a container runs on without its engine, and so do its standby copies
     harmful = kinds if is_down else kinds & {NETWORK, DISK}
     return next((kind for kind in KINDS if kind in harmful and own.copy and not own.error), "")
 
@@ -201,7 +201,7 @@ class Standbys:
             return
         # an attempt has failed if the volumes are still here
         tried = self._attempts.setdefault((application, own.machine), {})
-        origin = "" if kind in (DISK, MEMORY) and "" not in tried else STANDBY
+        origin = "" if kind != NETWORK and "" not in tried else STANDBY
         if origin and (own.copy.late or time.monotonic() < tried.get(origin, -PATIENCE) + PATIENCE):
             return
         try:

@@ -6,9 +6,12 @@
 
 from __future__ import annotations
 
+import asyncio
+import logging
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import aclosing, suppress
 from dataclasses import replace
 
 from ... import etcd as e
@@ -19,6 +22,10 @@ from ..keys import Keys
 from ..model import encode_record
 from .users import RefusedError, Users
 
+log = logging.getLogger(__name__)
+
+#: Seconds for which the last copy of volumes may delay a shutdown.
+LAST_COPY_SECONDS = 120.0
 Ask = Callable[[str, MachineRequest], Awaitable[MachineReport]]
 _KINDS = (
     *("unit", "target", "assign", "state", "presence", "metadata"),
@@ -58,11 +65,22 @@ async def record_volumes(client: e.Etcd, keys: Keys, volumes: Iterable[Volume]) 
                 break
 
 
-def moving(plan: MovePlan, stopped: bool = False, origin: str = "", until: str = "") -> list[Volume]:
+def moving(
+    plan: MovePlan, stopped: bool = False, origin: str = "", until: str = "", for_drain: bool = False
+) -> list[Volume]:
     """Return the records with which a move begins."""
     token = secrets.token_hex(8)
     return [
-        replace(one, target=plan.target, token=token, stopped=stopped, error="", origin=origin, until=until)
+        replace(
+            one,
+            target=plan.target,
+            token=token,
+            stopped=stopped,
+            error="",
+            origin=origin,
+            until=until,
+            for_drain=for_drain,
+        )
         for one in plan.volumes
     ]
 
@@ -122,18 +140,47 @@ class VolumeStore:
                 raise RefusedError(f"{coming[0]} is moving to {image.host_name(machine)}: {hint}")
             image.draining.update(dict.fromkeys(others, "{}"))
             plans, refused = Users(image).plan_drain(machine)
-            groups = [*map(moving, plans), *([one] for one in refused)]
+            groups = [moving(plan, for_drain=True) for plan in plans]
+            groups += ([replace(one, for_drain=False)] for one in refused)
             revisions = [await write_records(self._etcd, image, group) for group in groups]
             if all(revisions):
                 return
 
-    async def switch_over(self, machine: str) -> None:
-        """Begin the moves of a machine's applications to their standbys, as before a reboot."""
-        while (await self._image(["snapshot"])).snapshots:
-            plans = Users(image := await self._image()).plan_switchovers(machine)
-            revisions = [await write_records(self._etcd, image, moving(plan)) for plan in plans]
-            if all(revisions):
+    async def switch_over(self, machine: str, stopped: bool = False) -> None:
+        """Begin the moves of a machine's applications to their standbys, as before a reboot. Other units wait for it.
+
+        :param stopped: whether their units stop at once, without a copy while they run
+        """
+        while True:
+            image = await self._image(["snapshot", "volume"])
+            here = (one for one in image.volumes.values() if one.machine == machine)
+            if failed := next((one for one in here if one.for_drain and not one.token), None):
+                await write_records(self._etcd, image, [replace(failed, for_drain=False)])
+                continue
+            plans = Users(image := await self._image()).plan_switchovers(machine) if image.snapshots else []
+            if all([await write_records(self._etcd, image, moving(plan, stopped)) for plan in plans]):
                 return
+
+    async def hand_over(self, machine: str) -> None:
+        """Move the applications of a machine that shuts down to their standbys, with a last copy. It raises nothing."""
+        try:
+            async with asyncio.timeout(LAST_COPY_SECONDS):
+                await self.switch_over(machine, stopped=True)
+                while await self._is_handing_over(machine):
+                    pass
+        except (e.EtcdError, TimeoutError) as error:
+            log.warning("volumes with a standby may lack their last copy: %s", str(error) or "it took too long")
+
+    async def _is_handing_over(self, machine: str) -> bool:
+        """Whether a last copy of a machine's volumes is being made. If so, it first waits for a change of records."""
+        listing = await self._etcd.prefix(prefix := self._keys.volume(machine))
+        if not any(one.stopped for one in Image(self._keys, listing.kvs).volumes.values()):
+            return False
+        # a watch is silent when etcd loses its quorum, as when all machines shut down
+        with suppress(TimeoutError):
+            async with asyncio.timeout(5), aclosing(self._etcd.watch(prefix, listing.revision + 1)) as batches:
+                await anext(batch async for batch in batches if batch)
+        return True
 
     async def remove(self, machine: str, name: str) -> None:
         """Remove a volume with its record. Of a folder, or on a machine that is away, only the record goes."""

@@ -25,6 +25,11 @@ JOINED_FILES = f"{STATE}/joined"
 REPLICA_PORTS = range(62100, 63000)
 
 
+def unit_of(arguments: list[str]) -> str:
+    """Return the name of the unit whose container has these arguments, or ""."""
+    return next((word.partition("unit=")[2] for word in arguments if word.startswith("--label=flotilla.unit=")), "")
+
+
 def next_replica_port() -> int:
     """Return a free port of REPLICA_PORTS. Raises OSError if there is none.
 

@@ -15,6 +15,7 @@ import sys
 import time
 from _socket import AF_UNIX, SOCK_STREAM, socket
 
+from .arguments import unit_of
 from .system import STATE
 
 TYPE_CHECKING = False
@@ -93,7 +94,7 @@ def with_network(arguments: list[str], name: str, is_podman: bool) -> list[str]:
     if not joins(arguments):
         return arguments
     service, _colon, mode = arguments[0].removeprefix(JOIN).partition(":")
-    unit = next((word.partition("unit=")[2] for word in arguments if word.startswith("--label=flotilla.unit=")), "")
+    unit = unit_of(arguments)
     options: list[str] = ask({"action": "join", "service": service, "unit": unit, "mode": mode or "bridge"})["options"]
     mounts = [word for word in arguments if word.startswith(("--volume", "--mount"))]
     if any(":/etc/resolv.conf" in word or "=/etc/resolv.conf" in word for word in mounts):

@@ -12,13 +12,14 @@ import sys
 import time
 import zlib
 
-from . import network
+from . import network, required_volumes
 from .arguments import (
     JOINED,
     SUBFOLDER,
     WORDS,
     WRITABLE,
     make_missing_folders,
+    unit_of,
     with_labels,
     with_replica_ports,
     with_secrets,
@@ -137,10 +138,12 @@ class Container:
         except OSError:
             self.was_not_answered = True
             return False
-        labels = json.loads(known)["Config"].get("Labels") if known else None
-        ours = any(label.startswith("flotilla") for label in labels or ())
+        inspection = json.loads(known or "{}")
+        labels = inspection.get("Config", {}).get("Labels") or {}
+        ours = any(label.startswith("flotilla") for label in labels)
         if ours:
             docker("rm", "--force", "--volumes", self.name)
+            required_volumes.note(labels.get("flotilla.unit", ""), inspection.get("Mounts") or [])
         return ours
 
     def prepare(self, arguments: list[str]) -> list[str]:
@@ -550,7 +553,9 @@ def main(name: str, ready: str, arguments: list[str]) -> int:
     container = Container(name)
     container.note_stop(False)
     code = 1
-    if problem := container.start(arguments) or container.missing_check(ready):
+    if problem := required_volumes.refusal(unit_of(arguments)):
+        container.say(problem)
+    if problem := problem or container.start(arguments) or container.missing_check(ready):
         # who waits for the unit hears of it at once, and need not see it fail again and again
         notify(f"ERRNO=5\nSTATUS={sentence_of(problem)}")
     else:
