@@ -170,7 +170,7 @@ KEYS: dict[str, Key] = {
     "services.*.hostname": _option("--hostname", "and a further name for other services"),
     "services.*.image": Key("`image`; that of another service with `build` is the one that is built"),
     "services.*.init": _option("--init"),
-    "services.*.ipc": _option("--ipc", "`docker run --ipc`; `service:NAME` is `namespaces`"),
+    "services.*.ipc": _option("--ipc", "`service:NAME` is `namespaces`"),
     "services.*.isolation": _WINDOWS,
     "services.*.label_file": _RESOLVED,
     "services.*.labels": _option("--label"),
@@ -197,7 +197,7 @@ KEYS: dict[str, Key] = {
     "services.*.networks.*.mac_address": _refused("set `mac_address` on the service itself"),
     "services.*.oom_kill_disable": _option("--oom-kill-disable"),
     "services.*.oom_score_adj": _option("--oom-score-adj"),
-    "services.*.pid": _option("--pid", "`docker run --pid`; `service:NAME` is `namespaces`"),
+    "services.*.pid": _option("--pid", "`service:NAME` is `namespaces`"),
     "services.*.pids_limit": _option("--pids-limit"),
     "services.*.platform": _option("--platform"),
     "services.*.ports": Key(
