@@ -153,20 +153,20 @@ class ActionModule(ActionBase):
         # A mirror is asked once: a later plan that got another answer would count on packages that nobody installed.
         mirrors = dict((variables.get("__flotilla_plan") or {}).get("mirrors") or {})
         try:
-            plan = cluster.plan(hosts, disk, asked["roles"], current, options, left_out)
+            plan = cluster.plan_cluster(hosts, disk, asked["roles"], current, options, left_out)
             if asked["refuse"] and any(host.etcd and host.etcd.undecided for host in plan.hosts.values()):
                 wanted = next(host.etcd.wanted for host in plan.hosts.values() if host.etcd)
                 if wanted.url not in mirrors:
                     warnings = unobtainable(wanted)
                     mirrors[wanted.url] = not warnings
                 options = dataclasses.replace(options, obtainable=mirrors[wanted.url])
-                plan = cluster.plan(hosts, disk, asked["roles"], current, options, left_out)
+                plan = cluster.plan_cluster(hosts, disk, asked["roles"], current, options, left_out)
             problems = plan.problems or disk.unkept([*plan.creates, *disk.new_passwords])
             # A play that only reports has not checked that no host has other secrets.
             if asked["refuse"] and not problems:
                 disk.refresh()
                 if disk.commit():
-                    plan = cluster.plan(hosts, disk, asked["roles"], current, options, left_out)
+                    plan = cluster.plan_cluster(hosts, disk, asked["roles"], current, options, left_out)
                     problems = plan.problems
             if asked["by_group"] and asked["refuse"] and not problems:
                 self._write_way(hosts, disk, variables["hostvars"], variables["inventory_hostname"])

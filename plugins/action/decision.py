@@ -18,7 +18,7 @@ from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import controller, preflight
 from ..plugin_utils._plan.hosts import Cluster, Host, Write, Writing
 
-#: Files in plugin_utils/_plan, whose function plan decides
+#: Files in plugin_utils/_plan, each with a function plan_NAME that decides
 ABOUT = [
     *("cloud_config", "demo", "disaster_recovery", "discovery", "drain", "etcd_backup", "etcd_check", "etcd_recover"),
     *("etcd_replace", "etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages"),
@@ -88,7 +88,7 @@ class ActionModule(ActionBase):
             asked["given"] = {**asked["given"], "gathered": gathered(asked["gather"], variables)}
         try:
             # what only this decision needs is loaded by nobody else
-            decide = importlib.import_module(f"{controller.__package__}.{about}").plan
+            decide = getattr(importlib.import_module(f"{controller.__package__}.{about}"), f"plan_{about}")
             plan = decide(host, hosts, disk, **asked["given"])
             writes = plan.writes if isinstance(plan, Writing) else []
             written = [write.path for write in writes if isinstance(write, Write)]

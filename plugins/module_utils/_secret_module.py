@@ -19,7 +19,7 @@ MASK = "********"
 
 
 def masked(value: t.Any, secrets: t.Sequence[str]) -> t.Any:
-    """The same data with each of the secrets masked, in this order."""
+    """Return the value with each of the secrets masked, in this order."""
     if isinstance(value, str):
         for secret in secrets:
             value = value.replace(secret, MASK)

@@ -329,9 +329,9 @@ from ansible.module_utils.basic import AnsibleModule, missing_required_lib
 
 from ..module_utils._cloud import document as cloud
 from ..module_utils._cloud import lint
-from ..module_utils._cloud.files import Plan, Writer, apply
+from ..module_utils._cloud.files import WritePlan, Writer, apply
 from ..module_utils._cloud.targets import TARGETS
-from ..module_utils._cloud.walk import ERROR, WARNING, Finding, of_machine, sentences
+from ..module_utils._cloud.walk import ERROR, WARNING, Finding, format_findings, of_machine
 from ..module_utils._host.command import HostError
 from ..module_utils._secret_module import SecretModule
 
@@ -373,9 +373,9 @@ def is_secret(module: AnsibleModule, rendered: cloud.Rendered) -> bool:
     return bool(module.params["secret_files"]) or any(one.rule == "secret" for one in rendered.findings)
 
 
-def write(module: AnsibleModule, work: t.Iterable[tuple[cloud.Rendered, cloud.Request, str]]) -> list[Plan]:
+def write(module: AnsibleModule, work: t.Iterable[tuple[cloud.Rendered, cloud.Request, str]]) -> list[WritePlan]:
     """Write documents, each to its directory; what that changes."""
-    planned: list[tuple[Writer, Plan]] = []
+    planned: list[tuple[Writer, WritePlan]] = []
     for rendered, request, dest in work:
         try:
             writer = Writer(dest, module.params["mode"], hide=is_secret(module, rendered))
@@ -405,7 +405,7 @@ def render_many(module: AnsibleModule, request: cloud.Request) -> dict[str, t.An
         done.append((machine, own, rendered))
     if len(done) < len(module.params["machines"]):
         errors = [one for one in findings if one.severity == ERROR]
-        module.fail_json(msg=sentences(errors), findings=[one._asdict() for one in findings])
+        module.fail_json(msg=format_findings(errors), findings=[one._asdict() for one in findings])
     stop(module, findings)
     result: dict[str, t.Any] = {"findings": [one._asdict() for one in findings], "machines": {}, "files_changed": []}
     differences: list[dict[str, str]] = []
@@ -421,7 +421,7 @@ def render_many(module: AnsibleModule, request: cloud.Request) -> dict[str, t.An
         ]
     warnings = [one for one in findings if one.severity == WARNING]
     if warnings:
-        module.warn(sentences(warnings))
+        module.warn(format_findings(warnings))
     return {"changed": bool(result["files_changed"]), **result, **({"diff": differences} if module._diff else {})}
 
 

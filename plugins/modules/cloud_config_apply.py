@@ -219,7 +219,7 @@ def look(desired: apply.Desired, cluster: t.Collection[str]) -> apply.Observed:
     )
 
 
-def prepare(plan: apply.Plan, before: apply.Manifest) -> None:
+def prepare(plan: apply.ApplyPlan, before: apply.Manifest) -> None:
     """Keep what is somebody else's and note what will be ours before it is. Units stop while they have their files."""
     os.makedirs(_host_before.REPLACED, 0o700, exist_ok=True)
     for path in plan.host.keep:
@@ -238,7 +238,7 @@ def prepare(plan: apply.Plan, before: apply.Manifest) -> None:
     units.stop(plan.stop, plan.host.disable, TIMEOUT)
 
 
-def carry_out(module: AnsibleModule, plan: apply.Plan, before: apply.Manifest) -> None:
+def carry_out(module: AnsibleModule, plan: apply.ApplyPlan, before: apply.Manifest) -> None:
     """All of a plan. HostError when something could not be done."""
     files.clean_up([*before.files, *plan.manifest.files])
     system.write_plan(plan.host, lambda: prepare(plan, before))
@@ -273,7 +273,7 @@ def _remove_empty(folder: str) -> None:
         os.rmdir(folder)
 
 
-def differences(plan: apply.Plan, observed: apply.Observed) -> list[dict[str, str]]:
+def differences(plan: apply.ApplyPlan, observed: apply.Observed) -> list[dict[str, str]]:
     """What changes, as Ansible shows it."""
     shown = of_paths(plan.host, observed.paths)
     shown += [difference(f"user {user.name}", "", "present\n") for user in plan.host.users]

@@ -158,7 +158,7 @@ from ..module_utils._etcd.auth import (
     difference,
     logs_in,
     parse_wanted,
-    plan,
+    plan_auth,
     read,
     read_names,
 )
@@ -181,7 +181,7 @@ def run(module: SecretModule) -> dict[str, t.Any]:
     wanted = parse_wanted(module.params)
     with closing(EtcdClient.of(login(module.params, wanted))) as client:
         seen = read(client, wanted, read_names(client))
-        steps = plan(wanted, seen)
+        steps = plan_auth(wanted, seen)
         if not module.check_mode:
             carry_out(client, steps)
     result: dict[str, t.Any] = {"changed": bool(steps), "changes": [step.what for step in steps]}

@@ -205,8 +205,8 @@ def read(
                 continue
             if value != default:
                 given[name] = values[name]
-        typed, sentences = checked(role, given)
+        typed, type_errors = checked(role, given)
         values.update({name: typed[name] if name in typed else stand_in(name) for name in given})
-        errors[role] = wrong + sentences
+        errors[role] = wrong + type_errors
     errors["bootstrap"] = errors.get("bootstrap", []) + unfit
     return values, errors

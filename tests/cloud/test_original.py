@@ -208,7 +208,7 @@ def by_the_original(agent: Path, root: Path, text: str, before: dict[str, str]) 
     return found, asked
 
 
-def by_us(text: str, before: dict[str, str]) -> tuple[Written, apply.Plan]:
+def by_us(text: str, before: dict[str, str]) -> tuple[Written, apply.ApplyPlan]:
     """What cloud_config_apply would make of a host that is like this, and all that it would do."""
     data = lint.check_text(text.encode()).data
     checked = lint.check_data(data, addresses=ADDRESSES, allow_secrets=True)

@@ -101,10 +101,10 @@ def test_a_prefix_is_not_deleted_when_a_key_came_in_between(cluster: SecureClust
     client = plain_client(cluster)
     client.txn([], [_etcd.request_put(b"/race/1", b"x")])
     wanted = [Wanted(b"/race/", None, True)]
-    (step,) = _etcd_kv.plan(wanted, _etcd_kv.read(client, wanted, values=True))
+    (step,) = _etcd_kv.plan_keys(wanted, _etcd_kv.read(client, wanted, values=True))
     client.txn([], [_etcd.request_put(b"/race/2", b"came later")])
     assert client.txn([step.compare], [step.operation]).succeeded is False
-    (step,) = _etcd_kv.plan(wanted, _etcd_kv.read(client, wanted, values=True))
+    (step,) = _etcd_kv.plan_keys(wanted, _etcd_kv.read(client, wanted, values=True))
     assert client.txn([step.compare], [step.operation]).succeeded is True
     assert client.range(b"/race/", _etcd.prefix_end(b"/race/"), keys_only=True).total == 0
 

@@ -58,7 +58,7 @@ def _services() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     for variables in VARIANTS:
         hosts = planned.cluster(planned.host(1, **variables), planned.host(2, **variables))
         hosts = dataclasses.replace(hosts, groups={"etcd": ["core-01"], "machines": ["core-02"]})
-        member, machine = cluster.plan(hosts, planned.Memory(), ROLES).hosts.values()
+        member, machine = cluster.plan_cluster(hosts, planned.Memory(), ROLES).hosts.values()
         yield "pki", member.pki.services
         yield "etcd", [member.etcd.service]
         yield "firewall", [member.firewall.service]
@@ -67,7 +67,7 @@ def _services() -> Iterator[tuple[str, list[dict[str, Any]]]]:
         of_member = [service for service in member.services if service["name"] == "flotilla-member.service"]
         yield "fleet", [machine.fleet.service, machine.fleet.coreos, *of_member]
     one = planned.host(1, beside="discovery")
-    yield "discovery", discovery.plan(one, planned.cluster(one), planned.Memory()).services
+    yield "discovery", discovery.plan_discovery(one, planned.cluster(one), planned.Memory()).services
     image = {"url": "/image", "sha256": hashlib.sha256(b"image").hexdigest()}
     assets = {f"netboot_{name}_{key}": value for name in ("kernel", "initrd", "image") for key, value in image.items()}
     seen = {"interfaces": {"eth0": ["192.0.2.11"]}}
@@ -77,7 +77,7 @@ def _services() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     new = {"ansible_host": "192.0.2.15", "netboot_mac": "52:54:00:00:00:05", "netboot_disk": "/dev/sda"}
     hosts = dataclasses.replace(planned.cluster(one, dataclasses.replace(one, name="new", values=new)), groups={})
     files = planned.Memory(**{"/image": "image", "/docs/new/user-data": "#cloud-config\n"})
-    yield "netboot", netboot.plan(one, hosts, files).services
+    yield "netboot", netboot.plan_netboot(one, hosts, files).services
 
 
 def _names(service: Mapping[str, Any]) -> Iterator[str]:

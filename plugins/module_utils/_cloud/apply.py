@@ -102,14 +102,14 @@ class Observed(t.NamedTuple):
     cluster: t.Collection[str] = ()
 
 
-class Plan(t.NamedTuple):
+class ApplyPlan(t.NamedTuple):
     """What to do. C(host) is carried out as it is for other services.
 
     C(left): paths that earlier calls have made and somebody else has changed since. C(missing): units that shall run
     and that neither the host nor the description has.
     """
 
-    host: hosts.Plan = hosts.Plan()
+    host: hosts.ChangePlan = hosts.ChangePlan()
     problems: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
     left: tuple[str, ...] = ()
@@ -217,7 +217,7 @@ def _owners(desired: Desired, observed: Observed) -> t.Iterator[str]:
         yield f"{path} should belong to the {kind} {name}, which does not exist on the host; add it to {kind}s"
 
 
-def _plan_host(desired: Desired, observed: Observed) -> hosts.Plan:
+def _plan_host(desired: Desired, observed: Observed) -> hosts.ChangePlan:
     """Accounts, folders, files and links."""
     paths = dict(observed.paths)
     files = [*desired.files, *(_merged(file, paths.get(file.path, PathState())) for file in desired.merged)]
@@ -363,7 +363,7 @@ def _missing(desired: Desired, observed: Observed) -> list[str]:
     ]  # fmt: skip
 
 
-def make_plan(desired: Desired, observed: Observed) -> Plan:
+def make_plan(desired: Desired, observed: Observed) -> ApplyPlan:
     """Decide what to do."""
     missing = _missing(desired, observed)
     desired = desired._replace(units=tuple(unit for unit in desired.units if unit.name not in missing))
@@ -393,7 +393,7 @@ def make_plan(desired: Desired, observed: Observed) -> Plan:
     kinds = {path: state.kind for path, state in observed.paths.items()}
     keep = tuple(path for path in written if path not in ours and kinds.get(path) in ("file", "link"))
     pending = observed.manifest.pending
-    return Plan(
+    return ApplyPlan(
         host=host._replace(
             remove=tuple(vanish),
             restore=tuple(path for path in remove if path not in vanish),

@@ -19,7 +19,7 @@ HIDDEN = "(not shown: it holds secrets)\n"
 BINARY = "(not shown: it is compressed)\n"
 
 
-class Plan(t.NamedTuple):
+class WritePlan(t.NamedTuple):
     """Relative paths to write with their contents, to give the right mode, to remove; and what Ansible shows of it."""
 
     write: dict[str, bytes]
@@ -50,7 +50,7 @@ class Writer:
         """The mode of files, with the right to enter for whoever may read."""
         return self.mode | (self.mode & 0o444) >> 2
 
-    def plan(self, files: t.Mapping[str, bytes], owned: t.Iterable[str]) -> Plan:
+    def plan(self, files: t.Mapping[str, bytes], owned: t.Iterable[str]) -> WritePlan:
         """What to do so that the directory has these files, and no others of those that are ours.
 
         :raises HostError: when something else is in the way
@@ -70,7 +70,7 @@ class Writer:
                 differences.append(difference(name, f"mode: {present.mode:04o}\n", f"mode: {self.mode:04o}\n"))
         remove = [name for name in owned if name not in files and self._look(name, False).kind == "file"]
         differences += [difference(name, "present\n", "absent\n") for name in remove]
-        return Plan(write, fix, remove, differences)
+        return WritePlan(write, fix, remove, differences)
 
     def _look(self, name: str, with_content: bool) -> PathState:
         try:
@@ -86,7 +86,7 @@ class Writer:
             return HIDDEN
         return BINARY if content.startswith(b"\x1f\x8b") else content.decode("utf-8", "replace")
 
-    def stage(self, plan: Plan, sync: bool) -> t.Iterator[tuple[str, str]]:
+    def stage(self, plan: WritePlan, sync: bool) -> t.Iterator[tuple[str, str]]:
         """Write new contents beside their files; yields both names."""
         for name, content in plan.write.items():
             path = os.path.join(self.directory, name)
@@ -94,7 +94,7 @@ class Writer:
                 os.makedirs(os.path.dirname(path), self.directory_mode)
             yield _files.stage(path, content, self.mode, sync=sync), path
 
-    def tidy(self, plan: Plan) -> None:
+    def tidy(self, plan: WritePlan) -> None:
         """Do the rest of a plan."""
         for name in plan.fix:
             os.chmod(os.path.join(self.directory, name), self.mode)
@@ -102,7 +102,7 @@ class Writer:
             os.unlink(os.path.join(self.directory, name))
 
 
-def apply(work: t.Sequence[tuple[Writer, Plan]]) -> None:
+def apply(work: t.Sequence[tuple[Writer, WritePlan]]) -> None:
     """Carry out plans, each by its writer. Each file is replaced whole, also for a machine that loses power.
 
     :raises HostError: when that fails

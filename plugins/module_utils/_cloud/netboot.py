@@ -85,7 +85,7 @@ class Machine(t.NamedTuple):
     documents: t.Mapping[str, str]
 
 
-class Plan(t.NamedTuple):
+class BootFilesPlan(t.NamedTuple):
     """What is to be there.
 
     C(assets): where large files come from (url), their sha256, and their path on the server, unless they are there.
@@ -427,7 +427,7 @@ def packed_installer(script: str) -> dict[str, str]:
     }
 
 
-def plan(machines: t.Sequence[Machine], server: Server, wrong: t.Iterable[str] = ()) -> Plan:
+def plan_boot_files(machines: t.Sequence[Machine], server: Server, wrong: t.Iterable[str] = ()) -> BootFilesPlan:
     """Everything, or what is wrong with it.
 
     :param wrong: what is wrong with single machines, from `read_machine`
@@ -435,7 +435,7 @@ def plan(machines: t.Sequence[Machine], server: Server, wrong: t.Iterable[str] =
     state: dict[str, list[str]] = {"waiting": [], "failed": [], "installed": []}
     problems = [*wrong, *common_problems(machines, server)]
     if problems:
-        return Plan(problems, [], [], [], [], [], state, {})
+        return BootFilesPlan(problems, [], [], [], [], [], state, {})
     present = {os.path.relpath(path, server.directory) for path in server.present}
     files: dict[str, str] = {}
     assets = {name: asset(getattr(server, name), getattr(server, f"{name}_sha256")) for name in ASSETS}
@@ -470,7 +470,7 @@ def plan(machines: t.Sequence[Machine], server: Server, wrong: t.Iterable[str] =
     folders.add(f"{server.directory}/{_secret_path(server)}")
     folders = {os.path.normpath(path) for path in folders}
     subnet = ipaddress.IPv4Network(server.subnet)
-    return Plan(
+    return BootFilesPlan(
         [],
         [
             {

@@ -452,7 +452,7 @@ def _interface_entry(one: Interface) -> dict[str, t.Any]:
 
 
 def network_data(networks: t.Sequence[Interface]) -> dict[str, t.Any]:
-    """The same in OpenStack's words, as a config drive has it; it has none for a bond's or a VLAN's name."""
+    """Return OpenStack's network_data.json for a config drive, which cannot name a bond or a VLAN."""
     links = [
         {
             "id": one.key,
@@ -541,7 +541,7 @@ def _network_commands(networks: t.Sequence[Interface]) -> list[list[str]]:
 
 
 def boot_arguments(networks: t.Sequence[Interface], hostname: str = "") -> list[str]:
-    """The same network as arguments of a kernel, for an initramfs made by dracut. Empty: by DHCP."""
+    """Return the kernel arguments that set up these interfaces in dracut's initramfs. None mean DHCP."""
     arguments = []
     for one in networks:
         if one.bond_mode:

@@ -38,7 +38,7 @@ def of_machine(finding: Finding, name: str) -> Finding:
     return finding._replace(key=f"{name}: {finding.key}" if finding.key else name)
 
 
-def sentences(findings: t.Sequence[Finding]) -> str:
+def format_findings(findings: t.Sequence[Finding]) -> str:
     """Findings in one message; of very many only some."""
     more = len(findings) - _MOST_TOLD
     return "; ".join(one.sentence() for one in findings[:_MOST_TOLD]) + (f"; and {more} more" if more > 0 else "")

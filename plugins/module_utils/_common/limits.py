@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What runs out before long, one sentence each with the cure: certificates, disks, the database of an etcd.
+"""What runs out before long, one sentence each with the fix: certificates, disks, the database of an etcd.
 
 Standard library only, as fleetd has this file, too.
 """
@@ -79,8 +79,8 @@ def certificate_findings(certificates: t.Iterable[Certificate], limits: Limits, 
                 else f"expires on {one.until:%Y-%m-%d}, in {left:.0f} days"
             )
             what = "authority" if one.authority else "certificate"
-            cure = _RENEW_SERVED if SERVED in Path(one.name).parents else _RENEW
-            findings.append(f"the {what} {one.name} {when}, and the limit is {least:.0f}: {cure}")
+            hint = _RENEW_SERVED if SERVED in Path(one.name).parents else _RENEW
+            findings.append(f"the {what} {one.name} {when}, and the limit is {least:.0f}: {hint}")
     return findings
 
 

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 """Users, roles and permissions of etcd: what is wanted (C(parse_wanted)), what there is (C(read)), what is to be done
-(C(plan), pure), and doing it (C(carry_out))."""
+(C(plan_auth), pure), and doing it (C(carry_out))."""
 
 from __future__ import annotations
 
@@ -183,7 +183,7 @@ def _bytes(text: str) -> bytes:
     return text.encode("utf-8", "surrogateescape")
 
 
-def plan(wanted: Wanted, seen: Seen) -> list[Step]:
+def plan_auth(wanted: Wanted, seen: Seen) -> list[Step]:
     """The requests that bring what is there to what is wanted; what gives rights comes before who gets them.
 
     A new user gets its password in the request that makes it. Other passwords come last, that of root behind them all:

@@ -4,7 +4,7 @@
 
 """Brings many keys of etcd to what is wanted: reads, decides, and writes in guarded transactions.
 
-What to do is decided by pure functions (C(unexpected), C(plan)); C(apply) does the requests.
+What to do is decided by pure functions (C(unexpected), C(plan_keys)); C(apply) does the requests.
 """
 
 from __future__ import annotations
@@ -126,7 +126,7 @@ def _no_lease(_ttl: int) -> int:
     return 0
 
 
-def plan(
+def plan_keys(
     wanted: t.Sequence[Wanted], stored: Stored, prune: t.Sequence[bytes] = (), lease_of: LeaseOf = _no_lease
 ) -> list[Step]:
     """The operations that are missing; empty when all is as wanted.
@@ -257,7 +257,7 @@ def apply(
             raise KvUnexpected(unexpected_words(others, stored, show=show, first=attempt == 0))
         outcome.skipped = tuple(entry.key for entry in others)
         left = set(outcome.skipped)
-        steps = [step for step in plan(wanted, stored, prune, leases.id_of) if step.changes[0].key not in left]
+        steps = [step for step in plan_keys(wanted, stored, prune, leases.id_of) if step.changes[0].key not in left]
         if check:
             _record(outcome, (change for step in steps for change in step.changes))
             return outcome

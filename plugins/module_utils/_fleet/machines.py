@@ -4,7 +4,7 @@
 
 """Drains a machine of a fleet, ends that, and sets its metadata.
 
-Which machine is meant (C(choose)) and what to do (C(plan)) are pure functions; C(carry_out) does the requests.
+Which machine is meant (C(choose)) and what to do (C(plan_machine)) are pure functions; C(carry_out) does the requests.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _MOST_TOLD = 10  # units that an error names
 
 
 @dataclass(frozen=True)
-class Plan:
+class MachinePlan:
     """What is to be done: C(drain) is None when nothing is; C(metadata) has "" for a key that is to go."""
 
     drain: bool | None
@@ -55,7 +55,7 @@ def choose(machines: t.Sequence[Machine], wanted: str) -> Machine:
     )
 
 
-def plan(machine: Machine, drained: bool | None, metadata: t.Mapping[str, t.Any]) -> Plan:
+def plan_machine(machine: Machine, drained: bool | None, metadata: t.Mapping[str, t.Any]) -> MachinePlan:
     """What a machine lacks of what is wanted.
 
     :raises OptionError: for metadata that fleet does not take, or that would become another text
@@ -66,13 +66,13 @@ def plan(machine: Machine, drained: bool | None, metadata: t.Mapping[str, t.Any]
         if isinstance(value, (bool, list, dict)):
             raise OptionError(f"metadata has {value!r} for {key}; give a string, and quote true and false")
     wanted = {key: "" if value is None else str(value) for key, value in metadata.items()}
-    return Plan(
+    return MachinePlan(
         drain=drained if drained is not None and drained != machine.draining else None,
         metadata={key: value for key, value in wanted.items() if machine.metadata.get(key, "") != value},
     )
 
 
-def after(machine: Machine, todo: Plan) -> Machine:
+def after(machine: Machine, todo: MachinePlan) -> Machine:
     """The machine when the plan is carried out."""
     metadata = {key: value for key, value in {**machine.metadata, **todo.metadata}.items() if value}
     draining = machine.draining if todo.drain is None else todo.drain
@@ -107,7 +107,7 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
     with closing(fleet_client(params)) as client:
         machines = client.machines()
         machine = choose(machines, params["machine"] or own_id())
-        todo = plan(machine, params["drained"], params["metadata"])
+        todo = plan_machine(machine, params["drained"], params["metadata"])
         wanted = after(machine, todo)
         result: dict[str, t.Any] = {
             "changed": todo.changes,

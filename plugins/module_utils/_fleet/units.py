@@ -106,20 +106,20 @@ def _parse_unit(entry: t.Mapping[str, t.Any], state: str) -> WantedUnit:
     return WantedUnit(name, state, tuple(options), after)
 
 
-def doubts(wanted: t.Iterable[WantedUnit]) -> list[str]:
+def unit_warnings(wanted: t.Iterable[WantedUnit]) -> list[str]:
     """What fleet takes and does not act on, one sentence each; worth a warning."""
-    sentences = []
+    warnings = []
     for unit in wanted:
         needs = requirements(unit.name, unit.options or ())
-        sentences += [
+        warnings += [
             f"unit {unit.name}: fleet knows no option {printable(key)!r} in section [X-Fleet]" for key in needs.unknown
         ]
-        sentences += [
+        warnings += [
             f"unit {unit.name}: fleet ignores MachineMetadata {printable(text)!r}, which is not key=value"
             for text in needs.ignored
         ]
-        sentences += [f"unit {unit.name}: {text}" for text in quadlet_warnings(unit.name, unit.options or ())]
-    return sentences
+        warnings += [f"unit {unit.name}: {text}" for text in quadlet_warnings(unit.name, unit.options or ())]
+    return warnings
 
 
 def names_to_fetch(wanted: t.Sequence[WantedUnit]) -> list[str]:
@@ -235,7 +235,7 @@ def _with_names(client: FleetClient, text: str, most: int) -> str:
     return printable(text, most)
 
 
-def plan(wanted: t.Sequence[WantedUnit], stored: t.Mapping[str, Unit]) -> list[Action]:
+def plan_units(wanted: t.Sequence[WantedUnit], stored: t.Mapping[str, Unit]) -> list[Action]:
     """What to do, in the order asked.
 
     :raises OptionError: for a unit that has no content anywhere
@@ -280,13 +280,13 @@ def run(module: AnsibleModule) -> dict[str, t.Any]:
     """What the module does and returns."""
     params = module.params
     wanted = parse_units(params)
-    for doubt in doubts(wanted):
-        module.warn(doubt)
+    for warning in unit_warnings(wanted):
+        module.warn(warning)
     seconds = params["timeout"]
     check_seconds("timeout", seconds)
     seen: Observation | None = None
     with closing(fleet_client(params)) as client:
-        actions = plan(wanted, client.units_named(names_to_fetch(wanted)))
+        actions = plan_units(wanted, client.units_named(names_to_fetch(wanted)))
         if not module.check_mode:
             seen = _carry_out(client, actions, seconds if params["wait"] else None)
         unplaced = [unit for unit in seen.units.values() if unit.has_no_place] if seen else []

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import typing as t
 
-from .model import HIDDEN, Desired, DirectorySpec, FileSpec, Observed, PathState, Plan, UnitState
+from .model import HIDDEN, ChangePlan, Desired, DirectorySpec, FileSpec, Observed, PathState, UnitState
 
 DIFF_LIMIT = 100_000
 
@@ -50,7 +50,7 @@ def of_access(spec: FileSpec | DirectorySpec, present: PathState) -> dict[str, s
     return difference(spec.path, before, _attributes(spec.owner, spec.group, spec.mode))
 
 
-def of_paths(plan: Plan, paths: t.Mapping[str, PathState]) -> list[dict[str, str]]:
+def of_paths(plan: ChangePlan, paths: t.Mapping[str, PathState]) -> list[dict[str, str]]:
     """One entry for each path that a plan changes."""
     shown = [_content_difference(spec, paths.get(spec.path, PathState())) for spec in plan.files]
     fixes: list[FileSpec | DirectorySpec] = [*plan.attributes, *plan.directories]
@@ -63,14 +63,14 @@ def of_paths(plan: Plan, paths: t.Mapping[str, PathState]) -> list[dict[str, str
     return shown + [difference(path, "present\n", "as it was before\n") for path in plan.restore]
 
 
-def differences(desired: Desired, observed: Observed, plan: Plan) -> list[dict[str, str]]:
+def differences(desired: Desired, observed: Observed, plan: ChangePlan) -> list[dict[str, str]]:
     """What changes, in the form Ansible prints with --diff: one entry for each file, one for the rest."""
     shown = of_paths(plan, observed.paths)
     before, after = _state_lines(desired, observed, plan)
     return shown if before == after else [*shown, difference(desired.name, "".join(before), "".join(after))]
 
 
-def _state_lines(desired: Desired, observed: Observed, plan: Plan) -> tuple[list[str], list[str]]:
+def _state_lines(desired: Desired, observed: Observed, plan: ChangePlan) -> tuple[list[str], list[str]]:
     """Accounts and units before and after, as lines."""
     before = [f"user {user} in group {group}\n" for user, group in plan.leave]
     after = [f"group {name}\n" for name in plan.groups] + [f"user {user.name}\n" for user in plan.users]

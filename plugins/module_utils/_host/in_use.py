@@ -11,7 +11,7 @@ import typing as t
 
 from .._common.layout import OPT, USR
 from .before import Before
-from .model import Desired, FileSpec, Observed, PathState, Plan, UnitState
+from .model import ChangePlan, Desired, FileSpec, Observed, PathState, UnitState
 
 # What is described below these is written by roles of this collection alone.
 OWN_PROGRAMS = (f"{USR.library}/", f"{OPT.library}/")
@@ -118,7 +118,7 @@ def for_this_host(desired: Desired, observed: Observed) -> Desired:
     return desired._replace(files=tuple(files))
 
 
-def plan_in_use(desired: Desired, observed: Observed, plan: Plan) -> Plan:
+def plan_in_use(desired: Desired, observed: Observed, plan: ChangePlan) -> ChangePlan:
     """The plan with what is kept of others, and what they get back."""
     joined = [(user.name, group) for user in plan.users for group in user.groups]
     joined += [(name, group) for name, groups in plan.memberships for group in groups]

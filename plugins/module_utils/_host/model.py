@@ -166,7 +166,7 @@ class Observed(t.NamedTuple):
         return self.paths.get(path, PathState())
 
 
-class Plan(t.NamedTuple):
+class ChangePlan(t.NamedTuple):
     """What has to be done. Empty lists and `action` "none" mean: the host is as described."""
 
     problems: tuple[str, ...] = ()  # any of these: change nothing

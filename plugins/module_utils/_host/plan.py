@@ -17,11 +17,11 @@ from .before import Before
 from .in_use import plan_in_use
 from .model import (
     UNIT_DIRECTORIES,
+    ChangePlan,
     Desired,
     DirectorySpec,
     FileSpec,
     Observed,
-    Plan,
     TreeSpec,
     TreeState,
     UnitState,
@@ -203,11 +203,11 @@ def _unknown_owners(desired: Desired, observed: Observed) -> list[str]:
     ]
 
 
-def plan_host(desired: Desired, observed: Observed) -> Plan:
+def plan_host(desired: Desired, observed: Observed) -> ChangePlan:
     """Decide about accounts, folders, files and links."""
     groups, users, memberships = _plan_accounts(desired, observed)
     right = {file for file in desired.files if observed.at(file.path).content == file.content}
-    return Plan(
+    return ChangePlan(
         problems=tuple(_in_the_way(desired, observed)),
         unknown_owners=tuple(_unknown_owners(desired, observed)),
         groups=tuple(groups),
@@ -299,7 +299,7 @@ def _contradictions(desired: Desired) -> list[str]:
     return problems
 
 
-def make_plan(desired: Desired, observed: Observed) -> Plan:
+def make_plan(desired: Desired, observed: Observed) -> ChangePlan:
     """Decide what makes a host that looks like `observed` match `desired`. Pure: same input, same plan."""
     plan = plan_in_use(desired, observed, plan_host(desired, observed))
     build, switch, prune = _plan_trees(desired, observed)
@@ -318,7 +318,7 @@ def make_plan(desired: Desired, observed: Observed) -> Plan:
     return _plan_unit(desired, observed, plan._replace(reload=reload_units))
 
 
-def _reasons(desired: Desired, observed: Observed, plan: Plan) -> list[str]:
+def _reasons(desired: Desired, observed: Observed, plan: ChangePlan) -> list[str]:
     """Why the running unit has to restart, but for its sockets."""
     reasons = [f"{f.path} changes" for f in plan.files if f.restart]
     reasons += [f"{x.path} changes" for x in plan.links if x.restart]
@@ -331,7 +331,7 @@ def _reasons(desired: Desired, observed: Observed, plan: Plan) -> list[str]:
     return reasons
 
 
-def _plan_unit(desired: Desired, observed: Observed, plan: Plan) -> Plan:
+def _plan_unit(desired: Desired, observed: Observed, plan: ChangePlan) -> ChangePlan:
     """The plan with what is to be done with the unit and its sockets."""
     start_sockets, restart_sockets, stop_sockets = _plan_sockets(desired, observed, plan.files, plan.remove)
     unit = observed.units.get(desired.name, UnitState())

@@ -25,12 +25,12 @@ from . import command, files
 from .command import HostError
 from .model import (
     VERSION_NAME,
+    ChangePlan,
     Desired,
     DirectorySpec,
     FileSpec,
     LinkSpec,
     PathState,
-    Plan,
     Stamp,
     TreeSpec,
     TreeState,
@@ -165,7 +165,7 @@ def check_content(spec: FileSpec, temporary: str, programs: t.Mapping[str, str] 
     )
 
 
-def try_validators(plan: Plan) -> None:
+def try_validators(plan: ChangePlan) -> None:
     """Run the validators whose programs are there on copies outside of the target directories. Raises HostError."""
     specs = [spec for spec in plan.files if spec.validate and shutil.which(spec.validate.split()[0])]
     for spec in specs:
@@ -218,7 +218,7 @@ def user_command(user: UserSpec) -> list[str]:
     return ["useradd", *user.options, *(f"--{name}={value}" for name, value in values.items() if value), user.name]
 
 
-def _make_accounts(plan: Plan) -> None:
+def _make_accounts(plan: ChangePlan) -> None:
     for group in plan.groups:
         command.must(["groupadd", "--system", group], f"Adding the group {group}")
     for user in plan.users:
@@ -228,7 +228,7 @@ def _make_accounts(plan: Plan) -> None:
         command.must(["usermod", "--append", "--groups", joined, name], f"Adding the user {name} to {joined}")
 
 
-def remember(unit: str, plan: Plan) -> None:
+def remember(unit: str, plan: ChangePlan) -> None:
     """Keep what is about to be replaced. A copy that is there stays: a killed run has replaced the file since."""
     if plan.before is None:
         return
@@ -261,7 +261,7 @@ def forget(unit: str, paths: t.Collection[str]) -> None:
             os.removedirs(folder)
 
 
-def write_plan(plan: Plan, prepare: t.Callable[[], None] = lambda: None) -> None:
+def write_plan(plan: ChangePlan, prepare: t.Callable[[], None] = lambda: None) -> None:
     """Carry out everything of a plan that is not about units.
 
     `prepare` is called when all files are staged and none has changed yet.

@@ -12,7 +12,7 @@ import typing as t
 
 from . import command
 from .command import COMMAND_TIMEOUT, HostError
-from .model import UNIT_DIRECTORIES, Plan, UnitState
+from .model import UNIT_DIRECTORIES, ChangePlan, UnitState
 
 PROPERTIES = (
     "LoadState,ActiveState,SubState,UnitFileState,InvocationID,ExecMainStartTimestampMonotonic,"
@@ -124,7 +124,7 @@ def stop(names: t.Sequence[str], disable: t.Sequence[str], timeout: float) -> No
         systemctl("disable", disable, "Disabling " + ", ".join(disable), flags=["--quiet"])
 
 
-def change_files(plans: t.Sequence[Plan]) -> None:
+def change_files(plans: t.Sequence[ChangePlan]) -> None:
     """Enable and reload, for all plans at once. Each of the first ones reloads by itself, so one reload happens."""
     reenable = list(dict.fromkeys(name for plan in plans for name in plan.reenable))
     enable = list(dict.fromkeys(name for plan in plans for name in plan.enable))
@@ -136,7 +136,7 @@ def change_files(plans: t.Sequence[Plan]) -> None:
         systemctl("daemon-reload", [], "Reloading systemd")
 
 
-def start(name: str, plan: Plan, before: UnitState, timeout: float, block: bool = True) -> None:
+def start(name: str, plan: ChangePlan, before: UnitState, timeout: float, block: bool = True) -> None:
     """Start or restart the unit and its sockets, in an order systemd accepts.
 
     Without `block` it does not wait until the unit itself has started.

@@ -73,7 +73,7 @@ def _attempt(client: EtcdClient, params: t.Mapping[str, t.Any], check_mode: bool
     wanted = auth.parse_wanted(params)
     names = auth.read_names(client)
     seen = auth.read(client, wanted, names)
-    steps = auth.plan(wanted, seen)
+    steps = auth.plan_auth(wanted, seen)
     removed: list[str] = []
     # Nothing is left behind where nobody has been yet.
     if params["machines"] is not None and seen.enabled:

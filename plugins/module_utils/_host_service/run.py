@@ -17,7 +17,7 @@ import typing as t
 from .._host import before, files, in_use, spec, system, units
 from .._host import plan as plans
 from .._host.command import HostError
-from .._host.model import Desired, Observed, Plan, Stamp, UnitState
+from .._host.model import ChangePlan, Desired, Observed, Stamp, UnitState
 
 # What a unit said since then belongs to this run.
 BEGIN = time.time()
@@ -81,7 +81,7 @@ class Service:
         self.patient: bool = params["wait"]
         self.warnings: t.Sequence[str] = params["warnings"]
         self.observed = Observed()
-        self.plan: Plan | None = None
+        self.plan: ChangePlan | None = None
         self.unit = UnitState()
         self.ready = True
         self.deadline = 0.0
@@ -94,7 +94,7 @@ class Service:
             self.access = _host_access.checked(params["etcd_auth"])
 
     @property
-    def planned(self) -> Plan:
+    def planned(self) -> ChangePlan:
         """The plan; `look` comes first."""
         if self.plan is None:
             raise ValueError(f"{self.name}: nothing has been checked yet.")

@@ -103,7 +103,7 @@ def refusal(
 
 
 def issue(settings: Settings, pem: bytes, now: datetime.datetime) -> bytes:
-    """The same certificate with a new end, and the authority that signed it. Raises PkiError with a sentence."""
+    """Return the certificate with a new expiry date, and the CA that signed it, as PEM. Raises PkiError."""
     old = pki.load_bundle(pem, "the request")
     key = pki.fingerprint_of_key(old[0])
     if pki.is_authority(old[0]):

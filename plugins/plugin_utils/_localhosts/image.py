@@ -34,7 +34,7 @@ _APT = (
     ' apt-get -y -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-unsafe-io --no-install-recommends "$@"; }; '
 )
 
-# The same with lists of packages that are not older than an hour.
+# Defines the shell function apt, and updates package lists that are older than an hour.
 _APT_FRESH = (
     _APT
     + r"""

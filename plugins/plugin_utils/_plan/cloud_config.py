@@ -15,7 +15,7 @@ import zlib
 from ansible.utils.vars import merge_hash
 
 from ...module_utils._cloud import document, lint, schema
-from ...module_utils._cloud.walk import ERROR, Finding, sentences
+from ...module_utils._cloud.walk import ERROR, Finding, format_findings
 from ...module_utils._host.model import TreeSpec
 from . import bundle_boot
 from .hosts import Cluster, Controller, Host, Values, address
@@ -50,7 +50,7 @@ class Member:
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class CloudConfigPlan:
     """Decisions about one machine.
 
     :ivar config: the description, as M(flotilla.cluster.cloud_config) takes it
@@ -217,7 +217,7 @@ def combined(needed: Values, description: Values) -> tuple[dict[str, t.Any], lis
             )
             for number, entry in enumerate(own) if name and entry[name] in taken
         ]  # fmt: skip
-    return whole, [f"the description of the machine: {sentences(problems)}"] if problems else []
+    return whole, [f"the description of the machine: {format_findings(problems)}"] if problems else []
 
 
 def secret_files(request: Values, folder: str, controller: Controller) -> list[dict[str, str]]:
@@ -281,14 +281,14 @@ def _incomplete(host: Host, cluster: Cluster, controller: Controller, files: t.I
         )
 
 
-def plan(
+def plan_cloud_config(
     host: Host,
     cluster: Cluster,
     controller: Controller,
     member: Values | None = None,
     user: str = "",
     final: bool = False,
-) -> Plan:
+) -> CloudConfigPlan:
     """Decide about one machine.
 
     :arg member: what M(flotilla.cluster.cluster_plan) has decided about it, None for a machine of its own
@@ -315,7 +315,7 @@ def plan(
         config, wrong = combined(needed, config)
         problems += wrong
         problems += _incomplete(host, cluster, controller, files) if final and not cluster.check_mode else []
-    return Plan(
+    return CloudConfigPlan(
         problems=problems,
         config=config,
         secret_files=[file for file in files if file["content"]],

@@ -29,7 +29,7 @@ from . import (
 from .etcd import Access
 from .etcd_start import strangers
 from .hosts import Cluster, Controller, Host
-from .packages import Plan as Installation
+from .packages import PackagesPlan
 from .settings import Bootstrap
 from .site import Outline
 
@@ -50,7 +50,7 @@ class HostPlan:
     """
 
     packages: list[str]
-    installation: Installation
+    installation: PackagesPlan
     service_packages: list[str]
     hostname: str
     etcd_access: Access
@@ -58,16 +58,16 @@ class HostPlan:
     due: list[str]
     certificates: dict[str, t.Any]
     services: list[dict[str, t.Any]]
-    pki: pki.Plan | None
-    etcd: etcd.Plan | None
-    docker: docker.Plan | None
-    fleet: fleet.Plan | None
-    network: network.Plan | None
-    firewall: firewall.Plan | None
+    pki: pki.PkiPlan | None
+    etcd: etcd.EtcdPlan | None
+    docker: docker.DockerPlan | None
+    fleet: fleet.FleetPlan | None
+    network: network.NetworkPlan | None
+    firewall: firewall.FirewallPlan | None
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class ClusterPlan:
     """Everything that is wrong, each in one sentence, what each host gets, and fleet's users of etcd.
 
     :ivar warnings: sentences about what will be wrong one day
@@ -130,13 +130,13 @@ class _Parts:
     """Decisions of each role about one host, None for roles that it has no part in."""
 
     access: Access
-    pki: pki.Plan | None = None
-    etcd: etcd.Plan | None = None
-    docker: docker.Plan | None = None
-    fleet: fleet.Plan | None = None
-    network: network.Plan | None = None
-    firewall: firewall.Plan | None = None
-    member: member.Plan | None = None
+    pki: pki.PkiPlan | None = None
+    etcd: etcd.EtcdPlan | None = None
+    docker: docker.DockerPlan | None = None
+    fleet: fleet.FleetPlan | None = None
+    network: network.NetworkPlan | None = None
+    firewall: firewall.FirewallPlan | None = None
+    member: member.MemberPlan | None = None
 
     @property
     def present(self) -> list[t.Any]:
@@ -163,12 +163,12 @@ def _parts(
     access = etcd.access(host, cluster, users.root_password if users else fleet.root_password(host, controller))
     return _Parts(
         access=access,
-        pki=pki.plan(host, cluster, controller, keys) if "pki" in roles else None,
-        etcd=etcd.plan(host, cluster, controller, access, options) if "etcd" in roles else None,
-        docker=docker.plan(host, cluster, controller) if "docker" in roles else None,
-        fleet=fleet.plan(host, cluster, controller, users) if "fleet" in roles else None,
-        network=network.plan(host, cluster, controller, by_group) if "network" in roles else None,
-        firewall=firewall.plan(host, cluster, controller, by_group, options.first_boot)
+        pki=pki.plan_pki(host, cluster, controller, keys) if "pki" in roles else None,
+        etcd=etcd.plan_etcd(host, cluster, controller, access, options) if "etcd" in roles else None,
+        docker=docker.plan_docker(host, cluster, controller) if "docker" in roles else None,
+        fleet=fleet.plan_fleet(host, cluster, controller, users) if "fleet" in roles else None,
+        network=network.plan_network(host, cluster, controller, by_group) if "network" in roles else None,
+        firewall=firewall.plan_firewall(host, cluster, controller, by_group, options.first_boot)
         if "firewall" in roles
         else None,
     )
@@ -176,10 +176,10 @@ def _parts(
 
 def _member(
     host: Host, cluster: Cluster, controller: Controller, users: fleet.Users | None, first_boot: bool
-) -> member.Plan | None:
+) -> member.MemberPlan | None:
     """A play without machines makes no users, and goes by those that there are."""
     had = host.values["fleet_etcd_auth"] and not first_boot and fleet.root_password(host, controller) != ""
-    return member.plan(host, cluster, controller, users.wanted if users else had)
+    return member.plan_member(host, cluster, controller, users.wanted if users else had)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -337,14 +337,14 @@ def _outline(own: HostPlan, makes_users: bool, check_mode: bool) -> Outline:
     )
 
 
-def plan(
+def plan_cluster(
     cluster: Cluster,
     controller: Controller,
     roles: t.Collection[str],
     current: str = "",
     options: etcd.Options = etcd.DEFAULT,
     left_out: t.Collection[str] = (),
-) -> Plan:
+) -> ClusterPlan:
     """Decide about all hosts of the play that were looked at.
 
     :arg roles: names of roles that the play runs; C(bootstrap) stands for checks of the hosts themselves
@@ -403,7 +403,7 @@ def plan(
     users_later = bool(users and users.concerned and not (together and together.users))
     # One machine sees to the users even when nothing else is left to do: those of machines that left have to go.
     maker = machines[0].name if users_later else ""
-    return Plan(
+    return ClusterPlan(
         problems + of_secrets,
         plans,
         users,

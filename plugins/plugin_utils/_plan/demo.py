@@ -12,7 +12,7 @@ from .hosts import Cluster, Controller, Host, Values, address, in_url
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class DemoPlan:
     """Where units run, and hello.service in particular.
 
     :ivar table: a line for each unit
@@ -30,7 +30,9 @@ class Plan:
     witness: str
 
 
-def plan(_host: Host, cluster: Cluster, _controller: Controller, machines: list[Values], units: list[Values]) -> Plan:
+def plan_demo(
+    _host: Host, cluster: Cluster, _controller: Controller, machines: list[Values], units: list[Values]
+) -> DemoPlan:
     """fleet knows machines by id and address, Ansible by name."""
     by_address = {address(cluster.hosts[name], "fleet_public_ip"): name for name in cluster.playing}
     addresses = {machine["id"]: machine["primary_ip"] for machine in machines}
@@ -42,7 +44,7 @@ def plan(_host: Host, cluster: Cluster, _controller: Controller, machines: list[
 
     hello = next(unit["machine_id"] for unit in units if unit["name"] == "hello.service")
     witness = next((name for name in cluster.playing if name != names[hello]), "")
-    return Plan(
+    return DemoPlan(
         problems=[] if witness else [f"{names[hello]} is the only machine, and a failover takes two: add one"],
         table="".join(map(line, units)),
         machine=hello,

@@ -16,11 +16,11 @@ from .hosts import Cluster, Controller, Host, on_controller
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class DisasterRecoveryPlan:
     problems: list[str]
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, here: str) -> Plan:
+def plan_disaster_recovery(host: Host, cluster: Cluster, controller: Controller, here: str) -> DisasterRecoveryPlan:
     """Decide before site.yml, which would make new secrets.
 
     :arg here: the folder in which the command was called
@@ -35,4 +35,6 @@ def plan(host: Host, cluster: Cluster, controller: Controller, here: str) -> Pla
             f"{secrets.directory(host.values)} lacks the cluster's secrets, without which no password of a service or"
             " backup can be read: bring that folder back, or see docs/secrets.md"
         )
-    return Plan(problems or unconfirmed(host, f"this replaces the units of these machines by those of {snapshot}"))
+    return DisasterRecoveryPlan(
+        problems or unconfirmed(host, f"this replaces the units of these machines by those of {snapshot}")
+    )

@@ -19,7 +19,7 @@ FACE = "flotilla-discovery.service"
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class DiscoveryPlan:
     """Decisions about one host.
 
     :ivar packages: those that are missing
@@ -63,7 +63,7 @@ def _strangers(settings: Discovery, host: Host, cluster: Cluster, packages: t.Se
     return [{"name": name, "state": "stopped", "enabled": False} for name in names]
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
+def plan_discovery(host: Host, cluster: Cluster, controller: Controller) -> DiscoveryPlan:
     """Decide about one host."""
     settings, reached = Discovery.of(host.values), address(host, "discovery_address")
     v3, folder = settings.protocol == "v3", settings.pki_directory
@@ -92,7 +92,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
         "ready_timeout": settings.ready_timeout,
     }
     keys = {"ca_cert": tls["ca"], "client_cert": tls["cert"], "client_key": tls["key"]}
-    return Plan(
+    return DiscoveryPlan(
         problems=list(problems_of(settings, host, reached)),
         packages=packages,
         services=[store, *([] if v3 else [face]), *_strangers(settings, host, cluster, packages)],

@@ -42,7 +42,7 @@ class Repository:
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class DockerPlan:
     """Decisions about one machine.
 
     :ivar repository: None when the packages are the distribution's
@@ -485,14 +485,14 @@ done
 """
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
+def plan_docker(host: Host, cluster: Cluster, controller: Controller) -> DockerPlan:
     """Decide about one machine."""
     machine = Machine(host, cluster, controller)
     repository = machine.repository()
     before = [repository.service] if repository else []
     if machine.podman and machine.is_built_in:  # Fedora CoreOS has both engines
         before.append({"name": "docker.socket", "state": "stopped", "enabled": False})
-    return Plan(
+    return DockerPlan(
         problems=list(machine.problems(repository)),
         packages=machine.packages(),
         repository=repository,

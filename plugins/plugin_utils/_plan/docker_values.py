@@ -227,14 +227,14 @@ ENGINES = {
 
 def engine_problems(engine: str, packages: t.Container[str]) -> t.Iterator[str]:
     """Another engine than the one that is asked for."""
-    for name, cure in ENGINES.items() if engine else ():
+    for name, hint in ENGINES.items() if engine else ():
         # the command of Debian 13's docker.io is a package of its own, and podman-docker has one of that name
         parts = [name, "docker-cli"] if (name, engine) == ("docker.io", "podman-docker") else [name]
         there = [part for part in parts if part in packages]
         if name != engine and there:
             yield (
                 f"the machine has {' and '.join(there)}, and {engine} would take its place, which does not see its"
-                f" containers: {cure} to keep it, or drain the machine and 'apt-get remove {' '.join(there)}' first"
+                f" containers: {hint} to keep it, or drain the machine and 'apt-get remove {' '.join(there)}' first"
             )
 
 

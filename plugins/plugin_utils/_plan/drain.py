@@ -15,21 +15,21 @@ from .hosts import Cluster, Controller, Host, Values, address
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class DrainPlan:
     """Names of the hosts that are meant."""
 
     problems: list[str]
     hosts: list[str]
 
 
-def plan(
+def plan_drain(
     _host: Host,
     cluster: Cluster,
     _controller: Controller,
     hosts: t.Any,
     machines: t.Sequence[Values] | None = None,
     timeout: t.Any = 0,
-) -> Plan:
+) -> DrainPlan:
     """Decide for all hosts.
 
     :arg hosts: C(drain_hosts), a list or names with commas
@@ -37,14 +37,14 @@ def plan(
     :arg timeout: C(drain_timeout)
     """
     if wrong := validated({"drain_timeout": {"type": "float"}}, {"drain_timeout": timeout})[1]:
-        return Plan(wrong, [])
+        return DrainPlan(wrong, [])
     names = [str(name).strip() for name in (hosts if isinstance(hosts, list) else str(hosts).split(","))]
     chosen = [name for name in names if name]
     if not chosen or not set(chosen) <= set(cluster.playing):
-        return Plan([f"drain_hosts is {json.dumps(hosts)}: give one or more of {', '.join(cluster.playing)}"], [])
+        return DrainPlan([f"drain_hosts is {json.dumps(hosts)}: give one or more of {', '.join(cluster.playing)}"], [])
     if machines is not None:
         leaving = {address(cluster.hosts[name], "fleet_public_ip") for name in chosen}
         if all(machine["draining"] or machine["primary_ip"] in leaving for machine in machines):
-            cure = "undrain another one first, or add one"
-            return Plan([f"no machine would be left for units besides {', '.join(chosen)}: {cure}"], [])
-    return Plan([], chosen)
+            hint = "undrain another one first, or add one"
+            return DrainPlan([f"no machine would be left for units besides {', '.join(chosen)}: {hint}"], [])
+    return DrainPlan([], chosen)

@@ -52,7 +52,7 @@ DEFAULT = Options()
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class EtcdPlan:
     """Decisions about one member.
 
     :ivar members: those that the inventory names: C(host), C(name), C(address), C(url_host), C(peer_url), and
@@ -423,7 +423,9 @@ def _token_problems(settings: Etcd, controller: Controller) -> list[str]:
     return [f"the discovery token cannot be stored in {path}: set etcd_discovery_token_file to a writable place"]
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, reach: Access, options: Options = DEFAULT) -> Plan:
+def plan_etcd(
+    host: Host, cluster: Cluster, controller: Controller, reach: Access, options: Options = DEFAULT
+) -> EtcdPlan:
     """Decide about one host of the group.
 
     :arg reach: from M(access) of this module
@@ -447,7 +449,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, reach: Access, op
     start = _start(settings, cluster, members, watched, options.first_boot)
     decision = start.decision
     discovers = settings.bootstrap == "discovery"
-    return Plan(
+    return EtcdPlan(
         members=members,
         by_host={member["host"]: member for member in members},
         problems=_data_problems(host, asked.data_dir)

@@ -14,7 +14,7 @@ from .hosts import Cluster, Controller, Hide, Host, Values, Writing, on_controll
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan(Writing):
+class EtcdBackupPlan(Writing):
     """The host that saves a snapshot, and the name of its file.
 
     :ivar fetch_to: the folder on the controller that gets a copy, "" for none
@@ -28,9 +28,9 @@ class Plan(Writing):
     report: str = ""
 
 
-def plan(
+def plan_etcd_backup(
     host: Host, cluster: Cluster, controller: Controller, gathered: Values, time: str, here: str, before: str = ""
-) -> Plan:
+) -> EtcdBackupPlan:
     """The first host that can be reached will do: a backup counts most while another one is down.
 
     :arg time: the present one, as it stands in names
@@ -38,10 +38,10 @@ def plan(
     :arg before: the version that members are about to get
     """
     if wrong := [text for text in host.errors.get("etcd", ()) if text.startswith("etcd_backup_")]:
-        return Plan(wrong)
+        return EtcdBackupPlan(wrong)
     reached = [name for name in cluster.playing if not gathered[name]["__etcd_reached"].get("unreachable")]
     if not reached:
-        return Plan([f"none of {', '.join(cluster.playing)} can be reached: see above for why"])
+        return EtcdBackupPlan([f"none of {', '.join(cluster.playing)} can be reached: see above for why"])
     occasion = f"before-{before}" if before else host.values["etcd_token"]
     name, fetch_to = f"{occasion}-{time}.snapshot", on_controller(host.values["etcd_backup_fetch_to"], here)
     saved = f"{os.path.join(host.values['etcd_backup_directory'], name)} on {reached[0]}"
@@ -51,4 +51,4 @@ def plan(
     report = f"The snapshot {'would be' if cluster.check_mode else 'is'} {saved}, {copy}."
     # A snapshot holds secrets, and the folder may be in a repository.
     hidden = [Hide(fetch_to, ("/*.snapshot", "/.*.part", "/.gitignore"))] if fetch_to else []
-    return Plan([], hidden, reached[0], name, fetch_to, report)
+    return EtcdBackupPlan([], hidden, reached[0], name, fetch_to, report)

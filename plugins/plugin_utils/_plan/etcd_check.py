@@ -12,13 +12,15 @@ from .hosts import Cluster, Controller, Host, Values
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class EtcdCheckPlan:
     """What etcd_check.yml has found, one sentence each."""
 
     problems: list[str]
 
 
-def plan(_host: Host, cluster: Cluster, _controller: Controller, gathered: Values, etcd: Values) -> Plan:
+def plan_etcd_check(
+    _host: Host, cluster: Cluster, _controller: Controller, gathered: Values, etcd: Values
+) -> EtcdCheckPlan:
     """A host that has not answered is a finding, too.
 
     :arg gathered: what each host has seen of itself
@@ -28,4 +30,4 @@ def plan(_host: Host, cluster: Cluster, _controller: Controller, gathered: Value
     for name, own in gathered.items():
         seen = own["__etcd_seen"]["findings"] if name in cluster.playing else ["it cannot be inspected, see above"]
         findings += [f"{name}: {finding}" for finding in seen]
-    return Plan(findings)
+    return EtcdCheckPlan(findings)

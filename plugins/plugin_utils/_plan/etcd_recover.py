@@ -16,7 +16,7 @@ from .hosts import Cluster, Controller, Host
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class EtcdRecoverPlan:
     """Decisions about all members.
 
     :ivar resumes: whether a killed run has made the survivor lead already, alone or with hosts that have joined it
@@ -40,13 +40,15 @@ def _problems(survivor: str, has_data: bool, quorum: bool) -> t.Iterator[str]:
         yield f"{survivor} has no data of a member: name another survivor"
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, gathered: t.Mapping[str, t.Mapping[str, Seen]]) -> Plan:
+def plan_etcd_recover(
+    host: Host, cluster: Cluster, controller: Controller, gathered: t.Mapping[str, t.Mapping[str, Seen]]
+) -> EtcdRecoverPlan:
     """Only a cluster without a leader is recovered, and only from a host with data.
 
     :arg gathered: by host what M(flotilla.cluster.etcd_cluster_info) returned
     """
     if problems := choice_problems(host, cluster, "etcd_recover_survivor", "the host whose data is to be kept"):
-        return Plan(problems)
+        return EtcdRecoverPlan(problems)
     survivor, token = host.values["etcd_recover_survivor"], host.values["etcd_token"]
     local = gathered[survivor]["__etcd_seen"]["local"]
     quorum = any(member["leader"] for member in gathered[host.name]["__etcd_seen"]["members"])
@@ -56,4 +58,4 @@ def plan(host: Host, cluster: Cluster, controller: Controller, gathered: t.Mappi
     loss = f"this makes a cluster of {survivor} alone, and all other members of {token} lose their data"
     # The unit removes the file when the member has started.
     option = {"path": BOOTSTRAP_FILE, "content": 'FLOTILLA_ETCD_BOOTSTRAP="--force-new-cluster"\n', "restart": False}
-    return Plan(problems or unconfirmed(host, loss), resumes, marker, {"restart": "auto", "files": [option]})
+    return EtcdRecoverPlan(problems or unconfirmed(host, loss), resumes, marker, {"restart": "auto", "files": [option]})

@@ -15,7 +15,7 @@ from .hosts import Cluster, Controller, Host
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class EtcdReplacePlan:
     """Decisions about the host that is named.
 
     :ivar old_id: of the member that has its address or its name, "" for none
@@ -31,39 +31,39 @@ class Plan:
     sets_aside: bool = False
 
 
-def plan(
+def plan_etcd_replace(
     host: Host,
     cluster: Cluster,
     controller: Controller,
     members: t.Mapping[str, Member],
     gathered: t.Mapping[str, t.Mapping[str, Seen]],
-) -> Plan:
+) -> EtcdReplacePlan:
     """The old member is found by its name, too, as a new machine may have another address than the one that is gone.
 
     :arg members: those that the inventory names, by host, from M(cluster_plan)
     :arg gathered: by host what M(flotilla.cluster.etcd_cluster_info) returned
     """
     if problems := choice_problems(host, cluster, "etcd_replace_host", "the host that needs a new member"):
-        return Plan(problems)
+        return EtcdReplacePlan(problems)
     name, running = host.values["etcd_replace_host"], gathered[host.name]["__etcd_seen"]["members"]
     if not running:
         problem = (
             "no member of etcd answers, so none can be replaced: start etcd on the hosts that have data, or, when"
             " quorum is lost for good, use etcd_recover.yml"
         )
-        return Plan([problem])
+        return EtcdReplacePlan([problem])
     has_data = gathered[name]["__etcd_seen"]["local"]["data"]
     old = member_of(members[name], running, host.values["etcd_peer_port"])
     if old is None:
-        return Plan([], sets_aside=has_data)
+        return EtcdReplacePlan([], sets_aside=has_data)
     if old["learner"]:
-        return Plan([], old["id"])
+        return EtcdReplacePlan([], old["id"])
     if not old["version"]:
-        return Plan([], old["id"], removes=old["joined"], sets_aside=has_data)
+        return EtcdReplacePlan([], old["id"], removes=old["joined"], sets_aside=has_data)
     if members[name]["peer_url"] not in old["peer_urls"]:
-        return Plan([], old["id"], moves=True)
+        return EtcdReplacePlan([], old["id"], moves=True)
     problem = (
         f"{name} is a healthy member: there is nothing to replace. If its disk is to be changed, stop its etcd first"
         " (systemctl stop etcd)."
     )
-    return Plan([problem])
+    return EtcdReplacePlan([problem])

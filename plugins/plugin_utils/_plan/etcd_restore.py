@@ -16,7 +16,7 @@ from .hosts import Cluster, Controller, Host, on_controller
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class EtcdRestorePlan:
     """The new cluster, as M(flotilla.cluster.etcd_snapshot) takes it.
 
     :ivar token: a name that no cluster had, so that no member of the old one can join
@@ -33,9 +33,9 @@ class Plan:
     users: list[dict[str, str]]
 
 
-def plan(
+def plan_etcd_restore(
     host: Host, cluster: Cluster, controller: Controller, members: t.Sequence[Member], time: str, here: str
-) -> Plan:
+) -> EtcdRestorePlan:
     """All hosts of the group become its members.
 
     :arg members: those that the inventory names, from M(cluster_plan)
@@ -54,4 +54,4 @@ def plan(
     users = [
         {"name": name, "password": value, "update_password": "always"} for name, value in passwords.items() if value
     ]
-    return Plan(problems or unconfirmed(host, loss), peers, f"{token}-{time}", snapshot, root, users)
+    return EtcdRestorePlan(problems or unconfirmed(host, loss), peers, f"{token}-{time}", snapshot, root, users)

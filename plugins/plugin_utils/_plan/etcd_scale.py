@@ -19,7 +19,7 @@ from .settings import Pki
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class EtcdScalePlan:
     """Decisions about all members.
 
     :ivar first: members that leave before any host joins: they do not answer, and only a whole cluster takes new ones
@@ -60,9 +60,9 @@ def problems_of(
             yield moved(member, present, peer_port)
 
 
-def plan(
+def plan_etcd_scale(
     host: Host, cluster: Cluster, controller: Controller, members: t.Sequence[Member], running: t.Sequence[Running]
-) -> Plan:
+) -> EtcdScalePlan:
     """Compare the inventory with the cluster that runs.
 
     A host is a member by its peer URL; by its name alone it is a machine that came in the place of another one.
@@ -86,7 +86,7 @@ def plan(
         for name in remove
         if names and name not in names
     ]
-    return Plan(
+    return EtcdScalePlan(
         problems=problems + unknown if problems else [],
         warnings=[] if problems else unknown,
         first=[item["name"] for item in leaving if not item["version"]],

@@ -16,7 +16,7 @@ Token = t.Mapping[str, t.Any]
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class EtcdTokenPlan:
     """One sentence a problem, without a full stop and without the token."""
 
     problems: list[str]
@@ -65,7 +65,7 @@ def _after(token: Token, members: t.Sequence[Member], running: t.Sequence[Runnin
             yield f"{_named(entry)} registered with the token and is not in the inventory"
 
 
-def plan(
+def plan_etcd_token(
     host: Host,
     cluster: Cluster,
     controller: Controller,
@@ -75,7 +75,7 @@ def plan(
     booting: bool = False,
     joined: t.Sequence[Running] = (),
     kept_in: str = "",
-) -> Plan:
+) -> EtcdTokenPlan:
     """Judge a token.
 
     :arg token: what M(flotilla.cluster.etcd_discovery) returned for it, or its failure
@@ -90,10 +90,10 @@ def plan(
     else:
         problems = list(_before(token, members, booting) if running is None else _after(token, members, running))
     if not (problems and kept_in):
-        return Plan(problems)
+        return EtcdTokenPlan(problems)
     if {member["name"] for member in members} <= {member["name"] for member in joined}:
-        return Plan([])
-    return Plan(
+        return EtcdTokenPlan([])
+    return EtcdTokenPlan(
         [
             f"{kept_in}: {'; '.join(problems)}. For a cluster that is still to be made, set"
             " cloud_config_discovery_renew, which fetches a new token; to one that runs, members are added by the"

@@ -14,7 +14,7 @@ from .hosts import Cluster, Controller, Host
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class EtcdUpgradePlan:
     """Decisions about all members.
 
     :ivar flush: whether all of them have to write a raft snapshot on their present version first, because the new one
@@ -27,14 +27,14 @@ class Plan:
     due: list[str]
 
 
-def plan(
+def plan_etcd_upgrade(
     host: Host,
     cluster: Cluster,
     controller: Controller,
     running: t.Sequence[t.Mapping[str, t.Any]],
     target: str,
     flushes: bool,
-) -> Plan:
+) -> EtcdUpgradePlan:
     """etcd goes up one minor version at a time, from certain patch versions on, and never down.
 
     :arg running: the members, from M(flotilla.cluster.etcd_cluster_info)
@@ -49,4 +49,6 @@ def plan(
             f"members of etcd {', '.join(sorted(set(present.values())))} may hold log entries that {target} cannot"
             " read: use the playbook etcd_upgrade.yml, which has them write a raft snapshot first"
         ]
-    return Plan(problems, flush, [name for name, version in present.items() if parse(version) != parse(target)])
+    return EtcdUpgradePlan(
+        problems, flush, [name for name, version in present.items() if parse(version) != parse(target)]
+    )

@@ -164,44 +164,44 @@ def problems(
     :arg version: of the etcd that is to run, "" when it is not known yet
     :arg addresses: of the host; without any its own is not compared
     """
-    sentences = size_problems(settings.group, len(members), settings.allow_even)
-    sentences += member_problems(members)
-    sentences += port_problems(settings)
-    sentences += release_problems(settings, wanted) if wanted else []
-    sentences += bootstrap_problems(settings, len(members), version)
-    sentences += flag_problems(version, settings.extra_flags)
+    errors = size_problems(settings.group, len(members), settings.allow_even)
+    errors += member_problems(members)
+    errors += port_problems(settings)
+    errors += release_problems(settings, wanted) if wanted else []
+    errors += bootstrap_problems(settings, len(members), version)
+    errors += flag_problems(version, settings.extra_flags)
     mine = next((member for member in members if member["host"] == host), None)
     if members and mine is None:
-        sentences.append(
+        errors.append(
             f"{host} is not in the group {settings.group}: run the role only on members, or name"
             " their group in etcd_group"
         )
     if mine and addresses and _usable(mine["address"]) and mine.get("listen_address", mine["address"]) not in addresses:
-        sentences.append(
+        errors.append(
             f"etcd_address of {host} is {mine['address']}, which is not one of the host's addresses"
             f" ({', '.join(sorted(addresses))})"
         )
     quorum = len(members) // 2 + 1
     if forks < quorum:
-        sentences.append(
+        errors.append(
             f"forks is {forks}: {quorum} of {len(members)} members must start at the same"
             " time, so run with --forks of at least that"
         )
     if not 4 <= settings.bcrypt_cost <= 31:
-        sentences.append(f"etcd_bcrypt_cost is {settings.bcrypt_cost}: give 4 to 31")
+        errors.append(f"etcd_bcrypt_cost is {settings.bcrypt_cost}: give 4 to 31")
     if not re.fullmatch(r"\d+|(\d+(\.\d+)?(ms|s|m|h))+", settings.auto_compaction_retention):
-        sentences.append(
+        errors.append(
             f"etcd_auto_compaction_retention is {settings.auto_compaction_retention!r}: give a duration such as 1h or"
             " 30m, or a whole number of hours"
         )
     if settings.heartbeat_interval < 1:
-        sentences.append(f"etcd_heartbeat_interval is {settings.heartbeat_interval}: give milliseconds, such as 100")
+        errors.append(f"etcd_heartbeat_interval is {settings.heartbeat_interval}: give milliseconds, such as 100")
     elif settings.election_timeout < 5 * settings.heartbeat_interval:
-        sentences.append(
+        errors.append(
             f"etcd_election_timeout is {settings.election_timeout}: give at least five times"
             f" etcd_heartbeat_interval ({settings.heartbeat_interval})"
         )
-    return sentences
+    return errors
 
 
 def choice_problems(host: Host, cluster: Cluster, variable: str, meant: str) -> list[str]:

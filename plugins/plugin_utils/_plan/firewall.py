@@ -36,7 +36,7 @@ Network = t.Union[ipaddress.IPv4Network, ipaddress.IPv6Network]
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class FirewallPlan:
     """Decisions about one host.
 
     :ivar service: the service, as M(flotilla.cluster.host_service) takes it
@@ -259,7 +259,7 @@ def _rules(host: Host, cluster: Cluster, hosts: t.Mapping[str, list[str]], open_
     }
 
 
-def lacks_protection(host: Host, wanted: Plan) -> bool:
+def lacks_protection(host: Host, wanted: FirewallPlan) -> bool:
     """Whether a host's rules differ from the wanted ones in the cluster's hosts or in the ports that they close.
 
     Other differences, such as the addresses of allowed clients, do not keep the cluster's programs from starting.
@@ -270,9 +270,9 @@ def lacks_protection(host: Host, wanted: Plan) -> bool:
     return _PROTECTION.findall(present) != _PROTECTION.findall(rules)
 
 
-def plan(
+def plan_firewall(
     host: Host, cluster: Cluster, controller: Controller, by_group: bool = False, first_boot: bool = False
-) -> Plan:
+) -> FirewallPlan:
     """Decide about one host.
 
     :arg by_group: whether the play goes by groups and so by C(firewall_enabled), as site.yml does
@@ -280,7 +280,7 @@ def plan(
     """
     settings, present = Firewall.of(host.values), host.path("firewall_rules")
     if settings.state == "absent" or (by_group and not host.values["firewall_enabled"]):
-        return Plan([], [], taken_away(host), due=present["kind"] != "absent")
+        return FirewallPlan([], [], taken_away(host), due=present["kind"] != "absent")
     hosts = _hosts(host, cluster) if settings.hosts is None else {}
     if first_boot:  # the play that makes a machine without a known address also lets it in
         hosts = {name: addresses for name, addresses in hosts.items() if addresses}
@@ -291,7 +291,7 @@ def plan(
         "firewall", f"{UNIT}.j2", {**host.values, "program": _program(host), "layout": host.layout}
     )
     own, due = hosts.get(host.name), present["text"] != rules
-    return Plan(
+    return FirewallPlan(
         problems=list(_problems(settings, hosts)),
         packages=settings.packages,
         service={

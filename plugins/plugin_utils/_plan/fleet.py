@@ -262,7 +262,7 @@ def users(cluster: Cluster, controller: Controller, make: bool = True) -> Users:
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class FleetPlan:
     """Decisions about one machine.
 
     :ivar installs_haproxy: whether that package is new, so that the service which it starts is nobody's
@@ -413,7 +413,7 @@ def interpreter(host: Host, controller: Controller) -> str:
     return f"{venv}/bin/python3" if (venv := _venv(host, controller)) else host.layout.python
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users | None) -> Plan:
+def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users | None) -> FleetPlan:
     """Decide about one machine.
 
     :arg etcd_users: from M(users) of this module, None for a machine whose user is made later
@@ -479,7 +479,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users
         # The user of a new machine is made after its etcd has come up.
         "wait": not (etcd_users and etcd_users.concerned),
     }
-    return Plan(
+    return FleetPlan(
         problems=problems_of(settings, servers, configuration, host, public_ip),
         packages=[*([*libraries, *of_coreos] if settings.packages is None else settings.packages), *of_services],
         installs_haproxy=bool(host.missing({"haproxy"}.intersection(of_services))),

@@ -69,7 +69,7 @@ OnPartition=stop
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class FromGitPlan:
     """Decisions about one host.
 
     :ivar job: name of the unit without its type, and of the group of its files
@@ -155,7 +155,7 @@ def _compose_package(host: Host, version: str) -> list[str]:
     return ["docker-compose-plugin"] if "docker-ce" in host.packages else host.called("docker-compose-v2")
 
 
-def plan(
+def plan_from_git(
     host: Host,
     cluster: Cluster,
     controller: Controller,
@@ -171,7 +171,7 @@ def plan(
     state: str = "present",
     signed: bool = False,
     rollback: str = "",
-) -> Plan:
+) -> FromGitPlan:
     """Decide about one machine.
 
     :arg paths: what to deploy, by the keys of M(PLAYBOOKS); "" where that is not it
@@ -193,7 +193,7 @@ def plan(
     if state not in ("present", "absent"):
         problems.append(f"git_state is '{state}': give present or absent")
     if problems:
-        return Plan(problems)
+        return FromGitPlan(problems)
     kind, job = wanted[0], f"deploy-{name}"
     playbook = PLAYBOOKS[kind] or paths[kind]
     own = {} if kind == "playbook" else {kind: paths[kind], "service_group": name}
@@ -213,7 +213,7 @@ def plan(
     with_ansible = kind == "playbook" or (kind == "quadlets" and bool(secrets["vault"]))
     root, needs_venv = host.layout.library, with_ansible and not host.layout.has_bundle
     ansible = f"{root}/ansible/{ANSIBLE}"
-    return Plan(
+    return FromGitPlan(
         [],
         job,
         [*PACKAGES, *package, *(ANSIBLE_PACKAGES if needs_venv else ())],

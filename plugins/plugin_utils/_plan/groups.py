@@ -17,19 +17,19 @@ DEFAULTS = {"etcd_group": "etcd", "fleet_group": "machines", "netboot_group": "b
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class GroupsPlan:
     """What is wrong with the groups, one sentence each."""
 
     problems: list[str]
 
 
-def plan(
+def plan_groups(
     _host: Host,
     cluster: Cluster,
     _controller: Controller,
     named: t.Sequence[t.Mapping[str, str]],
     required: t.Collection[str],
-) -> Plan:
+) -> GroupsPlan:
     """Check the groups of a playbook against the inventory and C(--limit).
 
     :arg named: for each variable (C(key)) the group (C(value)) that it names on a host. C(cluster.pattern) begins with
@@ -41,20 +41,22 @@ def plan(
     found = {name for group in used.values() for name in cluster.group(group)}
     if unseen := [f"-e {variable}={group}" for variable, group in meant.items() if {*cluster.group(group)} - found]:
         reason = "Ansible chooses the hosts of a play before it reads the inventory's variables"
-        return Plan([f"{reason}: add {' '.join(unseen)} to the command."])
+        return GroupsPlan([f"{reason}: add {' '.join(unseen)} to the command."])
     if misspelt := list(group_problems(used.values(), cluster.groups)):
-        return Plan(misspelt)
+        return GroupsPlan(misspelt)
     wanted = " or ".join(f"{used[variable]!r} ({variable})" for variable in required)
     hosts = [name for variable in required for name in cluster.group(used[variable])]
     if not hosts:
         others = ", ".join(sorted(name for name, members in cluster.groups.items() if members)) or "none"
         fix = "give the right inventory with -i, or name the group with -e"
-        return Plan(
+        return GroupsPlan(
             [f"The inventory has no host in the group {wanted}; groups with hosts: {others}. To run it, {fix}."]
         )
     if not {*hosts} & {*cluster.playing}:
-        return Plan([f"--limit leaves out every host of the group {wanted}: include one of them, such as {hosts[0]}."])
-    return Plan(
+        return GroupsPlan(
+            [f"--limit leaves out every host of the group {wanted}: include one of them, such as {hosts[0]}."]
+        )
+    return GroupsPlan(
         [
             f"{variable} is {group!r}, but the inventory has no such group: correct it, or add the group."
             for variable, group in used.items()

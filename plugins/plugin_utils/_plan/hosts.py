@@ -81,7 +81,7 @@ class Host:
         return [name for name in wanted if name not in self.packages]
 
     def lacking(self, packages: t.Iterable[str]) -> list[str]:
-        """The same by the names that they are asked for with, for who hands them on to role bootstrap."""
+        """Return the packages that are not installed, under the given names, which role bootstrap takes."""
         return [package for package in packages if self.missing([package])]
 
     def version(self, package: str) -> str:

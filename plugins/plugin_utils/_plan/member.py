@@ -37,7 +37,7 @@ FILES: dict[str, tuple[str, dict[str, t.Any]]] = {
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class MemberPlan:
     """:ivar service: as M(flotilla.cluster.host_service) takes it"""
 
     problems: list[str]
@@ -70,14 +70,14 @@ def _configuration(settings: Fleet, host: Host, cluster: Cluster) -> dict[str, s
     }
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, with_users: bool) -> Plan | None:
+def plan_member(host: Host, cluster: Cluster, controller: Controller, with_users: bool) -> MemberPlan | None:
     """Decide about any host of the cluster; None for one that neither gets nor loses anything.
 
     :arg with_users: whether fleet has users in etcd
     """
     layout = host.layout
     if not _wanted(host, cluster):
-        return Plan([], [], removed(host)) if host.path("member_unit")["kind"] != "absent" else None
+        return MemberPlan([], [], removed(host)) if host.path("member_unit")["kind"] != "absent" else None
     settings = Fleet.of(host.values)
     configuration = _configuration(settings, host, cluster)
     values = {
@@ -88,7 +88,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, with_users: bool)
         "fleetd": f"{layout.relocated(PROGRAM)} -config {MEMBER_SETTINGS}",
         "configuration": {**configuration, **(fleet.api_login(host, controller) if with_users else {})},
     }
-    return Plan(
+    return MemberPlan(
         problems=list(fleet.configuration_problems(configuration)),
         packages=fleet.LIBRARIES if settings.packages is None else settings.packages,
         service={

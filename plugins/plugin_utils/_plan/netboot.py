@@ -20,7 +20,7 @@ CONFIGURATION = "/etc/flotilla/netboot"
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class NetbootPlan:
     """Decisions about one host.
 
     :ivar packages: those that are missing
@@ -101,7 +101,7 @@ def _told(settings: Netboot, state: t.Mapping[str, t.Sequence[str]]) -> str:
 
 
 def _http(
-    settings: Netboot, server: netboot.Server, made: netboot.Plan, files: list[dict[str, t.Any]]
+    settings: Netboot, server: netboot.Server, made: netboot.BootFilesPlan, files: list[dict[str, t.Any]]
 ) -> dict[str, t.Any]:
     group = {"group": netboot.GROUP, "mode": "0750"}
     # What machines tell. nginx makes files there and removes none.
@@ -137,7 +137,7 @@ def _dhcp(settings: Netboot, files: list[dict[str, t.Any]]) -> dict[str, t.Any]:
     }
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, present: t.Sequence[str] = ()) -> Plan:
+def plan_netboot(host: Host, cluster: Cluster, controller: Controller, present: t.Sequence[str] = ()) -> NetbootPlan:
     """Decide about one host.
 
     :arg present: paths that were found below C(netboot_directory)
@@ -148,14 +148,14 @@ def plan(host: Host, cluster: Cluster, controller: Controller, present: t.Sequen
     packed = netboot.packed_installer(controller.render("netboot", "installer.sh", {}))
     server = _server(settings, host, cluster, secret, packed["path"], present)
     machines, problems = machines_of(settings, cluster, controller)
-    made = netboot.plan(machines, server, problems)
+    made = netboot.plan_boot_files(machines, server, problems)
     interface = next((name for name, own in host.facts.get("interfaces", {}).items() if server.address in own), "")
     problems = [*made.problems, *_asset_problems(made.assets, controller)]
     if not interface:
         problems.append(f"netboot_address is {server.address}, which no interface of {host.name} has: correct it")
     packages = host.lacking(settings.packages)
     if problems:
-        return Plan(problems, packages, [], [], "")
+        return NetbootPlan(problems, packages, [], [], "")
 
     known = {**host.values, "url": server.url, "address": server.address, "interface": interface, **made._asdict()}
 
@@ -186,7 +186,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, present: t.Sequen
     dnsmasq = {"path": f"{CONFIGURATION}/dnsmasq.conf", "content": text("dnsmasq.conf.j2"), "validate": check}
     # nginx brings a unit with a page of its own, which would start at the next boot. One that was there is somebody's.
     stranger = {"name": "nginx.service", "state": "stopped", "enabled": False}
-    return Plan(
+    return NetbootPlan(
         problems=[],
         packages=packages,
         assets=made.assets,

@@ -42,7 +42,7 @@ class Probe:
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class NetworkPlan:
     """Decisions about one machine.
 
     :ivar services: as M(flotilla.cluster.host_service) takes them; [] if it gets no network
@@ -249,18 +249,20 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
     }
 
 
-def _without(host: Host, settings: Network) -> Plan:
+def _without(host: Host, settings: Network) -> NetworkPlan:
     if _has_network(host):
-        return Plan(["network_enabled is false, but applications need the network that it has: remove the variable"])
+        return NetworkPlan(
+            ["network_enabled is false, but applications need the network that it has: remove the variable"]
+        )
     if settings.enabled is None and not host.values["docker_rootless_user"]:
         hint = "run the playbook flotilla.cluster.network, which first lists what restarts"
-        return Plan(
+        return NetworkPlan(
             [], warnings=[f"The cluster has no network yet. Its units run on; before the next deployment, {hint}."]
         )
-    return Plan([])
+    return NetworkPlan([])
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, by_group: bool) -> Plan:
+def plan_network(host: Host, cluster: Cluster, controller: Controller, by_group: bool) -> NetworkPlan:
     """Decide about one machine.
 
     :arg by_group: whether the play goes by groups and so by C(network_enabled), as site.yml does
@@ -270,9 +272,9 @@ def plan(host: Host, cluster: Cluster, controller: Controller, by_group: bool) -
     if by_group and not _is_wanted(host, [one for one in machines if one.facts]):
         return _without(host, settings)
     if of_ranges := list(_range_problems(settings, host, machines)):
-        return Plan(of_ranges)
+        return NetworkPlan(of_ranges)
     probe = _probe(host, machines, cluster)
-    return Plan(
+    return NetworkPlan(
         problems=[*_host_problems(settings, host), *_cluster_problems(settings, host, machines)],
         packages=settings.packages,
         services=[_service(settings, host, controller)],

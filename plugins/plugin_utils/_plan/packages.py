@@ -13,7 +13,7 @@ from .settings import Bootstrap
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class PackagesPlan:
     """What a host is to get.
 
     :ivar missing: the packages that it lacks, by the names of its distribution
@@ -27,23 +27,23 @@ class Plan:
     update_lists: bool
 
 
-def installation(host: Host, missing: list[str], check_mode: bool) -> Plan:
+def installation(host: Host, missing: list[str], check_mode: bool) -> PackagesPlan:
     """How a host gets the packages that it lacks."""
     if missing and not host.takes_packages:
         hint = "use a container for it" if host.layout.has_bundle else "make it writable, or set bootstrap_bundle"
-        return Plan(
+        return PackagesPlan(
             [f"{', '.join(missing)} cannot be installed, as /usr is read-only: {hint}"], missing, "package", False
         )
     if not host.has_apt:
-        return Plan([], missing, "package", False)
+        return PackagesPlan([], missing, "package", False)
     # The apt module needs python3-apt. It installs that itself, but not in check mode, where it fails instead.
     blind = check_mode and "python3-apt" not in host.packages
     age = host.facts.get("apt_cache_age")
     old = age is None or age > host.values["bootstrap_apt_cache_valid"]
-    return Plan([], missing, "simulated" if blind else "apt", old)
+    return PackagesPlan([], missing, "simulated" if blind else "apt", old)
 
 
-def plan(host: Host, cluster: Cluster, _controller: Controller) -> Plan:
+def plan_packages(host: Host, cluster: Cluster, _controller: Controller) -> PackagesPlan:
     """Decide about one host, for entry point C(packages)."""
     asked = Bootstrap.of(host.values)
     return installation(host, host.missing(asked.packages + asked.extra_packages), cluster.check_mode)

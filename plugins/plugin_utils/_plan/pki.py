@@ -80,7 +80,7 @@ def authority_problems(
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class PkiPlan:
     """Decisions about one host.
 
     :ivar authorities: names of the authorities to have on the controller
@@ -258,7 +258,7 @@ def _names(host: Host, settings: Pki, own: str) -> list[str]:
     return _unique(["127.0.0.1", "::1", "localhost", *addresses, *names])
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, public_keys: host_keys.Keys) -> Plan:
+def plan_pki(host: Host, cluster: Cluster, controller: Controller, public_keys: host_keys.Keys) -> PkiPlan:
     """Decide about one host.
 
     :arg public_keys: from C(host_keys.current), which is the same for all hosts
@@ -337,7 +337,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, public_keys: host
     unnoted = (
         due and renewal.authorities and set(members).isdisjoint(cluster.playing) and not controller.takes_note(note)
     )
-    return Plan(
+    return PkiPlan(
         problems=[
             *day_problems(settings.days, renew_days, settings.ca_days),
             *([] if own else [unknown]),
@@ -360,7 +360,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, public_keys: host
 
 
 def mismatches(
-    plans: t.Mapping[str, Plan], cluster: Cluster, controller: Controller, needs_keys: bool = True
+    plans: t.Mapping[str, PkiPlan], cluster: Cluster, controller: Controller, needs_keys: bool = True
 ) -> list[secrets.Mismatch]:
     """Return the files of CAs on the controller that do not hold what these hosts trust, or cannot sign for them.
 

@@ -13,14 +13,16 @@ from .hosts import Cluster, Controller, Host
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class QuadletsPlan:
     """C(command) has the words that come before the folder on the machine."""
 
     problems: list[str]
     command: list[str]
 
 
-def plan(_host: Host, cluster: Cluster, controller: Controller, folder: str, here: str, state: str, group: str) -> Plan:
+def plan_quadlets(
+    _host: Host, cluster: Cluster, controller: Controller, folder: str, here: str, state: str, group: str
+) -> QuadletsPlan:
     """Decide for the whole cluster.
 
     :arg here: where the folder's path begins
@@ -28,8 +30,8 @@ def plan(_host: Host, cluster: Cluster, controller: Controller, folder: str, her
     """
     problems = []
     if not folder or not controller.exists(os.path.join(here, os.path.expanduser(folder), ".")):
-        cure = "give one with -e quadlets=FOLDER, or -e \"quadlets='WITH BLANKS'\""
-        problems.append(f"quadlets is '{folder}', which is no folder in {here}: {cure}")
+        hint = "give one with -e quadlets=FOLDER, or -e \"quadlets='WITH BLANKS'\""
+        problems.append(f"quadlets is '{folder}', which is no folder in {here}: {hint}")
     if state not in ("present", "absent"):
         problems.append(f"quadlets_state is '{state}': give present or absent")
     if cluster.check_mode:  # it would say that nothing changes
@@ -37,4 +39,4 @@ def plan(_host: Host, cluster: Cluster, controller: Controller, folder: str, her
             "--check cannot tell what a folder would change. 'fleetctl cat UNIT' shows what the cluster has"
         )
     start = ["start", "--replace", *([f"--prune={group}"] if group else [])]
-    return Plan(problems, ["fleetctl", *(["destroy"] if state == "absent" else start)])
+    return QuadletsPlan(problems, ["fleetctl", *(["destroy"] if state == "absent" else start)])

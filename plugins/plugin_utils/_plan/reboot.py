@@ -20,7 +20,7 @@ TYPES = {"reboot_always": "bool", "reboot_upgrade": "bool", "reboot_timeout": "i
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class RebootPlan:
     """Decisions about one host.
 
     :ivar due: whether it has its turn, also without packages to upgrade
@@ -53,7 +53,7 @@ def lock(held: Values | None, owner: str, ended: t.Collection[str], seconds: int
     return {"key": LOCK, "value": owner, "ttl": seconds, "if_revision": revision}
 
 
-def plan(
+def plan_reboot(
     host: Host,
     cluster: Cluster,
     _controller: Controller,
@@ -62,7 +62,7 @@ def plan(
     notes: t.Sequence[Values],
     owner: str,
     ended: t.Collection[str],
-) -> Plan:
+) -> RebootPlan:
     """Decide about one host.
 
     :arg variables: those of M(TYPES)
@@ -78,10 +78,10 @@ def plan(
             " yourself, and run reboot.yml with -e reboot_always=true instead"
         )
     if problems:
-        return Plan(problems)
+        return RebootPlan(problems)
     by_key, mark = {note["key"]: note for note in notes}, DRAINED + host.name
     machines = cluster.group(host.values["fleet_group"])
-    return Plan(
+    return RebootPlan(
         problems=[],
         always=asked["reboot_always"],
         upgrade=asked["reboot_upgrade"],

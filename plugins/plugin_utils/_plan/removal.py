@@ -20,7 +20,7 @@ def stopped(service: Service) -> dict[str, t.Any]:
 
 
 def removed(service: Service, also: t.Sequence[str] = ()) -> dict[str, t.Any]:
-    """The same without what the service has written, and without further paths, folders with all they hold."""
+    """Return the service stopped, with its files and the paths in ``also`` removed recursively."""
     written = [item["path"] for item in (*service.get("files", ()), *service.get("links", ()))]
     absent = dict.fromkeys([*service.get("absent", ()), *(item["root"] for item in service.get("trees", ())), *also])
     return {**stopped(service), "restore": written, "absent": [path for path in absent if path not in written]}

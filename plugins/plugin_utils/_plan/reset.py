@@ -18,7 +18,7 @@ from .removal import removed, stopped
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class ResetPlan:
     """Services, as M(flotilla.cluster.host_service) takes them.
 
     :ivar first: fleet, which has to stop before its units do, as those need docker for it; [] without it
@@ -80,7 +80,9 @@ def _without_secrets(fleet: Values) -> dict[str, t.Any]:
     return {**fleet, "files": others, "absent": [*gone, *map(replaced_path, gone)]}
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, present: Values, discovery_data: str = "") -> Plan:
+def plan_reset(
+    host: Host, cluster: Cluster, controller: Controller, present: Values, discovery_data: str = ""
+) -> ResetPlan:
     """Decide about one host.
 
     :arg present: what M(flotilla.cluster.cluster_plan) says that the host has
@@ -94,7 +96,7 @@ def plan(host: Host, cluster: Cluster, controller: Controller, present: Values, 
         services.insert(0, network.installed(host))
     paths = _paths(host, present)
     stays = {*cluster.group(host.values["etcd_group"])} - {*cluster.playing}
-    return Plan(
+    return ResetPlan(
         problems=[],
         warnings=[
             f"{host.name} is a member of etcd, and the others will count it as lost: run etcd_replace.yml -e"

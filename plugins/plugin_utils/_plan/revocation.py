@@ -13,7 +13,7 @@ from .hosts import Cluster, Controller, Host
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class RevocationPlan:
     """:ivar exposed: one line for each secret, without its value"""
 
     problems: list[str]
@@ -30,11 +30,11 @@ def _of_variables(host: Host) -> t.Iterator[str]:
         yield "addresses and tokens in fleet_notify_command"
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, files: t.Sequence[str]) -> Plan:
+def plan_revocation(host: Host, cluster: Cluster, controller: Controller, files: t.Sequence[str]) -> RevocationPlan:
     """List them for the whole cluster.
 
     :arg files: names of all files of units, with or without versions; every machine can decrypt each of them
     """
     exposed = [f"the file {name}" for name in sorted({name.partition("@")[0] for name in files})]
     exposed += dict.fromkeys(line for name in cluster.playing for line in _of_variables(cluster.hosts[name]))
-    return Plan([], [*exposed, "any secret in the text of a unit file, or in a volume on that machine"])
+    return RevocationPlan([], [*exposed, "any secret in the text of a unit file, or in a volume on that machine"])

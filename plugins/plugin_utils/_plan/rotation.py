@@ -18,7 +18,7 @@ TYPES = {"rotate_certs_authorities": {"type": "bool"}, "rotate_certs_keep_old": 
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class RotationPlan:
     """Decisions about the cluster.
 
     :ivar since: what was issued before this time is replaced
@@ -45,7 +45,9 @@ def partial_problems(host: Host, cluster: Cluster, why: str) -> t.Iterator[str]:
         )
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now: str, variables: Values) -> Plan:
+def plan_rotation(
+    host: Host, cluster: Cluster, controller: Controller, before: str, now: str, variables: Values
+) -> RotationPlan:
     """Decide for all hosts.
 
     :arg before: C(rotate_certs_before), "" to begin now or to go on with what was begun
@@ -55,11 +57,11 @@ def plan(host: Host, cluster: Cluster, controller: Controller, before: str, now:
     note, replaces = f"{host.values['pki_directory']}/.rotation", bool(asked.get("rotate_certs_authorities"))
     # read first, as what a host gets depends on the others
     hosts = [cluster.hosts[name] for name in cluster.playing]
-    plans = {one.name: pki.plan(one, cluster, controller, {}) for one in hosts}
+    plans = {one.name: pki.plan_pki(one, cluster, controller, {}) for one in hosts}
     mismatches = pki.mismatches(plans, cluster, controller, needs_keys=not replaces)
     mismatches += secrets.of_root(host, cluster, controller) if host.values["etcd_username"] is None else []
     keys = [f"{host.values['pki_directory']}/{name}.key" for name in plans[host.name].authorities]
-    return Plan(
+    return RotationPlan(
         problems=[
             *problems,
             *partial_problems(host, cluster, "all hosts must trust one another throughout"),

@@ -16,13 +16,13 @@ from .settings import Pki
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan(Writing):
+class SecretEncryptionPlan(Writing):
     """:ivar summary: a sentence for the user"""
 
     summary: str
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
+def plan_secret_encryption(host: Host, cluster: Cluster, controller: Controller) -> SecretEncryptionPlan:
     """Decide for the whole cluster. Writing a secret encrypts it."""
     settings, found = Pki.of(host.values), controller.secret_files()
     keys = [path for path in found if path.endswith(".key")]
@@ -41,4 +41,6 @@ def plan(host: Host, cluster: Cluster, controller: Controller) -> Plan:
         problems.append(f"pki_ca_passphrase is not the passphrase of the keys in {settings.directory}: give that one")
     writes: list[Write | Hide] = [Write(path, controller.text(path)) for path in plain]
     writes += [Hide(folder) for folder in sorted({os.path.dirname(path) for path in found})]
-    return Plan(problems, writes, f"All secrets in {settings.directory} are encrypted. The folder can be committed.")
+    return SecretEncryptionPlan(
+        problems, writes, f"All secrets in {settings.directory} are encrypted. The folder can be committed."
+    )

@@ -26,7 +26,7 @@ LEFT = "(hosts that have left)"
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan(Writing):
+class SecretRecoveryPlan(Writing):
     """The recovery of one cluster.
 
     :ivar summary: lines for the user about what is recovered, and what to do next
@@ -154,9 +154,9 @@ def _summary(recovered: t.Sequence[str], new_authorities: bool, new_root: bool) 
     )
 
 
-def plan(
+def plan_secret_recovery(
     host: Host, cluster: Cluster, controller: Controller, names: t.Sequence[str], time: str, confirmed: bool
-) -> Plan:
+) -> SecretRecoveryPlan:
     """Decide for the whole cluster, whose hosts have revealed their secrets.
 
     :arg names: the cluster's CAs
@@ -194,4 +194,6 @@ def plan(
     problems += _root_problems(hosts, cluster, root.path) if new_root else ()
     later = [*(f"{settings.directory}/{name}.key" for name in lost), *([root.path] if new_root else [])]
     problems += controller.unkept(later) if not problems else ()
-    return Plan(problems, recovery.writes, _summary(recovery.recovered, bool(lost), new_root), bool(lost), new_root)
+    return SecretRecoveryPlan(
+        problems, recovery.writes, _summary(recovery.recovered, bool(lost), new_root), bool(lost), new_root
+    )

@@ -17,7 +17,7 @@ from .secrets import API, ENGINE, ROOT, Stored
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan(Writing):
+class SecretRotationPlan(Writing):
     """One step of a rotation. A run may be killed after any of its writes without losing a value.
 
     :ivar root_password: the new password of etcd's user root, "" unless this step replaces it
@@ -49,7 +49,7 @@ def _switch(host: Host, controller: Controller) -> list[Write]:
     return writes + [write for own in passwords if own.current for write in _replaced(own, controller.new_secret())]
 
 
-def plan(host: Host, cluster: Cluster, controller: Controller, step: str) -> Plan:
+def plan_secret_rotation(host: Host, cluster: Cluster, controller: Controller, step: str) -> SecretRotationPlan:
     """Decide one step for the whole cluster.
 
     :arg step: C(prepare) makes the next key of files, with which machines can decrypt after the next site.yml;
@@ -58,8 +58,8 @@ def plan(host: Host, cluster: Cluster, controller: Controller, step: str) -> Pla
     """
     if step == "root":
         password = controller.new_secret()
-        return Plan([], _replaced(secrets.stored(host, controller, ROOT), password), password)
+        return SecretRotationPlan([], _replaced(secrets.stored(host, controller, ROOT), password), password)
     problems = list(partial_problems(host, cluster, "a host that is left out would lose its access"))
     # what later steps write, before the first one has changed any machine
     problems += controller.unkept(secrets.stored(host, controller, name).path for name in (FILES, ROOT, API, ENGINE))
-    return Plan(problems, _prepare(host, controller) if step == "prepare" else _switch(host, controller))
+    return SecretRotationPlan(problems, _prepare(host, controller) if step == "prepare" else _switch(host, controller))

@@ -13,7 +13,7 @@ from .hosts import Cluster, Controller, Host
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class ServicePackagesPlan:
     """Decisions about one host.
 
     :ivar listed: the new text of the file from which C(site.yml) learns the packages, "" when it stays
@@ -23,10 +23,12 @@ class Plan:
     listed: str
 
 
-def plan(host: Host, _cluster: Cluster, _controller: Controller, packages: t.Sequence[str]) -> Plan:
+def plan_service_packages(
+    host: Host, _cluster: Cluster, _controller: Controller, packages: t.Sequence[str]
+) -> ServicePackagesPlan:
     """Decide about one host."""
     known = set(host.path("service_packages")["text"].split())
     # one that joins has no fleet yet, and gets the list from a deployment
     stays = known.issuperset(packages) or host.path("fleet_role")["kind"] == "absent"
     listed = "" if stays else " ".join(sorted(known.union(packages))) + "\n"
-    return Plan([], listed)
+    return ServicePackagesPlan([], listed)

@@ -235,7 +235,7 @@ def finish(run: Run, host: Host, cluster: Cluster, inventories: t.Sequence[str])
     return SitePlan([], remaining, summary)
 
 
-def plan(
+def plan_site(
     host: Host,
     cluster: Cluster,
     _controller: Controller,

@@ -28,11 +28,11 @@ SERVICES = ("docker.service", "etcd.service", "fleet.service", "flotilla-network
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class StatusPlan:
     """The report.
 
     :ivar problems: what is wrong, one sentence each; whatever could not be asked is among it
-    :ivar advice: what will fail before long or could be better, one sentence each with the cure
+    :ivar advice: what will fail before long or could be better, one sentence each with the fix
     :ivar members: of etcd
     :ivar hosts: with their machine in the fleet and docker
     :ivar units: with the machines on which they are
@@ -249,7 +249,7 @@ def _warnings(machines: t.Iterable[Record], names: Record) -> t.Iterator[str]:
         yield from (text if text.startswith("etcd") else f"{name}: {text}" for text in machine.get("warnings") or [])
 
 
-def plan(
+def plan_status(
     first: Host,
     cluster: Cluster,
     _controller: Controller,
@@ -262,7 +262,7 @@ def plan(
     advice: t.Sequence[str] = (),
     now: float | None = None,
     network: Record | None = None,
-) -> Plan:
+) -> StatusPlan:
     """Put together what the tasks of the playbook have found.
 
     :arg gathered: what each host has registered
@@ -297,7 +297,7 @@ def plan(
         if unit["bad"]:
             states = ", ".join(f"{_word(place)} on {place['host']}" for place in unit["places"]) or "on no machine"
             problems.append(f"unit {unit['name']} is {states}" + (f": {unit['reason']}" if unit["reason"] else ""))
-    return Plan(
+    return StatusPlan(
         problems=problems,
         advice=[
             *advice,

@@ -22,7 +22,7 @@ def _documents(folder: str) -> Hide:
     return Hide(folder, patterns, 0o777)
 
 
-def plan(
+def plan_untracked(
     host: Host, cluster: Cluster, controller: Controller, token_file: str = "", directory: str = "", folder: str = ""
 ) -> Writing:
     """Decide about a discovery token, or about documents.

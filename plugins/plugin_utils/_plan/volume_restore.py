@@ -15,7 +15,7 @@ from .hosts import Cluster, Controller, Host, Values
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class VolumeRestorePlan:
     """Decisions about all machines.
 
     :ivar told: what becomes of the volumes, by the hosts that have the replica
@@ -29,9 +29,9 @@ class Plan:
     saver: str
 
 
-def plan(
+def plan_volume_restore(
     _host: Host, _cluster: Cluster, _controller: Controller, gathered: t.Mapping[str, Values], unit: str, again: bool
-) -> Plan:
+) -> VolumeRestorePlan:
     """Decide for all hosts.
 
     :arg gathered: by host C(__volume_found), the result of C(fleetctl volumes find), empty where the unit is not
@@ -42,13 +42,13 @@ def plan(
     if not candidates:
         silent = [name for name, answer in answers.items() if answer.get("unreachable")]
         asked = ", ".join(name for name in answers if name not in silent)
-        cure = "give the whole name of a unit that `fleetctl list-units` shows, such as db@1.service"
+        hint = "give the whole name of a unit that `fleetctl list-units` shows, such as db@1.service"
         if silent:
-            cure = f"{', '.join(silent)} did not answer, so run this again when it is back"
-        return Plan([f"{unit} is on none of {asked}: {cure}"], {}, {}, "")
+            hint = f"{', '.join(silent)} did not answer, so run this again when it is back"
+        return VolumeRestorePlan([f"{unit} is on none of {asked}: {hint}"], {}, {}, "")
     backups = {name: backup["id"] for name, backup in candidates.items() if again or not backup["is_there"]}
     told = {}
     for name, backup in candidates.items():
         fate = "will be replaced by" if name in backups else "have been restored already from"
         told[name] = f"{unit} on {name}: {', '.join(backup['folders'])} {fate} {backup['told']}"
-    return Plan([], told, backups, re.sub(r"^([^@]+)(@.*)?[.]service$", r"\1-backup\2.service", unit))
+    return VolumeRestorePlan([], told, backups, re.sub(r"^([^@]+)(@.*)?[.]service$", r"\1-backup\2.service", unit))

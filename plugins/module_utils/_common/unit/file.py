@@ -172,7 +172,7 @@ def parse_unit(text: str | bytes) -> list[UnitOption]:
 
 
 def numbered_options(text: str | bytes) -> Iterator[tuple[int, UnitOption]]:
-    """The same, each with the number of the line in which it begins."""
+    """Yield each option of a unit file with the number of the line in which it begins."""
     reader = _Reader(_text_of(text))
     for option in reader.options():
         yield reader.text.count("\n", 0, reader.began) + 1, option

@@ -221,7 +221,7 @@ GRACE = {
 """Seconds that an end must last until it counts."""
 
 IN_ORDER = {ENDED: 0.5, FAILED: 0.0}
-"""The same for a server that has events: it tells of a start when systemd has begun it. A restart passes an end."""
+"""Seconds that an end must last if the server has events, which report each start. A restart passes an end."""
 
 
 class Patience:

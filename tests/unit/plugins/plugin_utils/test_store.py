@@ -91,8 +91,8 @@ def test_a_folder_of_the_user_keeps_its_files_and_rules(tmp_path, added):
 
 def test_git_takes_no_token_and_no_document(tmp_path, added):
     disk = Disk(str(tmp_path), True)
-    disk.apply(untracked.plan(None, None, disk, token_file=".discovery/a.token").writes)
-    disk.apply(untracked.plan(None, None, disk, directory="seeds", folder="www/a").writes)
+    disk.apply(untracked.plan_untracked(None, None, disk, token_file=".discovery/a.token").writes)
+    disk.apply(untracked.plan_untracked(None, None, disk, directory="seeds", folder="www/a").writes)
     written = (".discovery/a.token", "seeds/.pki/a/a.key", "seeds/.discovery-token", "www/a/user-data.gz", "www/a.iso")
     for name in (*written, "www/index.html"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)

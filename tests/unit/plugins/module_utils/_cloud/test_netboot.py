@@ -66,7 +66,7 @@ def planned(machines, documents=None, **server):
         for name, variables in machines.items()
     ]
     wrong = [problem for _machine, problems in read for problem in problems]
-    return netboot.plan(
+    return netboot.plan_boot_files(
         [machine for machine, _problems in read], netboot.Server(**{**SERVER, **server}), wrong
     )._asdict()
 

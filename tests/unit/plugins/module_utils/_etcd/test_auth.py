@@ -112,9 +112,9 @@ def test_one_run_brings_it_about_and_another_has_nothing_to_do(roles, users, wan
     model = Model(roles, users, dict.fromkeys(users, "old"))
     first = model.seen(wanted)
     told = auth.difference(wanted, first)
-    for step in auth.plan(wanted, first):
+    for step in auth.plan_auth(wanted, first):
         model.do(step)
-    assert auth.plan(wanted, model.seen(wanted)) == []
+    assert auth.plan_auth(wanted, model.seen(wanted)) == []
     for name, permissions in wanted.roles.items():
         assert model.roles.get(name) == (None if permissions is None else set(permissions))
     for name, user in wanted.users.items():
@@ -134,7 +134,9 @@ def test_one_run_brings_it_about_and_another_has_nothing_to_do(roles, users, wan
 
 @given(ROLES, USERS, WANTED)
 def test_a_password_that_changes_comes_last(roles, users, wanted):
-    paths = [step.path for step in auth.plan(wanted, Model(roles, users, dict.fromkeys(users, "old")).seen(wanted))]
+    paths = [
+        step.path for step in auth.plan_auth(wanted, Model(roles, users, dict.fromkeys(users, "old")).seen(wanted))
+    ]
     first = next((index for index, path in enumerate(paths) if path == "/auth/user/changepw"), len(paths))
     assert set(paths[first:]) <= {"/auth/user/changepw"}
 
@@ -186,7 +188,7 @@ def test_what_is_told():
         {"u": auth.User(None, "new secret", True), "cert": auth.User(frozenset())},
     )
     seen = auth.Seen({"gone": frozenset([P("READ", b"\0", b"\0")])}, {"u": frozenset("s")}, True, frozenset("u"))
-    assert [step.what for step in auth.plan(wanted, seen)] == [
+    assert [step.what for step in auth.plan_auth(wanted, seen)] == [
         "role gone is removed",
         "role r is new",
         "role r may READ /a",

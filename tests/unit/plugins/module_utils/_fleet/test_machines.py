@@ -46,11 +46,11 @@ def test_a_machine_that_is_not_clear_is_refused(machines, wanted, words):
     ],
 )
 def test_only_what_is_lacking_is_done(machine, drained, metadata, drain, lacks):
-    todo = fleet_machine.plan(machine, drained, metadata)
+    todo = fleet_machine.plan_machine(machine, drained, metadata)
     assert (todo.drain, dict(todo.metadata)) == (drain, lacks)
     assert todo.changes is (drain is not None or bool(lacks))
     # nothing is lacking afterwards
-    assert not fleet_machine.plan(fleet_machine.after(machine, todo), drained, metadata).changes
+    assert not fleet_machine.plan_machine(fleet_machine.after(machine, todo), drained, metadata).changes
 
 
 @pytest.mark.parametrize(
@@ -63,11 +63,13 @@ def test_only_what_is_lacking_is_done(machine, drained, metadata, drain, lacks):
 )
 def test_metadata_that_would_become_something_else_are_refused(metadata, words):
     with pytest.raises(OptionError, match=words):
-        fleet_machine.plan(ONE, None, metadata)
+        fleet_machine.plan_machine(ONE, None, metadata)
 
 
 def test_a_key_that_goes_is_gone_afterwards():
-    assert fleet_machine.after(ONE, fleet_machine.Plan(None, {"disk": "", "rack": "1"})).metadata == {"rack": "1"}
+    assert fleet_machine.after(ONE, fleet_machine.MachinePlan(None, {"disk": "", "rack": "1"})).metadata == {
+        "rack": "1"
+    }
 
 
 def test_a_host_without_an_id_is_told(tmp_path):

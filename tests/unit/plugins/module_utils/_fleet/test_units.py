@@ -21,7 +21,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._common.unit.reco
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet.units import (
     names_to_fetch,
     parse_units,
-    plan,
+    plan_units,
 )
 
 ONE = tuple(parse_unit("[Service]\nExecStart=/bin/one\n"))
@@ -51,7 +51,7 @@ def stored(desired: str = "launched", options: tuple[UnitOption, ...] = ONE, nam
     ],
 )
 def test_what_is_to_be_done(there, state, options, kind):
-    (action,) = plan([WantedUnit("a.service", state, options)], {} if there is None else {there.name: there})
+    (action,) = plan_units([WantedUnit("a.service", state, options)], {} if there is None else {there.name: there})
     assert (action.kind, action.state) == (kind, state)
     if state != "absent":
         assert action.options == (options or ONE)
@@ -83,7 +83,7 @@ def test_templates_are_fetched_only_where_they_may_be_needed():
 
 def test_a_template_of_the_same_call_wins_over_the_stored_one():
     wanted = [WantedUnit("t@1.service", "launched", None), WantedUnit("t@.service", "inactive", TWO)]
-    actions = plan(wanted, {"t@.service": stored("inactive", ONE, "t@.service")})
+    actions = plan_units(wanted, {"t@.service": stored("inactive", ONE, "t@.service")})
     assert [(action.kind, action.options) for action in actions] == [("created", TWO), ("replaced", TWO)]
 
 
@@ -132,10 +132,10 @@ def test_what_goes_and_what_comes_are_steps_of_their_own():
         return [WantedUnit(f"{name}.service", state, None if state == "absent" else ONE) for name in names]
 
     there = {f"{name}.service": stored(name=f"{name}.service") for name in "abxy"}
-    actions = plan([*wanted("x", "absent"), *wanted("abc", "launched"), *wanted("zy", "absent")], there)
+    actions = plan_units([*wanted("x", "absent"), *wanted("abc", "launched"), *wanted("zy", "absent")], there)
     assert [[action.name[0] for action in step] for step in steps(actions)] == [["x"], ["a", "b", "c", "z"], ["y"]]
     # a run that has nothing to take away looks once
-    actions = plan([*wanted("z", "absent"), *wanted("ab", "launched"), *wanted("v", "absent")], there)
+    actions = plan_units([*wanted("z", "absent"), *wanted("ab", "launched"), *wanted("v", "absent")], there)
     assert len(steps(actions)) == 1
 
 
@@ -146,8 +146,8 @@ def test_what_comes_after_others_is_a_step_of_its_own_unless_it_stays_as_it_is()
         for name, after in names.items()
     ]
     there = {f"{name}.service": stored(name=f"{name}.service") for name in names}
-    assert [[action.name[0] for action in step] for step in steps(plan(wanted, {}))] == [["a"], ["b", "c"], ["d"]]
-    assert len(steps(plan(wanted, there))) == 1
+    assert [[action.name[0] for action in step] for step in steps(plan_units(wanted, {}))] == [["a"], ["b", "c"], ["d"]]
+    assert len(steps(plan_units(wanted, there))) == 1
 
 
 def everywhere(extra: str, *states: UnitState, ids: str = "12") -> Observation:

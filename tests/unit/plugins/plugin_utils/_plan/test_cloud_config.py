@@ -124,7 +124,7 @@ def test_a_description_that_is_wrong_is_left_to_who_judges_it():
 def planned(known=None, files=None, **variables):
     """What a machine reads with these variables."""
     one = host(beside="cloud_config", **{f"cloud_config_{name}": value for name, value in variables.items()})
-    return cloud_config.plan(one, cluster(one), Memory(**(files or {})), known)
+    return cloud_config.plan_cloud_config(one, cluster(one), Memory(**(files or {})), known)
 
 
 def test_keys_come_with_their_certificates_and_authorities():
@@ -163,7 +163,9 @@ def member_plan(name="core-01", files=(), login=None, playing=None, check_mode=F
     options = {"directory": "/pki", "certificates": [{"name": "a", "authority": "ca", "owner": "etcd"}]}
     member = {"services": SERVICES, "packages": [], "pki": {"options": options}, "fleet": {"venv": ""}}
     member["etcd_access"] = {"login": login or {}}
-    return cloud_config.plan(hosts.hosts[name], hosts, Memory(**dict.fromkeys(files, "x")), member, "me", final=True)
+    return cloud_config.plan_cloud_config(
+        hosts.hosts[name], hosts, Memory(**dict.fromkeys(files, "x")), member, "me", final=True
+    )
 
 
 @pytest.mark.parametrize(
@@ -232,9 +234,9 @@ def test_all_that_is_wrong_with_a_member_comes_at_once():
         "fleet_python needs a play",
         "core-01 is neither in the group etcd nor in machines",
     )
-    problems = cloud_config.plan(one, hosts, Memory()).problems
+    problems = cloud_config.plan_cloud_config(one, hosts, Memory()).problems
     assert len(problems) == len(sentences)
     assert all(problem.startswith(sentence) for problem, sentence in zip(problems, sentences))
     live = host(beside="cloud_config", cloud_config_member=True, cloud_config_media="live")
-    (problem,) = cloud_config.plan(live, cluster(live), Memory()).problems
+    (problem,) = cloud_config.plan_cloud_config(live, cluster(live), Memory()).problems
     assert problem.startswith("cloud_config_member is for documents")

@@ -31,7 +31,7 @@ def names(plan: plans.HostPlan) -> list[str]:
 
 
 def decided(hosts: Cluster, roles: t.Sequence[str] = ROLES, current: str = "") -> dict[str, plans.HostPlan]:
-    found = plans.plan(hosts, Memory(), roles, current)
+    found = plans.plan_cluster(hosts, Memory(), roles, current)
     assert found.problems == []
     return found.hosts
 
@@ -57,13 +57,15 @@ def test_one_variable_says_where_certificates_are():
 
 
 def test_where_members_take_turns_fleet_makes_its_users_afterwards():
-    assert not plans.plan(three(), Memory(), ROLES).users_later
-    assert plans.plan(dataclasses.replace(three(), forks=2), Memory(), ROLES).users_later
-    assert not plans.plan(dataclasses.replace(three(fleet_etcd_auth=False), forks=2), Memory(), ROLES).users_later
+    assert not plans.plan_cluster(three(), Memory(), ROLES).users_later
+    assert plans.plan_cluster(dataclasses.replace(three(), forks=2), Memory(), ROLES).users_later
+    assert not plans.plan_cluster(
+        dataclasses.replace(three(fleet_etcd_auth=False), forks=2), Memory(), ROLES
+    ).users_later
     hosts = decided(dataclasses.replace(three(), forks=2))
     assert not any("etcd_auth" in plan.services[1] or plan.services[3]["wait"] for plan in hosts.values())
     # also in a run that changes nothing else, or a machine that left would keep its user
-    outlines = plans.plan(dataclasses.replace(three(), forks=2), Memory(), ROLES).outlines
+    outlines = plans.plan_cluster(dataclasses.replace(three(), forks=2), Memory(), ROLES).outlines
     assert [outline.finish for outline in outlines.values()] == [["users"], [], []]
 
 
@@ -71,7 +73,7 @@ def test_where_members_take_turns_fleet_makes_its_users_afterwards():
 def test_machines_may_take_turns_once_all_members_have_had_theirs(member, later):
     hosts = three()
     hosts = dataclasses.replace(hosts, groups={**hosts.groups, "etcd": [member]}, forks=1)
-    assert plans.plan(hosts, Memory(), ROLES).users_later is later
+    assert plans.plan_cluster(hosts, Memory(), ROLES).users_later is later
     assert decided(hosts)["core-03"].services[2]["wait"] is not later
 
 
@@ -86,7 +88,7 @@ def test_each_host_gets_what_its_groups_say():
 
 def test_a_group_that_is_nearly_called_so_is_told():
     hosts = dataclasses.replace(three(), groups={"etcd": ["core-01"], "machine": ["core-02", "core-03"]})
-    (problem,) = plans.plan(hosts, Memory(), ROLES).problems
+    (problem,) = plans.plan_cluster(hosts, Memory(), ROLES).problems
     assert problem.startswith("The inventory has no group 'machines', but 'machine': rename it")
 
 
@@ -98,14 +100,14 @@ def test_a_role_alone_is_for_the_hosts_that_it_runs_on():
     both = Cluster({"core-01": one, "core-02": two}, {"machines": ["core-01"]}, ["core-01", "core-02"])
     found = decided(both, ["docker"], "core-02")
     assert (names(found["core-01"]), names(found["core-02"])) == ([], ["docker.service"])
-    (problem,) = plans.plan(strangers, Memory(), ["etcd"], "core-01").problems
+    (problem,) = plans.plan_cluster(strangers, Memory(), ["etcd"], "core-01").problems
     assert problem.startswith("core-01: the group etcd has no host")
 
 
 def test_what_is_wrong_comes_at_once():
     one = host(1, etcd_client_port="many", fleet_agent_ttl="soon", docker_registry_mirrors=["x"])
     two, three_ = host(2, fleet_agent_ttl="soon"), host(3, {"hostname": "core-02"})
-    problems = plans.plan(cluster(one, two, three_), Memory(), ROLES).problems
+    problems = plans.plan_cluster(cluster(one, two, three_), Memory(), ROLES).problems
     assert len(problems) == 4
     for part in (
         "core-02, core-03: they share the host name",
@@ -120,7 +122,7 @@ def test_what_is_wrong_comes_at_once():
 def test_whatever_variables_are_set_to_ends_in_sentences(wrong):
     for role in ROLES:
         one = host(1, **dict.fromkeys(_variables.defaults(role), wrong))
-        problems = plans.plan(cluster(one), Memory(), ROLES).problems
+        problems = plans.plan_cluster(cluster(one), Memory(), ROLES).problems
         assert problems
         assert all(isinstance(problem, str) for problem in problems)
 
@@ -139,7 +141,7 @@ def test_whatever_variables_are_set_to_ends_in_sentences(wrong):
     ],
 )
 def test_a_value_that_would_stop_a_service_is_refused(name, value, sentence):
-    problems = plans.plan(cluster(host(1, **{name: value})), Memory(), ROLES).problems
+    problems = plans.plan_cluster(cluster(host(1, **{name: value})), Memory(), ROLES).problems
     assert sum(sentence in problem for problem in problems) == 1, problems
 
 
@@ -147,7 +149,7 @@ def test_a_value_that_would_stop_a_service_is_refused(name, value, sentence):
 def test_apt_gets_no_fingerprint_that_it_cannot_read(fingerprint, fine):
     asked = {"url": "https://mirror.example/docker", "key": "key", "fingerprint": fingerprint}
     one = host(1, **{f"docker_repository_{name}": value for name, value in asked.items()})
-    plan = plans.plan(cluster(one), Memory(key="-----BEGIN PGP PUBLIC KEY BLOCK-----"), ["docker"])
+    plan = plans.plan_cluster(cluster(one), Memory(key="-----BEGIN PGP PUBLIC KEY BLOCK-----"), ["docker"])
     assert ["give all 40" in problem for problem in plan.problems] == ([] if fine else [True])
     source = plan.hosts[one.name].services[0]["files"][-1]["content"]
     assert source.endswith(f"flotilla-docker.asc {'AB12' * 10}\n") is fine
@@ -156,7 +158,7 @@ def test_apt_gets_no_fingerprint_that_it_cannot_read(fingerprint, fine):
 def test_types_are_called_as_users_know_them():
     """The values of an inventory are of classes that Ansible derives from Python's."""
     known = DataLoader().load("{fleet_metadata: [rack], docker_registries: [[a]], etcd_client_port: 2026-01-01}")
-    problems = " ".join(plans.plan(cluster(host(1, **known)), Memory(), ROLES).problems)
+    problems = " ".join(plans.plan_cluster(cluster(host(1, **known)), Memory(), ROLES).problems)
     assert "to dict: list cannot be converted to a dict" in problems
     assert not re.search("class|Tagged|_internal", problems), problems
 
@@ -165,10 +167,12 @@ def test_a_member_does_not_leave_its_data_behind():
     unit = {"kind": "file", "text": "ExecStart=/usr/bin/etcd --data-dir=/var/lib/etcd", "target": ""}
     paths = {**facts(1)["paths"], "etcd_unit": unit}
     one = host(1, {"paths": paths}, etcd_data_dir="/srv/etcd")
-    (problem,) = plans.plan(cluster(one), Memory(), ROLES).problems
+    (problem,) = plans.plan_cluster(cluster(one), Memory(), ROLES).problems
     assert problem.startswith("core-01: etcd_data_dir of core-01 is /srv/etcd, but its member has its data in /var/lib")
     paths = {**paths, "etcd_data": {"kind": "directory", "text": "", "target": ""}}
-    assert not plans.plan(cluster(host(1, {"paths": paths}, etcd_data_dir="/srv/etcd")), Memory(), ROLES).problems
+    assert not plans.plan_cluster(
+        cluster(host(1, {"paths": paths}, etcd_data_dir="/srv/etcd")), Memory(), ROLES
+    ).problems
 
 
 def test_etcd_alone_makes_no_users():
@@ -176,10 +180,10 @@ def test_etcd_alone_makes_no_users():
         def password(self, directory: str, name: str) -> str:
             raise AssertionError(f"a password for {name}")
 
-    (plan,) = plans.plan(cluster(host()), Strict(), ["etcd"], "core-01").hosts.values()
+    (plan,) = plans.plan_cluster(cluster(host()), Strict(), ["etcd"], "core-01").hosts.values()
     assert "username" not in plan.etcd_access.login
     known = Memory(**{"__srv__.pki__flotilla__etcd-users__root": "secret\n"})
-    (plan,) = plans.plan(cluster(host()), known, ["etcd"], "core-01").hosts.values()
+    (plan,) = plans.plan_cluster(cluster(host()), known, ["etcd"], "core-01").hosts.values()
     assert (plan.etcd_access.login["username"], plan.etcd_access.login["password"]) == ("root", "secret")
 
 
@@ -190,7 +194,7 @@ def test_members_know_whose_certificates_they_renew():
     hosts = dataclasses.replace(three(), groups={**three().groups, "all": ["core-01", "core-02", "core-03"]})
     (settings_file,) = [
         file["content"]
-        for service in plans.plan(hosts, keys, ROLES).hosts["core-01"].services
+        for service in plans.plan_cluster(hosts, keys, ROLES).hosts["core-01"].services
         for file in service.get("files", ())
         if file["path"] == "/etc/flotilla/renewal.json"
     ]
@@ -203,14 +207,14 @@ def test_members_know_whose_certificates_they_renew():
 def test_an_authority_that_may_have_none_below_it_is_told():
     pem = "-----BEGIN CERTIFICATE-----\n" + base64.b64encode(pki.CHILDLESS).decode() + "\n-----END CERTIFICATE-----\n"
     names = ("etcd-peer-ca", "etcd-client-ca")
-    found = plans.plan(three(), Memory(**{f"__srv__.pki__flotilla__{name}.crt": pem for name in names}), ROLES)
+    found = plans.plan_cluster(three(), Memory(**{f"__srv__.pki__flotilla__{name}.crt": pem for name in names}), ROLES)
     assert len(found.warnings) == 1
     assert "rotate_certs.yml with -e rotate_certs_authorities=true" in found.warnings[0]
     assert "flotilla-certificates.timer" not in names_of(found)
-    assert plans.plan(three(), Memory(), ROLES).warnings == []
+    assert plans.plan_cluster(three(), Memory(), ROLES).warnings == []
     # while it is replaced, the next one is trusted beside it
     both = {f"__srv__.pki__flotilla__{name}.crt": pem + pem for name in names}
-    assert plans.plan(three(), Memory(**both), ROLES).warnings == []
+    assert plans.plan_cluster(three(), Memory(**both), ROLES).warnings == []
 
 
 def made(begin: str, end: str) -> str:
@@ -241,7 +245,7 @@ def test_an_authority_that_is_ending_is_as_good_as_missing():
     files = {f"{folder}etcd-{name}-ca.crt": pem for name in ("peer", "client")}
     hosts = cluster(dataclasses.replace(host(), answered_at=1.82e9))
     # the key of one is kept elsewhere
-    found = plans.plan(hosts, Memory(**files, **{f"{folder}etcd-client-ca.key": "PRIVATE KEY"}), ROLES)
+    found = plans.plan_cluster(hosts, Memory(**files, **{f"{folder}etcd-client-ca.key": "PRIVATE KEY"}), ROLES)
     (plan,) = found.hosts.values()
     assert plan.pki.options["authorities"] == {"etcd-peer-ca": pem, "etcd-client-ca": ""}
     assert plan.pki.due
@@ -265,7 +269,7 @@ def settled(number: int = 1, seen: t.Mapping[str, t.Any] | None = None, **variab
         "listening": [member],
         "paths": {name: {"kind": "directory", "text": "", "target": ""} for name in ("etcd_data", "etcd_log")},
     }
-    rules = firewall.plan(host(number), cluster(host(number)), Memory()).service["files"][0]["content"]
+    rules = firewall.plan_firewall(host(number), cluster(host(number)), Memory()).service["files"][0]["content"]
     has["paths"]["firewall_rules"] = {"kind": "file", "text": rules, "target": ""}
     return host(number, {**has, **(seen or {})}, **variables)
 
@@ -277,7 +281,7 @@ def test_a_time_to_reissue_by_makes_certificates_due():
 
 def due_for(one: Host, disk: Memory | None = None, **more: t.Any) -> list[str]:
     """Return the names of the steps that a cluster's only host takes, other than running its services."""
-    plan = plans.plan(cluster(one, **more), disk or Memory(), ROLES)
+    plan = plans.plan_cluster(cluster(one, **more), disk or Memory(), ROLES)
     assert plan.problems == []
     assert plan.steps[-1].name == "services"
     return [step.name for step in plan.steps[:-1]] + plan.outlines[one.name].finish
@@ -303,7 +307,7 @@ def test_only_what_is_due_is_done(seen, variables, due):
 def test_a_step_lists_the_hosts_that_need_it_and_the_packages_that_it_installs():
     lacking = host(2, {"apt_cache_age": 1})
     complete = host(1, {"packages": dict.fromkeys(decided(three())["core-01"].packages, "1")})
-    first = plans.plan(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:3]
+    first = plans.plan_cluster(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:3]
     assert [(step.name, step.hosts) for step in first] == [
         ("network_probe", ["core-01", "core-02", "core-03"]),
         ("package_lists", ["core-03"]),
@@ -344,19 +348,19 @@ def test_what_a_host_still_runs_of_a_group_that_it_has_left_is_told():
     member, machine = having(2, "etcd_role", "etcd_data"), having(3, "fleet_role", "fleet_at_boot")
     groups = {"etcd": ["core-01", "core-03"], "machines": ["core-01", "core-02"]}
     hosts = dataclasses.replace(cluster(host(1, etcd_allow_even=True), member, machine), groups=groups)
-    of_etcd, of_fleet = plans.plan(hosts, Memory(), ROLES).warnings
+    of_etcd, of_fleet = plans.plan_cluster(hosts, Memory(), ROLES).warnings
     assert of_etcd.startswith("core-02 is a member and not in the group etcd: put it back into the group, or")
     assert "etcd_scale.yml -e etcd_scale_remove=core-02" in of_etcd
     assert of_fleet.startswith("core-03 runs fleet and is not in the group machines: put it back")
     assert "systemctl disable --now fleet.socket fleet.service" in of_fleet
     # whoever runs a role on hosts of his choice needs no groups
-    assert plans.plan(hosts, Memory(), ["fleet"], "core-03").warnings == []
+    assert plans.plan_cluster(hosts, Memory(), ["fleet"], "core-03").warnings == []
     # its data were kept beside when it left, and its fleet was stopped
     left = dataclasses.replace(cluster(host(1), having(2, "etcd_role", "fleet_role")), groups={"etcd": ["core-01"]})
-    assert plans.plan(left, Memory(), ROLES).warnings == []
+    assert plans.plan_cluster(left, Memory(), ROLES).warnings == []
 
 
-def names_of(found: plans.Plan) -> set[str]:
+def names_of(found: plans.ClusterPlan) -> set[str]:
     return {name for plan in found.hosts.values() for name in names(plan)}
 
 
@@ -402,9 +406,9 @@ def test_no_member_waits_for_one_whose_turn_comes_after_its_own():
 
 def test_a_python_of_the_user_has_to_have_the_libraries_of_the_roles_that_run():
     hosts = three({"python_lacks": ["cryptography", "requests"]})
-    (problem,) = plans.plan(hosts, Memory(), ROLES).problems
+    (problem,) = plans.plan_cluster(hosts, Memory(), ROLES).problems
     assert "lacks cryptography and requests; set it to /usr/bin/python3" in problem
-    assert plans.plan(hosts, Memory(), ["bootstrap", "docker"], "core-01").problems == []
+    assert plans.plan_cluster(hosts, Memory(), ["bootstrap", "docker"], "core-01").problems == []
 
 
 def test_a_misspelt_variable_is_told_and_those_of_others_are_not():

@@ -14,12 +14,12 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import disc
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
 
 
-def planned(packages: t.Sequence[str] = (), member: bool = False, **variables: t.Any) -> discovery.Plan:
+def planned(packages: t.Sequence[str] = (), member: bool = False, **variables: t.Any) -> discovery.DiscoveryPlan:
     """What a host gets on which there are these packages."""
     seen = {"packages": dict.fromkeys(packages, "3.5.16-4")}
     one = host(1, seen, "discovery", **{f"discovery_{name}": value for name, value in variables.items()})
     hosts = cluster(one) if member else dataclasses.replace(cluster(one), groups={})
-    return discovery.plan(one, hosts, Memory())
+    return discovery.plan_discovery(one, hosts, Memory())
 
 
 def test_each_protocol_has_its_services():
@@ -47,7 +47,7 @@ def test_a_discovery_service_stops_no_etcd_that_was_there_before(packages, membe
 
 def test_what_cannot_work_comes_at_once():
     one = host(1, {"packages": {"etcd-server": "3.6.4-1"}}, "discovery", ansible_host="a.example", discovery_port=8088)
-    problems = discovery.plan(one, cluster(one), Memory()).problems
+    problems = discovery.plan_discovery(one, cluster(one), Memory()).problems
     assert [text.partition(":")[0] for text in problems] == [
         "the address of core-01 is not known",
         "two of discovery_port, discovery_store_port and discovery_peer_port are 8088",

@@ -22,7 +22,7 @@ TOKEN = "0123456789abcdef" * 2
 
 def decided(hosts: t.Any, **files: str) -> dict[str, plans.HostPlan]:
     """What each host gets of etcd and fleet."""
-    found = plans.plan(hosts, Memory(**files), ["etcd", "fleet"])
+    found = plans.plan_cluster(hosts, Memory(**files), ["etcd", "fleet"])
     assert found.problems == []
     return found.hosts
 
@@ -38,7 +38,7 @@ def found_by(**variables: t.Any) -> str:
 
 def test_members_that_form_a_cluster_have_to_reach_each_other():
     """With one behind a firewall there would be a cluster that fails as soon as that one leads."""
-    first = plans.plan(three(), Memory(), ["etcd"]).hosts["core-02"].services[0]["ready"]
+    first = plans.plan_cluster(three(), Memory(), ["etcd"]).hosts["core-02"].services[0]["ready"]
     peers = [(one["host"], one["port"]) for one in first if one["type"] == "tcp"]
     assert peers == [(f"192.0.2.{host}", port) for host in (11, 13) for port in (2379, 2380)]
 

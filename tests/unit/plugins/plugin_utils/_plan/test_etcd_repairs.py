@@ -53,18 +53,21 @@ def seen(running, data=True, unfinished=""):
 
 def recovery(there, survivor="core-02", confirm="flotilla", **more):
     variables = {"etcd_recover_survivor": survivor, "etcd_confirm": confirm}
-    return decided(etcd_recover.plan, variables=variables, gathered=there, **more)
+    return decided(etcd_recover.plan_etcd_recover, variables=variables, gathered=there, **more)
 
 
 def replacement(running, name="core-02", data=True):
     by_host = dict(zip(NAMES, MEMBERS))
     return decided(
-        etcd_replace.plan, variables={"etcd_replace_host": name}, members=by_host, gathered=seen(running, data)
+        etcd_replace.plan_etcd_replace,
+        variables={"etcd_replace_host": name},
+        members=by_host,
+        gathered=seen(running, data),
     )
 
 
 def restoration(**variables):
-    return decided(etcd_restore.plan, variables=variables, members=MEMBERS, time="noon", here="/ops")
+    return decided(etcd_restore.plan_etcd_restore, variables=variables, members=MEMBERS, time="noon", here="/ops")
 
 
 @pytest.mark.parametrize("running", [[], [member(2)]])
@@ -122,7 +125,7 @@ def test_what_becomes_of_the_old_member(old, data, steps):
 
 
 def test_data_of_a_member_that_was_removed_are_set_aside():
-    assert replacement([member(1)]) == etcd_replace.Plan([], sets_aside=True)
+    assert replacement([member(1)]) == etcd_replace.EtcdReplacePlan([], sets_aside=True)
 
 
 @pytest.mark.parametrize(
@@ -159,14 +162,18 @@ def test_a_restore_is_refused():
 def test_findings_name_their_host_and_one_that_did_not_answer():
     results = [{"findings": []}, {"unreachable": True}, {"findings": ["full"]}]
     gathered = {name: {"__etcd_seen": result} for name, result in zip(NAMES, results)}
-    plan = decided(etcd_check.plan, ["core-01", "core-03"], gathered=gathered, etcd={"findings": ["no leader"]})
+    plan = decided(
+        etcd_check.plan_etcd_check, ["core-01", "core-03"], gathered=gathered, etcd={"findings": ["no leader"]}
+    )
     assert plan.problems == ["no leader", "core-02: it cannot be inspected, see above", "core-03: full"]
 
 
 def backup(*down, fetch_to="", **given):
     gathered = {name: {"__etcd_reached": {"unreachable": True} if name in down else {"ping": "pong"}} for name in NAMES}
     variables = {"etcd_token": "blue", "etcd_backup_fetch_to": fetch_to}
-    return decided(etcd_backup.plan, variables=variables, gathered=gathered, time="noon", here="/ops", **given)
+    return decided(
+        etcd_backup.plan_etcd_backup, variables=variables, gathered=gathered, time="noon", here="/ops", **given
+    )
 
 
 def test_the_first_host_that_can_be_reached_saves_a_snapshot():
@@ -185,7 +192,7 @@ def test_git_ignores_the_copies_on_the_controller():
 def test_a_backup_is_refused_for_its_own_variables_only():
     gathered = {name: {"__etcd_reached": {"ping": "pong"}} for name in NAMES}
     variables = {"etcd_backup_keep": "many", "etcd_allow_even": "maybe"}
-    plan = decided(etcd_backup.plan, variables=variables, gathered=gathered, time="noon", here="/ops")
+    plan = decided(etcd_backup.plan_etcd_backup, variables=variables, gathered=gathered, time="noon", here="/ops")
     assert plan.problems == ['etcd_backup_keep is "many": give a whole number']
 
 

@@ -17,7 +17,7 @@ def decided(group, running, remove=None, others=(), **variables):
     groups = {"all": names, "etcd": names[: len(group)]}
     cluster = hosts.Cluster({one.name: one for one in known}, groups, names)
     members = etcd.members_of(cluster, groups["etcd"], 2380)
-    return etcd_scale.plan(known[0], cluster, planned.Memory(), members, running)
+    return etcd_scale.plan_etcd_scale(known[0], cluster, planned.Memory(), members, running)
 
 
 def member(number, name=None, **changes):

@@ -14,7 +14,7 @@ MEMBERS = etcd.members_of(THREE, THREE.playing, 2380)
 
 
 def judged(found, **more):
-    return etcd_token.plan(THREE.hosts["core-01"], THREE, Memory(), found, MEMBERS, **more).problems
+    return etcd_token.plan_etcd_token(THREE.hosts["core-01"], THREE, Memory(), found, MEMBERS, **more).problems
 
 
 def entry(number, **changes):

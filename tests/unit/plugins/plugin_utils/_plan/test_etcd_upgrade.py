@@ -19,7 +19,7 @@ def planned(present, target, flushes=True):
     ]
     waiting = {"name": "", "id": "9", "version": "", "joined": False}
     one = host()
-    return etcd_upgrade.plan(one, cluster(one), Memory(), [*running, waiting], target, flushes)
+    return etcd_upgrade.plan_etcd_upgrade(one, cluster(one), Memory(), [*running, waiting], target, flushes)
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def test_what_is_no_upgrade_is_refused_in_one_message():
     def problems(upgrade, **variables):
         one = host(**variables)
         hosts = cluster(one)
-        return etcd.plan(one, hosts, Memory(), etcd.access(one, hosts, ""), etcd.Options(upgrade=upgrade)).problems
+        return etcd.plan_etcd(one, hosts, Memory(), etcd.access(one, hosts, ""), etcd.Options(upgrade=upgrade)).problems
 
     given = {"etcd_source": "distribution", "etcd_extra_flags": {"snapshot-count": 10}}
     source, flag = problems(True, **given)

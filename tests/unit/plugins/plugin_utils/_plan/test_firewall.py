@@ -19,20 +19,20 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memo
 SITE = ["bootstrap", "fleet", "firewall"]
 
 
-def rules(plan: firewall.Plan) -> str:
+def rules(plan: firewall.FirewallPlan) -> str:
     return str(plan.service["files"][0]["content"])
 
 
-def elements(plan: firewall.Plan, name: str) -> str:
+def elements(plan: firewall.FirewallPlan, name: str) -> str:
     """What a set of the rules holds."""
     match = re.search(rf"set {name} {{[^}}]*?elements = {{ (.*?) }}", rules(plan))
     return match[1] if match else ""
 
 
-def planned(seen: t.Mapping[str, t.Any] | None = None, **variables: t.Any) -> firewall.Plan:
+def planned(seen: t.Mapping[str, t.Any] | None = None, **variables: t.Any) -> firewall.FirewallPlan:
     """What a host gets that alone is the cluster."""
     one = host(1, seen, **{f"firewall_{name}": value for name, value in variables.items()})
-    return firewall.plan(one, cluster(one), Memory())
+    return firewall.plan_firewall(one, cluster(one), Memory())
 
 
 def having(**texts: str) -> dict[str, t.Any]:
@@ -56,7 +56,7 @@ def test_networks_are_merged_and_sorted():
 
 def test_by_default_etcd_and_replicas_are_closed_and_an_api_is_not():
     hosts = three({"client_address": "198.51.100.9"}, fleet_listen="192.0.2.11:49153")
-    plan = plans.plan(hosts, Memory(), SITE).hosts["core-01"].firewall
+    plan = plans.plan_cluster(hosts, Memory(), SITE).hosts["core-01"].firewall
     assert elements(plan, "hosts4") == "192.0.2.11, 192.0.2.12/31"
     assert elements(plan, "own_ports") == "2379, 2380, 2382"
     assert elements(plan, "replica_ports") == "62100-62999"
@@ -72,7 +72,7 @@ def test_the_controller_reaches_etcd_and_no_replica():
 
 def test_a_machine_without_etcd_keeps_those_ports_for_its_own_programs():
     hosts = dataclasses.replace(three(), groups={"etcd": ["core-01"], "machines": ["core-02"]})
-    plan = firewall.plan(hosts.hosts["core-02"], hosts, Memory())
+    plan = firewall.plan_firewall(hosts.hosts["core-02"], hosts, Memory())
     assert (elements(plan, "own_ports"), elements(plan, "cluster_ports")) == ("", "2379, 2380, 2382")
 
 
@@ -102,24 +102,26 @@ def test_a_play_on_some_hosts_keeps_the_addresses_of_the_others():
         2, {"interfaces": {"eth1": ["10.0.0.3"]}, "default_address": "192.0.2.12"}, ansible_host="two.example"
     )
     whole = dataclasses.replace(limited_to(host(1), **{"core-02": {}}), hosts={"core-01": host(1), "core-02": second})
-    before = rules(firewall.plan(host(1), whole, Memory()))
+    before = rules(firewall.plan_firewall(host(1), whole, Memory()))
     assert "10.0.0.3" in before
     first = host(1, having(firewall_rules=before))
-    plan = firewall.plan(first, limited_to(first, **{"core-02": {"ansible_host": "two.example"}}), Memory())
+    plan = firewall.plan_firewall(first, limited_to(first, **{"core-02": {"ansible_host": "two.example"}}), Memory())
     assert (plan.problems, plan.due, plan.admit) == ([], False, [])
 
 
 def test_a_new_host_is_let_in_by_hosts_that_are_not_in_the_play():
-    (admitted,) = firewall.plan(host(1), limited_to(host(1), other={"ansible_host": "192.0.2.12"}), Memory()).admit
+    (admitted,) = firewall.plan_firewall(
+        host(1), limited_to(host(1), other={"ansible_host": "192.0.2.12"}), Memory()
+    ).admit
     assert admitted["host"] == "other"
     assert admitted["argv"][-1] == "insert rule inet flotilla guarded ip saddr 192.0.2.11 accept"
 
 
 def test_a_first_boot_gets_the_rules_of_a_cluster_without_users_which_machines_can_join():
-    booted = firewall.plan(host(), cluster(host()), Memory(), first_boot=True)
+    booted = firewall.plan_firewall(host(), cluster(host()), Memory(), first_boot=True)
     assert (elements(booted, "own_ports"), elements(booted, "replica_ports")) == ("2380", "62100-62999")
     played = host(1, {"client_address": "198.51.100.9"}, fleet_etcd_auth=False)
-    assert rules(firewall.plan(played, cluster(played), Memory())) == rules(booted)
+    assert rules(firewall.plan_firewall(played, cluster(played), Memory())) == rules(booted)
 
 
 def test_an_upgraded_cluster_is_told_once_what_closes():
@@ -144,7 +146,7 @@ def test_what_is_no_port(ports):
 
 def test_hosts_of_the_cluster_are_never_shut_out():
     unknown = host(ansible_host="core-01.example", firewall_allowed=["x"])
-    problems = firewall.plan(unknown, cluster(unknown), Memory()).problems
+    problems = firewall.plan_firewall(unknown, cluster(unknown), Memory()).problems
     assert len(problems) == 2
     assert problems[0].startswith("the address of core-01 is not known, and would be shut out")
     assert planned(hosts=[]).problems[0].startswith("firewall_hosts is empty, and the hosts of the cluster would be")
@@ -158,7 +160,7 @@ def test_the_rules_can_go_whatever_else_is_asked():
 
 def test_switched_off_it_is_removed_from_hosts_that_have_it():
     for seen, due in (({}, False), (having(firewall_rules="table"), True)):
-        plan = plans.plan(three(seen, firewall_enabled=False, fleet_service_packages=[]), Memory(), SITE).hosts[
+        plan = plans.plan_cluster(three(seen, firewall_enabled=False, fleet_service_packages=[]), Memory(), SITE).hosts[
             "core-01"
         ]
         assert ("firewall" in plan.due, plan.firewall.service) == (due, firewall.taken_away(host()))
@@ -166,11 +168,11 @@ def test_switched_off_it_is_removed_from_hosts_that_have_it():
         assert "nftables" not in plan.packages
     # a play that runs the role itself asks for it by that
     one = dataclasses.replace(host(firewall_enabled=False), role="firewall")
-    assert "nftables" in plans.plan(cluster(one), Memory(), ["firewall"], "core-01").hosts["core-01"].packages
+    assert "nftables" in plans.plan_cluster(cluster(one), Memory(), ["firewall"], "core-01").hosts["core-01"].packages
 
 
 def test_a_switch_that_is_neither_on_nor_off_is_told():
-    (problem,) = plans.plan(three(firewall_enabled="onn"), Memory(), SITE).problems
+    (problem,) = plans.plan_cluster(three(firewall_enabled="onn"), Memory(), SITE).problems
     assert "firewall_enabled" in problem
 
 
@@ -184,7 +186,7 @@ def test_ports_of_containers_are_a_span(span):
 def test_a_member_that_has_left_the_group_is_let_in_until_it_is_removed(remove: str, allowed: bool) -> None:
     first, leaving = host(1, etcd_scale_remove=remove), host(5, etcd_name="old")
     hosts = dataclasses.replace(cluster(first), hosts={one.name: one for one in (first, leaving)})
-    assert ("192.0.2.15" in rules(firewall.plan(first, hosts, Memory()))) == allowed
+    assert ("192.0.2.15" in rules(firewall.plan_firewall(first, hosts, Memory()))) == allowed
 
 
 def test_a_repair_of_etcd_leaves_the_rules_when_a_machine_is_known_by_name_only() -> None:
@@ -192,12 +194,14 @@ def test_a_repair_of_etcd_leaves_the_rules_when_a_machine_is_known_by_name_only(
     machine = dataclasses.replace(host(2), values={"ansible_host": "two.example"}, facts={})
     known = {one.name: one for one in (member, machine)}
     hosts = dataclasses.replace(cluster(member), hosts=known, groups={"etcd": ["core-01"], "machines": list(known)})
-    repair = plans.plan(hosts, Memory(), ["bootstrap", "pki", "etcd", "firewall"])
+    repair = plans.plan_cluster(hosts, Memory(), ["bootstrap", "pki", "etcd", "firewall"])
     assert (repair.problems, "firewall" in repair.hosts["core-01"].due) == ([], False)
-    assert "would be shut out" in "".join(plans.plan(hosts, Memory(), SITE).problems)
+    assert "would be shut out" in "".join(plans.plan_cluster(hosts, Memory(), SITE).problems)
 
 
 @pytest.mark.parametrize(("seen", "due"), [({}, False), (having(firewall_rules="table"), True)])
 def test_a_repair_of_etcd_updates_rules_and_does_not_introduce_them(seen: dict[str, t.Any], due: bool) -> None:
-    repair = plans.plan(cluster(host(1, seen), host(2), host(3)), Memory(), ["bootstrap", "pki", "etcd", "firewall"])
+    repair = plans.plan_cluster(
+        cluster(host(1, seen), host(2), host(3)), Memory(), ["bootstrap", "pki", "etcd", "firewall"]
+    )
     assert {"firewall" in plan.due for plan in repair.hosts.values()} == {due}

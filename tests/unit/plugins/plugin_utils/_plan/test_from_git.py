@@ -20,7 +20,7 @@ SECRETS = dict.fromkeys(("token", "key", "authority", "signers", "vault"), "")
 
 def planned(
     repository: str = URL, version: str = "12", packages: t.Sequence[str] = (), **given: t.Any
-) -> from_git.Plan:
+) -> from_git.FromGitPlan:
     seen = {"os": {"id": "debian", "version_id": version}, "packages": dict.fromkeys(packages, "1")}
     one = host(1, seen)
     secrets = {**SECRETS, **given.pop("secrets", {})}
@@ -32,7 +32,7 @@ def planned(
         "known_hosts": "/dev/null",
         "docker_compose": "2.40",
     }
-    return from_git.plan(one, cluster(one), Memory(), repository, secrets=secrets, **{**known, **given})
+    return from_git.plan_from_git(one, cluster(one), Memory(), repository, secrets=secrets, **{**known, **given})
 
 
 def test_the_job_runs_on_one_machine_and_has_its_secrets_in_a_file():

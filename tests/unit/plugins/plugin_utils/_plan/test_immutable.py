@@ -21,10 +21,10 @@ ROLES = ["bootstrap", "pki", "etcd", "docker", "fleet", "network", "firewall"]
 FLATCAR, FCOS = "ID=flatcar\nVERSION_ID=4230.2.0", "ID=fedora\nVARIANT_ID=coreos\nVERSION_ID=43"
 
 
-def planned(release: str, more: t.Mapping[str, t.Any] | None = None, **variables: t.Any) -> plans.Plan:
+def planned(release: str, more: t.Mapping[str, t.Any] | None = None, **variables: t.Any) -> plans.ClusterPlan:
     """Its bundle has just what a host with packages is told to install."""
     variables = {"etcd_source": "distribution", **variables}
-    usual = plans.plan(cluster(host(etcd_source="distribution")), Memory(), ROLES).hosts["core-01"].packages
+    usual = plans.plan_cluster(cluster(host(etcd_source="distribution")), Memory(), ROLES).hosts["core-01"].packages
     seen = {
         "os": parse_os_release(release),
         "package_format": "rpm",
@@ -33,7 +33,7 @@ def planned(release: str, more: t.Mapping[str, t.Any] | None = None, **variables
         "bundled": dict.fromkeys({*usual} - {"docker.io"}, "3.5.33"),
         "engines": ["dockerd", "podman"],
     }
-    return plans.plan(cluster(host(1, {**seen, **(more or {})}, **variables)), Memory(), ROLES)
+    return plans.plan_cluster(cluster(host(1, {**seen, **(more or {})}, **variables)), Memory(), ROLES)
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_an_etcd_of_a_package_is_not_replaced_by_the_bundles() -> None:
 
 def test_a_first_boot_counts_on_no_release_of_etcd() -> None:
     options = etcd.Options(obtainable=True, first_boot=True)
-    member = plans.plan(cluster(host()), Memory(), ROLES, options=options).hosts["core-01"].etcd
+    member = plans.plan_cluster(cluster(host()), Memory(), ROLES, options=options).hosts["core-01"].etcd
     assert member
     assert (member.release, "etcd-server" in member.packages) == (None, True)
 

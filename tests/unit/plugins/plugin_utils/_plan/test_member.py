@@ -19,15 +19,15 @@ FIRST, SECOND = BOTH = ["core-01", "core-02"]
 
 def planned(
     machines: list[str], *has: str, playing: t.Sequence[str] = (FIRST, SECOND), **variables: t.Any
-) -> plans.Plan:
+) -> plans.ClusterPlan:
     """The first host is the member, and has these paths."""
     seen = {"paths": {name: {"kind": "file", "text": "", "target": ""} for name in has}}
     hosts = cluster(host(1, seen, **variables), host(2, **variables))
     hosts = dataclasses.replace(hosts, groups={"etcd": [FIRST], "machines": machines}, playing=playing)
-    return plans.plan(hosts, Memory(), ["pki", "etcd", "docker", "fleet"])
+    return plans.plan_cluster(hosts, Memory(), ["pki", "etcd", "docker", "fleet"])
 
 
-def service(plan: plans.Plan, name: str = FIRST) -> dict[str, t.Any]:
+def service(plan: plans.ClusterPlan, name: str = FIRST) -> dict[str, t.Any]:
     return next((one for one in plan.hosts[name].services if one["name"] == member.NAME), {})
 
 

@@ -22,9 +22,11 @@ def inside(address: str) -> dict[str, t.Any]:
     return {"addresses": [address], "default_address": address}
 
 
-def planned(inner: str, outer: str) -> plans.Plan:
+def planned(inner: str, outer: str) -> plans.ClusterPlan:
     given = dict.fromkeys(("bootstrap_address", "etcd_address", "fleet_public_ip"), outer)
-    return plans.plan(cluster(host(1), host(2, inside(inner), ansible_host=inner, **given), host(3)), Memory(), ROLES)
+    return plans.plan_cluster(
+        cluster(host(1), host(2, inside(inner), ansible_host=inner, **given), host(3)), Memory(), ROLES
+    )
 
 
 def files(plan: plans.HostPlan) -> dict[str, str]:

@@ -20,7 +20,9 @@ FILES = {f"netboot_{name}_{what}": value for name in IMAGES
 MACHINE = {"ansible_host": "192.0.2.15", "netboot_mac": "52:54:00:00:00:05", "netboot_disk": "/dev/sda"}
 
 
-def planned(seen: t.Mapping[str, t.Any] | None = None, other: str = "192.0.2.16", **variables: t.Any) -> netboot.Plan:
+def planned(
+    seen: t.Mapping[str, t.Any] | None = None, other: str = "192.0.2.16", **variables: t.Any
+) -> netboot.NetbootPlan:
     """What core-01 gets for the machine core-05, beside a member of the cluster that runs."""
     given = {"subnet": "192.0.2.0/24", "documents": "/docs", "machines": ["core-05"], **variables}
     facts = {"interfaces": {"lo": ["127.0.0.1"], "eth0": ["192.0.2.11"]}, **(seen or {})}
@@ -28,10 +30,10 @@ def planned(seen: t.Mapping[str, t.Any] | None = None, other: str = "192.0.2.16"
     hosts = {"core-01": one, "core-05": Host("core-05", MACHINE), "core-06": Host("core-06", {"ansible_host": other})}
     cluster = Cluster(hosts, {"machines": ["core-05", "core-06"]}, ["core-01"])
     images = {f"/images/{name}": name for name in IMAGES}
-    return netboot.plan(one, cluster, Memory(**{"/docs/core-05/user-data": "#cloud-config\n"}, **images))
+    return netboot.plan_netboot(one, cluster, Memory(**{"/docs/core-05/user-data": "#cloud-config\n"}, **images))
 
 
-def texts(plan: netboot.Plan) -> dict[str, str]:
+def texts(plan: netboot.NetbootPlan) -> dict[str, str]:
     """Files by the ends of their paths."""
     files = [file for service in plan.services for file in service.get("files", ())]
     return {file["path"].rpartition("/")[2]: file.get("content", "") for file in files}

@@ -26,11 +26,11 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memo
 DISK = Memory()  # packs the programs once
 
 
-def planned(hosts: Cluster, name: str = "core-01", by_group: bool = True) -> network.Plan:
-    return network.plan(hosts.hosts[name], hosts, DISK, by_group)
+def planned(hosts: Cluster, name: str = "core-01", by_group: bool = True) -> network.NetworkPlan:
+    return network.plan_network(hosts.hosts[name], hosts, DISK, by_group)
 
 
-def written(plan: network.Plan) -> str:
+def written(plan: network.NetworkPlan) -> str:
     """Return the text of the machine's settings."""
     assert plan.problems == []
     (text,) = (one["content"] for one in plan.services[0]["files"] if one["path"] == SETTINGS_FILE)
@@ -70,7 +70,7 @@ def test_an_older_cluster_is_told_the_step_and_gets_it_only_when_asked():
 
 @pytest.mark.parametrize("variables", [{"network_enabled": False}, {"docker_rootless_user": "core"}], ids=str)
 def test_a_cluster_can_go_without(variables):
-    assert planned(three(**variables)) == network.Plan([])
+    assert planned(three(**variables)) == network.NetworkPlan([])
 
 
 def test_it_cannot_be_switched_off_again():
@@ -79,7 +79,7 @@ def test_it_cannot_be_switched_off_again():
 
 
 def test_a_first_run_that_was_killed_goes_on():
-    first = plans.plan(three(), DISK, ROLES).hosts["core-01"].services[0]
+    first = plans.plan_cluster(three(), DISK, ROLES).hosts["core-01"].services[0]
     assert first["files"][0]["path"] == SETTINGS_FILE  # before anything of fleet
     killed = cluster(host(1, OLD), host(2, having(network_role="")))
     assert all(written(planned(killed, name)) for name in killed.playing)
@@ -179,7 +179,7 @@ def test_nothing_is_probed_without_need():
 def test_the_documents_of_a_first_boot_have_it():
     tasks = yaml.safe_load(Path(FOLDER, "cloud_config/tasks/decide.yml").read_text("utf-8"))
     (asked,) = (one["flotilla.cluster.cluster_plan"] for one in tasks if "flotilla.cluster.cluster_plan" in one)
-    member = plans.plan(three(), DISK, asked["roles"], options=Options(first_boot=True)).hosts["core-01"]
+    member = plans.plan_cluster(three(), DISK, asked["roles"], options=Options(first_boot=True)).hosts["core-01"]
     document = cloud_config.of_services(member.services)
     assert {SETTINGS_FILE, "/usr/lib/flotilla/network"} <= {one["path"] for one in document["write_files"]}
     started = [one["name"] for one in document["coreos"]["units"] if one.get("command") == "start"]
@@ -192,16 +192,18 @@ def test_the_documents_of_a_first_boot_have_it():
 )
 def test_a_reset_removes_it(variables):
     hosts = cluster(host(1, JOINED, **variables))
-    present = dataclasses.asdict(plans.plan(hosts, DISK, ROLES[1:], options=Options(report=True)).hosts["core-01"])
-    services = reset.plan(hosts.hosts["core-01"], hosts, DISK, present).services
+    present = dataclasses.asdict(
+        plans.plan_cluster(hosts, DISK, ROLES[1:], options=Options(report=True)).hosts["core-01"]
+    )
+    services = reset.plan_reset(hosts.hosts["core-01"], hosts, DISK, present).services
     (gone,) = (one for one in services if one["name"] == network.UNIT)
     assert set(gone["restore"]) == {one["path"] for one in planned(three()).services[0]["files"]}
     assert gone["sockets"] == [network.SOCKET]
     assert "/var/lib/flotilla/network" in {path for one in services for path in one["absent"]}
 
 
-def without(role: str, one: Host) -> plans.Plan:
-    return plans.plan(cluster(one), DISK, ROLES, left_out=tags.left_out(ROLES, ["all"], [role]))
+def without(role: str, one: Host) -> plans.ClusterPlan:
+    return plans.plan_cluster(cluster(one), DISK, ROLES, left_out=tags.left_out(ROLES, ["all"], [role]))
 
 
 def test_on_a_new_machine_the_tags_fleet_and_network_need_each_other():

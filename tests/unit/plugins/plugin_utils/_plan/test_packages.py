@@ -24,7 +24,7 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memo
 )
 def test_how_packages_are_installed(seen, check_mode, by, update_lists):
     one = host(1, seen, bootstrap_packages=["jq"], bootstrap_apt_cache_valid=100)
-    plan = packages.plan(one, cluster(one, check_mode=check_mode), Memory())
+    plan = packages.plan_packages(one, cluster(one, check_mode=check_mode), Memory())
     assert (plan.missing, plan.by, plan.update_lists) == (["jq"], by, update_lists)
 
 

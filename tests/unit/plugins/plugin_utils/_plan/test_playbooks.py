@@ -27,7 +27,9 @@ ASKS = {"paths": {"reboot_required": {"kind": "file"}}}
 def rebooted(seen=None, notes=(), hosts=THREE, **variables):
     # from the command line all values are texts
     asked = {"reboot_always": "false", "reboot_upgrade": False, "reboot_timeout": "600", "drain_timeout": 300}
-    return reboot.plan(FIRST, hosts, Memory(), asked | variables, facts(1, **seen or {}), notes, "me", ["killed"])
+    return reboot.plan_reboot(
+        FIRST, hosts, Memory(), asked | variables, facts(1, **seen or {}), notes, "me", ["killed"]
+    )
 
 
 def note(key, value="other"):
@@ -64,25 +66,25 @@ def test_what_a_reboot_refuses():
 
 @pytest.mark.parametrize("hosts", ["core-01, core-03,", ["core-01", "core-03"]])
 def test_machines_to_drain_are_a_list_or_have_commas(hosts):
-    assert drain.plan(FIRST, THREE, Memory(), hosts) == drain.Plan([], ["core-01", "core-03"])
+    assert drain.plan_drain(FIRST, THREE, Memory(), hosts) == drain.DrainPlan([], ["core-01", "core-03"])
 
 
 @pytest.mark.parametrize("hosts", ["", [], "core-01,nowhere", 3])
 def test_names_that_are_no_machines(hosts):
-    (problem,) = drain.plan(FIRST, THREE, Memory(), hosts).problems
+    (problem,) = drain.plan_drain(FIRST, THREE, Memory(), hosts).problems
     assert problem == f"drain_hosts is {json.dumps(hosts)}: give one or more of core-01, core-02, core-03"
 
 
 def test_one_machine_has_to_stay_in_use():
     machines = [{"primary_ip": f"192.0.2.1{number}", "draining": number == 3} for number in (1, 2, 3)]
-    assert drain.plan(FIRST, THREE, Memory(), "core-01", machines).problems == []
-    (problem,) = drain.plan(FIRST, THREE, Memory(), "core-01,core-02", machines).problems
+    assert drain.plan_drain(FIRST, THREE, Memory(), "core-01", machines).problems == []
+    (problem,) = drain.plan_drain(FIRST, THREE, Memory(), "core-01,core-02", machines).problems
     assert problem.startswith("no machine would be left for units besides core-01, core-02: undrain")
 
 
 def restored(unit="db@1.service", again=False, **answers):
     gathered = {name: {"__volume_found": answer} for name, answer in answers.items()}
-    return volume_restore.plan(FIRST, THREE, Memory(), gathered, unit, again)
+    return volume_restore.plan_volume_restore(FIRST, THREE, Memory(), gathered, unit, again)
 
 
 def backup(is_there):
@@ -111,7 +113,7 @@ def test_a_unit_that_is_nowhere():
 def test_a_rotation_goes_on_with_what_was_begun():
     begun = Memory(**{"/srv/.pki/flotilla/.rotation": "then\n"})
     asked = ((Memory(), ""), (begun, ""), (begun, "own"))
-    assert [rotation.plan(FIRST, THREE, disk, before, "now", {}).since for disk, before in asked] == [
+    assert [rotation.plan_rotation(FIRST, THREE, disk, before, "now", {}).since for disk, before in asked] == [
         "now",
         "then",
         "own",
@@ -119,14 +121,16 @@ def test_a_rotation_goes_on_with_what_was_begun():
 
 
 def test_a_rotation_needs_all_hosts():
-    assert rotation.plan(FIRST, THREE, Memory(), "", "now", {}).problems == []
-    (problem,) = rotation.plan(FIRST, dataclasses.replace(THREE, playing=["core-01"]), Memory(), "", "now", {}).problems
+    assert rotation.plan_rotation(FIRST, THREE, Memory(), "", "now", {}).problems == []
+    (problem,) = rotation.plan_rotation(
+        FIRST, dataclasses.replace(THREE, playing=["core-01"]), Memory(), "", "now", {}
+    ).problems
     assert problem.startswith("core-02, core-03 of the groups etcd and machines are not in this play")
 
 
 def test_switches_of_a_rotation_are_words_on_the_command_line():
     def rotated(**variables):
-        return rotation.plan(FIRST, THREE, Memory(), "", "now", variables)
+        return rotation.plan_rotation(FIRST, THREE, Memory(), "", "now", variables)
 
     plan = rotated(rotate_certs_authorities="yes", rotate_certs_keep_old="false")
     assert (plan.problems, plan.authorities, plan.ends) == ([], True, True)
@@ -145,16 +149,16 @@ UNITS = [
 
 
 def test_the_demo_calls_machines_as_the_inventory_does():
-    plan = demo.plan(FIRST, THREE, Memory(), MACHINES, UNITS)
+    plan = demo.plan_demo(FIRST, THREE, Memory(), MACHINES, UNITS)
     assert (plan.machine, plan.host, plan.url, plan.witness) == ("m1", "core-01", "http://192.0.2.11:8080/", "core-02")
     assert plan.table.splitlines()[1:] == ["watch.service        core-02, core-03", "web@.service         inactive"]
 
 
 def test_a_failover_takes_two_machines():
-    (problem,) = demo.plan(FIRST, cluster(FIRST), Memory(), MACHINES[:1], UNITS[:1]).problems
+    (problem,) = demo.plan_demo(FIRST, cluster(FIRST), Memory(), MACHINES[:1], UNITS[:1]).problems
     assert problem.startswith("core-01 is the only machine")
 
 
 def test_a_drain_timeout_that_is_no_number():
-    plan = drain.plan(FIRST, THREE, Memory(), "core-01", timeout="soon")
-    assert plan == drain.Plan(['drain_timeout is "soon": give a number'], [])
+    plan = drain.plan_drain(FIRST, THREE, Memory(), "core-01", timeout="soon")
+    assert plan == drain.DrainPlan(['drain_timeout is "soon": give a number'], [])

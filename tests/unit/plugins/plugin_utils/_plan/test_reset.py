@@ -38,14 +38,14 @@ def test_all_that_is_written_is_given_back_and_the_rest_removed():
 REPORT = Options(report=True)
 
 
-def planned(groups: dict[str, list[str]], *had: str, **variables: t.Any) -> reset.Plan:
+def planned(groups: dict[str, list[str]], *had: str, **variables: t.Any) -> reset.ResetPlan:
     """What a host of these groups loses, which has had these roles."""
     signs = {name: {"kind": "file", "text": "", "target": ""} for name in had}
     one = host(seen={"paths": signs}, **variables)
     hosts = dataclasses.replace(cluster(one, host(2)), groups=groups, playing=["core-01"])
     roles = ["pki", "etcd", "docker", "fleet", "firewall"]
-    present = dataclasses.asdict(plans.plan(hosts, Memory(), roles, options=REPORT).hosts["core-01"])
-    return reset.plan(one, hosts, Memory(), present)
+    present = dataclasses.asdict(plans.plan_cluster(hosts, Memory(), roles, options=REPORT).hosts["core-01"])
+    return reset.plan_reset(one, hosts, Memory(), present)
 
 
 def test_fleet_stops_first_and_all_goes_with_its_data():

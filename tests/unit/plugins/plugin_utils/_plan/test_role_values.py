@@ -27,7 +27,7 @@ def of_pki(keys: t.Sequence[str] = (), **variables: t.Any) -> list[str]:
     names = ("etcd-peer-ca", "etcd-client-ca")
     disk = Memory(**{f"__srv__.pki__flotilla__{name}.key": key for name, key in zip(names, keys)})
     one = host(**{f"pki_{name}": value for name, value in variables.items()})
-    return pki.plan(one, cluster(one), disk, {}).problems
+    return pki.plan_pki(one, cluster(one), disk, {}).problems
 
 
 def of_fleet(addresses: t.Sequence[str] = ("192.0.2.11", "2001:db8::11"), **variables: t.Any) -> list[str]:
@@ -35,7 +35,7 @@ def of_fleet(addresses: t.Sequence[str] = ("192.0.2.11", "2001:db8::11"), **vari
     more = {name if name == "ansible_host" else f"fleet_{name}": value for name, value in variables.items()}
     one = host(seen={"addresses": list(addresses)}, **more)
     hosts, disk = cluster(one), Memory()
-    return fleet.plan(one, hosts, disk, fleet.users(hosts, disk)).problems
+    return fleet.plan_fleet(one, hosts, disk, fleet.users(hosts, disk)).problems
 
 
 def test_defaults_have_no_problem():
@@ -143,7 +143,7 @@ def test_what_role_fleet_takes(changed):
 
 def test_a_host_without_an_address_gets_no_certificate():
     one = host(ansible_host="core-01.example", seen={"default_address": ""})
-    assert [text[:42] for text in pki.plan(one, cluster(one), Memory(), {}).problems] == [
+    assert [text[:42] for text in pki.plan_pki(one, cluster(one), Memory(), {}).problems] == [
         "the address of core-01 is not known: set p"
     ]
 

@@ -79,11 +79,11 @@ class World:
         return Cluster(hosts, GROUPS, playing)
 
     def problems(self, **options) -> str:
-        return "\n".join(plans.plan(self.cluster(**options), self.disk(), _variables.ROLES[:5]).problems)
+        return "\n".join(plans.plan_cluster(self.cluster(**options), self.disk(), _variables.ROLES[:5]).problems)
 
     def site(self) -> None:
         disk = self.disk()
-        plan = plans.plan(self.cluster(), disk, _variables.ROLES[:5])
+        plan = plans.plan_cluster(self.cluster(), disk, _variables.ROLES[:5])
         assert plan.problems == []
         disk.commit()
         for name, own in plan.hosts.items():
@@ -94,14 +94,14 @@ class World:
                 (self.folder / name / path[1:]).write_text(text)
 
     def decide(self, decision, **given):
-        hosts, disk = self.cluster(reveal=decision is secret_recovery), self.disk()
-        plan = decision.plan(hosts.hosts[NAMES[0]], hosts, disk, **given)
+        hosts, disk = self.cluster(reveal=decision is secret_recovery.plan_secret_recovery), self.disk()
+        plan = decision(hosts.hosts[NAMES[0]], hosts, disk, **given)
         if not plan.problems:
             disk.apply(plan.writes)
         return plan
 
     def recover(self, confirmed=False):
-        return self.decide(secret_recovery, names=AUTHORITIES, time="NOW", confirmed=confirmed)
+        return self.decide(secret_recovery.plan_secret_recovery, names=AUTHORITIES, time="NOW", confirmed=confirmed)
 
     def files(self) -> list[Path]:
         return [path for path in sorted(self.pki.rglob("*")) if path.is_file() and path.name != ".gitignore"]
@@ -158,7 +158,7 @@ def test_a_play_on_a_new_machine_alone_does_not_guess_the_key_of_the_others(worl
 
 def test_passwords_in_etcd_follow_the_controller_only_when_all_machines_were_compared(world):
     def updated(playing):
-        users = plans.plan(world.cluster(playing), world.disk(), _variables.ROLES).users.option["users"]
+        users = plans.plan_cluster(world.cluster(playing), world.disk(), _variables.ROLES).users.option["users"]
         return {user["name"] for user in users if user["update_password"] == "always"}
 
     assert {"fleet-api", "fleet-engine"} < updated(NAMES)
@@ -168,7 +168,10 @@ def test_passwords_in_etcd_follow_the_controller_only_when_all_machines_were_com
 def test_a_report_names_what_is_lost_and_is_not_refused(world):
     (world.pki / "etcd-users/files").write_text("")
     options = dataclasses.replace(plans.etcd.DEFAULT, report=True)
-    assert "files is empty" in plans.plan(world.cluster(), world.disk(), _variables.ROLES, options=options).warnings[0]
+    assert (
+        "files is empty"
+        in plans.plan_cluster(world.cluster(), world.disk(), _variables.ROLES, options=options).warnings[0]
+    )
 
 
 def test_other_cas_are_taken_when_the_user_asks_for_it(world, tmp_path):
@@ -181,7 +184,7 @@ def test_other_cas_are_taken_when_the_user_asks_for_it(world, tmp_path):
 def test_only_a_rotation_that_replaces_the_cas_does_without_their_keys(world):
     def problems(**variables):
         hosts = world.cluster()
-        return rotation.plan(hosts.hosts["core-01"], hosts, world.disk(), "", "now", variables).problems
+        return rotation.plan_rotation(hosts.hosts["core-01"], hosts, world.disk(), "", "now", variables).problems
 
     (world.pki / "etcd-peer-ca.key").unlink()
     assert "etcd-peer-ca.key is missing" in problems()[0]
@@ -205,7 +208,7 @@ def test_a_wrong_passphrase_is_no_lost_key(world):
 
 def renewal(world, **options):
     """What the first member is to know of the hosts' keys."""
-    plan = plans.plan(world.cluster(**options), world.disk(), _variables.ROLES[:5]).hosts["core-01"]
+    plan = plans.plan_cluster(world.cluster(**options), world.disk(), _variables.ROLES[:5]).hosts["core-01"]
     files = {file["path"]: file["content"] for file in plan.pki.services[0]["files"]}
     return json.loads(files[credentials.RENEWAL_SETTINGS])
 
@@ -222,7 +225,7 @@ def test_a_new_machine_needs_no_new_file_and_has_a_password_of_its_own(world):
 
 def test_a_machine_keeps_its_password_when_roots_is_rotated(world):
     before = world.secrets()
-    world.root_password = world.decide(secret_rotation, step="root").root_password + "\n"
+    world.root_password = world.decide(secret_rotation.plan_secret_rotation, step="root").root_password + "\n"
     world.site()
     assert world.secrets() == before
     (world.pki / "etcd-users/root.old").unlink()
@@ -257,10 +260,12 @@ def test_members_of_version_1_need_the_note_or_a_recovery(world):
 
 def test_rotations_do_not_begin_where_their_secrets_would_be_lost(world):
     world.store = dataclasses.replace(world.store, in_awx=True)
-    assert "AWX deletes its copy" in world.decide(secret_rotation, step="prepare").problems[0]
+    assert "AWX deletes its copy" in world.decide(secret_rotation.plan_secret_rotation, step="prepare").problems[0]
     hosts = world.cluster()
     certificates, authorities = (
-        rotation.plan(hosts.hosts["core-01"], hosts, world.disk(), "", "now", {"rotate_certs_authorities": replaces})
+        rotation.plan_rotation(
+            hosts.hosts["core-01"], hosts, world.disk(), "", "now", {"rotate_certs_authorities": replaces}
+        )
         for replaces in (False, True)
     )
     assert (certificates.problems, certificates.note) == ([], "")
@@ -323,11 +328,11 @@ def test_the_folder_of_another_cluster_is_left_alone(world, tmp_path):
 def test_every_machine_can_decrypt_at_every_step_of_a_rotation(world):
     before = world.secrets()[1]
     (old,) = before["files"]
-    world.decide(secret_rotation, step="prepare")
+    world.decide(secret_rotation.plan_secret_rotation, step="prepare")
     world.site()
     first, new = world.secrets()[1]["files"]
     assert first == old != new
-    world.decide(secret_rotation, step="switch")
+    world.decide(secret_rotation.plan_secret_rotation, step="switch")
     world.site()
     after = world.secrets()
     assert after[1]["files"] == [new, old]
@@ -337,14 +342,14 @@ def test_every_machine_can_decrypt_at_every_step_of_a_rotation(world):
 
 @pytest.mark.parametrize("done", range(7))
 def test_a_rotation_that_is_killed_between_two_writes_is_finished_with_a_fresh_key(world, done):
-    world.decide(secret_rotation, step="prepare")
+    world.decide(secret_rotation.plan_secret_rotation, step="prepare")
     world.site()
     seen, hosts = world.secrets()[1]["files"], world.cluster()
-    writes = secret_rotation.plan(hosts.hosts["core-01"], hosts, world.disk(), "switch").writes
+    writes = secret_rotation.plan_secret_rotation(hosts.hosts["core-01"], hosts, world.disk(), "switch").writes
     assert len(writes) == 7
     world.disk().apply(writes[:done])
     for step in ("prepare", "switch"):
-        world.decide(secret_rotation, step=step)
+        world.decide(secret_rotation.plan_secret_rotation, step=step)
         world.site()
     current, *others = world.secrets()[1]["files"]
     assert current not in seen
@@ -353,7 +358,9 @@ def test_a_rotation_that_is_killed_between_two_writes_is_finished_with_a_fresh_k
 
 def test_a_revocation_lists_each_secret_once_and_no_value(world):
     hosts = world.cluster(docker_registries=[{"name": "images.example", "password": "hunter2"}, {"name": "open"}])
-    exposed = revocation.plan(hosts.hosts["core-01"], hosts, world.disk(), ["shop/db@01", "shop/db@02"]).exposed
+    exposed = revocation.plan_revocation(
+        hosts.hosts["core-01"], hosts, world.disk(), ["shop/db@01", "shop/db@02"]
+    ).exposed
     assert exposed[:-1] == ["the file shop/db", "the password for the registry images.example (docker_registries)"]
 
 
@@ -361,11 +368,11 @@ def test_a_revocation_lists_each_secret_once_and_no_value(world):
 
 
 def test_a_plain_folder_is_encrypted_later(world):
-    assert "no password to encrypt with" in world.decide(secret_encryption).problems[0]
+    assert "no password to encrypt with" in world.decide(secret_encryption.plan_secret_encryption).problems[0]
     before = world.secrets()
     world.store = dataclasses.replace(world.store, passphrase="open sesame")
     hosts = world.cluster(pki_ca_passphrase="open sesame")
-    world.disk().apply(secret_encryption.plan(hosts.hosts["core-01"], hosts, world.disk()).writes)
+    world.disk().apply(secret_encryption.plan_secret_encryption(hosts.hosts["core-01"], hosts, world.disk()).writes)
     assert list(world.store.secret_files().values()) == [True] * 6
     assert world.problems(pki_ca_passphrase="open sesame") == ""
     assert world.secrets() == before

@@ -37,7 +37,7 @@ def ended(
         "__pki_signed": {"made": ["ca"], "signed": {"b": {"x": "-"}}},
     }
     taken = steps.needed(steps.SETUP, dict.fromkeys(playing, (*due, "services")))
-    return site.plan(
+    return site.plan_site(
         hosts["a"],
         cluster,
         Memory(),

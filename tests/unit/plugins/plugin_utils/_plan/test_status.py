@@ -23,7 +23,7 @@ def cluster_status(hostvars, wanted, there, others=(), **given):
     """The report of a play for the hosts that are wanted, of which some are there."""
     cluster = Cluster({}, {"machines": [*wanted, *others]}, there)
     first, gathered = Host(wanted[0], {"fleet_group": "machines"}), {name: hostvars[name] for name in wanted}
-    return dataclasses.asdict(report.plan(first, cluster, None, gathered, **given))
+    return dataclasses.asdict(report.plan_status(first, cluster, None, gathered, **given))
 
 
 def host(name, **docker):

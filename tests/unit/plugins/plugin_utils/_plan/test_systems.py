@@ -15,7 +15,7 @@ import typing as t
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._host.facts import package_format, parse_os_release
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import distributions, docker, preflight
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.cluster import plan
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.cluster import plan_cluster
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.docker_values import engine_problems
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Host
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
@@ -97,9 +97,9 @@ def machine(name: str, packages: t.Mapping[str, str] | None = None, **variables:
     return host(seen={"os": parse_os_release(SYSTEMS[name].release), "packages": packages or {}}, **variables)
 
 
-def of_docker(one: Host) -> docker.Plan:
+def of_docker(one: Host) -> docker.DockerPlan:
     """What role docker decides about a host."""
-    return docker.plan(one, cluster(one), Memory())
+    return docker.plan_docker(one, cluster(one), Memory())
 
 
 def problems(name: str, **given: t.Any) -> list[str]:
@@ -196,7 +196,7 @@ def test_a_busybox_that_is_there_is_not_replaced() -> None:
 def asked_for(name: str) -> set[str]:
     """All packages of the distribution that site.yml may ask a host for."""
     one = machine(name, etcd_source="distribution")
-    (found,) = plan(cluster(one), Memory(), ["pki", "etcd", "docker", "fleet"]).hosts.values()
+    (found,) = plan_cluster(cluster(one), Memory(), ["pki", "etcd", "docker", "fleet"]).hosts.values()
     return set(found.packages)
 
 
@@ -221,7 +221,7 @@ def test_another_distribution_takes_one_entry(given: bool, monkeypatch: pytest.M
 
     def decided(installed: dict[str, str]) -> t.Any:
         one = machine("fedora-42", installed, **variables)
-        return plan(cluster(one), Memory(), ["pki", "etcd", "docker", "fleet"]).hosts["core-01"]
+        return plan_cluster(cluster(one), Memory(), ["pki", "etcd", "docker", "fleet"]).hosts["core-01"]
 
     missing = decided({}).packages
     assert missing.count("etcd") == missing.count("moby-engine") == 1
@@ -232,7 +232,7 @@ def test_another_distribution_takes_one_entry(given: bool, monkeypatch: pytest.M
 
 def test_what_needs_apt_is_refused_without_it() -> None:
     one = host(1, {"package_format": "rpm"}, fleet_coreos_compat=True, docker_repository_url="https://mirror.example/d")
-    said = " ".join(plan(cluster(one), Memory(), ["docker", "fleet"]).problems)
+    said = " ".join(plan_cluster(cluster(one), Memory(), ["docker", "fleet"]).problems)
     assert "docker_repository_url is for apt" in said
     assert "fleet_coreos_compat needs dpkg" in said
 

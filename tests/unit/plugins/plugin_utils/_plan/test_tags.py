@@ -22,14 +22,14 @@ from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memo
 ROLES = ["bootstrap", "pki", "etcd", "docker", "fleet", "firewall"]
 
 
-def only(selected: str, one: Host) -> plans.Plan:
+def only(selected: str, one: Host) -> plans.ClusterPlan:
     """Plan a cluster of one host as with --tags."""
-    return plans.plan(cluster(one), Memory(), ROLES, left_out=tags.left_out(ROLES, selected.split(","), []))
+    return plans.plan_cluster(cluster(one), Memory(), ROLES, left_out=tags.left_out(ROLES, selected.split(","), []))
 
 
 def running(**variables: t.Any) -> Host:
     """Return a host on which site.yml has run with default values, and which now has these variables."""
-    before = plans.plan(cluster(host(etcd_source="distribution")), Memory(), ROLES).hosts["core-01"]
+    before = plans.plan_cluster(cluster(host(etcd_source="distribution")), Memory(), ROLES).hosts["core-01"]
     paths = dict.fromkeys(("etcd_data", "etcd_log", "etcd_role", "docker_configured"), "")
     paths["firewall_rules"] = before.firewall.service["files"][0]["content"]
     units = {2379: "etcd.service", 2380: "etcd.service", 2382: "flotilla-issuer.socket"}
@@ -101,7 +101,7 @@ def test_certificates_are_installed_at_once_where_no_new_cluster_starts_with_the
     assert "certificates" in only("pki,firewall", host()).hosts["core-01"].due
     both = cluster(*(host(number, firewall_enabled=False, pki_renewal="controller") for number in (1, 2)))
     both = dataclasses.replace(both, groups={"etcd": ["core-01"], "machines": ["core-02"]})
-    member, machine = plans.plan(both, Memory(), ROLES, left_out=["docker", "fleet"]).hosts.values()
+    member, machine = plans.plan_cluster(both, Memory(), ROLES, left_out=["docker", "fleet"]).hosts.values()
     assert ("certificates" in member.due, "certificates" in machine.due, machine.services) == (False, True, [])
 
 
@@ -126,7 +126,7 @@ def test_a_pending_change_of_allowed_clients_holds_up_no_other_role():
 
 def test_fleet_needs_the_members_on_other_hosts():
     hosts = dataclasses.replace(cluster(host(1), host(2)), groups={"etcd": ["core-01"], "machines": ["core-02"]})
-    problems = plans.plan(hosts, Memory(), ROLES, left_out=["etcd"]).problems
+    problems = plans.plan_cluster(hosts, Memory(), ROLES, left_out=["etcd"]).problems
     assert problems[0] == "core-01: etcd does not run, but the tags leave out the role etcd."
 
 
