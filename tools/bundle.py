@@ -19,7 +19,6 @@ import json
 import os
 import platform
 import shutil
-import subprocess
 import sys
 import tarfile
 import tempfile
@@ -128,6 +127,7 @@ def _take_programs(tree: Tree, made: Path) -> None:
             path = next(one for one in found if tree.package_of(one) == package and one.exists())
             tree.take(path, made / ("libexec" if package == "git" else "bin") / name)
     (made / "libexec/git-remote-https").symlink_to("git-remote-http")
+    (made / "libexec/git-upload-pack").symlink_to("git")  # for a repository in a folder
     (made / "bin/python3").symlink_to(PYTHON)
     for name, text in _SCRIPTS.items():
         (made / "bin" / name).write_text(text)
@@ -232,11 +232,9 @@ def _describe(tree: Tree, made: Path, architecture: str) -> dict[str, str]:
 
 def _compile(made: Path, native: Path) -> None:
     """Bytecode is the same for all architectures. Services cannot write it, and would compile at each start."""
-    options = ("-qq", "--invalidation-mode=unchecked-hash", f"-s{made}", f"-p{BUNDLE}")
+    options = ("-q", "--invalidation-mode=unchecked-hash", f"-s{made}", f"-p{BUNDLE}")
     command = [str(native / "bin/python3"), "-BS", "-m", "compileall", *options, "-f", str(made / "lib")]
-    subprocess.run(
-        command, env={"PYTHONHASHSEED": "0", "PYTHONPYCACHEPREFIX": ""}, check=False
-    )  # some files are templates
+    run("env", "--ignore-environment", "PYTHONHASHSEED=0", *command, timeout=600)
 
 
 def _entries(made: Path) -> Iterator[tuple[Path, tarfile.TarInfo]]:

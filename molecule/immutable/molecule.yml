@@ -20,8 +20,8 @@ scenario:
     - destroy
     - create
     - prepare
-    - check
     - converge
+    - check # it needs the Python of the bundle
     - idempotence
     - verify ../default/tests/test_etcd.py ../default/tests/test_firewall.py ../default/tests/test_fleet.py
     - verify ../default/shop

@@ -73,7 +73,9 @@ def test_programs_need_nothing_but_glibc(architecture: str, tmp_path: Path) -> N
         done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120, check=False)
         return done.stdout + done.stderr
 
-    assert {words: text for words, part in ANSWERS.items() if part not in (text := said(*words.split()))} == {}
+    # nft opens a netlink socket first of all, of a kind that QEMU does not emulate
+    answers = ANSWERS | ({"bin/nft --version": "Unable to initialize Netlink socket"} if emulator else {})
+    assert {words: text for words, part in answers.items() if part not in (text := said(*words.split()))} == {}
     assert said("bin/python3", "-c", PYTHON) == "CSafeLoader /etc/ssl/certs\n"
     bundle = Path(f"{tmp_path}{BUNDLE}")
     versions = json.loads((bundle / "packages.json").read_text())

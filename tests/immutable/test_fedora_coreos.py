@@ -17,7 +17,7 @@ from support.podman import PODMAN
 
 # /usr is made as an update would make it. /opt is a link there, and so is /usr/local.
 POSE = """set -e; systemctl disable --now locksmithd; useradd --system zincati
-rmdir /opt; mkdir /var/opt; ln -s var/opt /opt; next=/var/lib/update-engine/next; mkdir -p $next/lib/systemd/system
+rmdir /opt; mkdir -p /var/opt; ln -s var/opt /opt; next=/var/lib/update-engine/next; mkdir -p $next/lib/systemd/system
 printf '%s\\n' ID=fedora VARIANT_ID=coreos VERSION_ID=43 VERSION=43 >$next/lib/os-release
 cat >$next/lib/zincati
 printf '%s\\n' [Service] 'ExecStart=bash /usr/lib/zincati' [Install] WantedBy=multi-user.target \\
@@ -72,6 +72,7 @@ def test_zincati_reboots_one_drained_machine_at_a_time(tmp_path: Path) -> None:
         for host in lab.hosts:
             lab.stop(host)
         lab.start()
+        lab.on_all("systemctl enable --now zincati")
         open_window(lab)
         lab.play("site.yml")
         assert unchanged(lab.play("site.yml"))
@@ -83,3 +84,6 @@ def test_zincati_reboots_one_drained_machine_at_a_time(tmp_path: Path) -> None:
             lab.on_all(stage)
         assert all("VERSION=44" in text for text in lab.on_all("cat /etc/os-release").values())
         assert "fallen back" not in lab.fleetctl("notices", check=False)
+        before = lab.on_all(process := "systemctl show --value --property=MainPID zincati")
+        lab.play("reset.yml", reset_confirm="flotilla")
+        assert all(pid not in ("0\n", before[host]) for host, pid in lab.on_all(process).items())

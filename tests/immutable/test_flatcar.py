@@ -10,12 +10,14 @@ import gzip
 import hashlib
 import json
 import shutil
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from support.immutable_hosts import all_reboot, deploy, no_request_fails, open_window
+from support import pebble
+from support.immutable_hosts import DB, WEB, all_reboot, deploy, no_request_fails, open_window
 from support.lab import BUNDLES, Lab, unchanged, words
 from support.peers import Application
 from support.wait import wait
@@ -51,6 +53,40 @@ def test_a_second_run_changes_nothing_and_commands_work(shop: Application) -> No
     shop.flotilla("exec", "-T", "db", "sh", "-c", "echo kept >/data/file")
     shop.flotilla("volume", "cp", "data:", "copy")
     assert (shop.folder / "copy/file").read_text() == "kept\n"
+
+
+def test_backups_and_certificates_work_with_the_bundles_programs(shop: Application, tmp_path: Path) -> None:
+    lab, wiki = shop.lab, Application(shop.lab, tmp_path / "wiki", "wiki")
+    with pebble.authority(lab.gateway, tmp_path) as authority:
+        authority.lead_to(lab.addresses[0])
+        lab.on_all("cat >/etc/pebble.pem", stdin=authority.trusted.read_text())
+        acme = {"email": "ops@wiki.example", "directory_url": authority.url, "ca_file": "/etc/pebble.pem"}
+        ours = {
+            "web": {"listen": [{"host": "wiki.example", "tls": True}], "acme": acme},
+            "db": {"backup": {"target": "/srv/backups", "password": "word"}},
+        }
+        wiki.deploy({"web": WEB, "db": DB}, ours=ours, volumes={"data": {}})
+        curl = f"curl -sf --noproxy * --cacert {authority.roots} --resolve wiki.example:443:{lab.addresses[1]}"
+        assert subprocess.check_output([*curl.split(), "https://wiki.example/"]) == b"shop\n"
+    wiki.flotilla("exec", "-T", "db", "touch", "/data/saved")
+    lab.on(wiki.host("db"), "systemctl restart wiki-db-backup@1.service")
+    wiki.flotilla("exec", "-T", "db", "mv", "/data/saved", "/data/spoilt")
+    wiki.flotilla("volume", "restore", "--yes", "data")
+    wiki.flotilla("volume", "move", "data")
+    assert wiki.flotilla("exec", "-T", "db", "ls", "/data").strip() == "saved"
+    wiki.flotilla("down", "--volumes", "--yes")
+
+
+def test_the_git_job_runs_a_playbook_with_the_bundles_ansible(shop: Application) -> None:
+    lab, service = shop.lab, {"name": "pushed", "image": DB["image"], "command": ["httpd", "-f"], "stop_timeout": 1}
+    role = {"role": "flotilla.cluster.service", "vars": {"service_list": [service], "service_monitor": 1}}
+    commit = f"""set -e; PATH=$PATH:{layout.BUNDLE}/bin; git init -q -b main /srv/site; cd /srv/site; cat >deploy.yml
+        git add .; git -c user.name=a -c user.email=a@example.org commit -q -m Deploy"""
+    lab.on_all(commit, stdin=json.dumps([{"hosts": "machines", "gather_facts": False, "roles": [role]}]))
+    job = {"repository": "/srv/site", "playbook": "deploy.yml", "git_timeout": 200}
+    lab.play("from_git.yml", **job)
+    assert lab.active("pushed@1.service")
+    lab.play("from_git.yml", **job, git_state="absent")
 
 
 def test_a_bad_bundle_is_refused_and_the_running_one_stays(shop: Application, tmp_path: Path) -> None:

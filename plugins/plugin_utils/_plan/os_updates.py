@@ -14,6 +14,7 @@ from .hosts import Host
 
 #: Without a window of the user's, an update would never take effect. A machine reboots once in a window.
 ANY_TIME = "00:00-00:00"
+ZINCATI = "zincati.service"
 _LOCKSMITH = {
     "name": "locksmithd.service",
     "state": "stopped",
@@ -29,7 +30,7 @@ strategy = "fleet_lock"
 base_url = "http://127.0.0.1:{FLEET_LOCK_PORT}/"
 """
 _ZINCATI = {
-    "name": "zincati.service",
+    "name": ZINCATI,
     "files": [{"path": "/etc/zincati/config.d/90-flotilla.toml", "content": _STRATEGY}],
 }
 

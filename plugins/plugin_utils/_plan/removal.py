@@ -10,7 +10,7 @@ import typing as t
 
 Service = t.Mapping[str, t.Any]
 # Longer than systemd waits before it kills a unit that does not stop.
-STOP_SECONDS = 330
+STOP_SECONDS = 450
 
 
 def stopped(service: Service) -> dict[str, t.Any]:

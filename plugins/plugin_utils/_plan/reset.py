@@ -12,7 +12,7 @@ import typing as t
 from ...module_utils._common.config import ETCD_WAITS, normal_prefix
 from ...module_utils._host.before import replaced_path
 from .._variables import defaults
-from . import discovery, etcd_programs, firewall, netboot, network
+from . import discovery, etcd_programs, firewall, netboot, network, os_updates
 from .hosts import Cluster, Controller, Host, Values
 from .removal import removed, stopped
 
@@ -21,7 +21,8 @@ from .removal import removed, stopped
 class ResetPlan:
     """Services, as M(flotilla.cluster.host_service) takes them.
 
-    :ivar first: fleet, which has to stop before its units do, as those need docker for it; [] without it
+    :ivar first: fleet, which has to stop before its units do, as those need docker for it; and Zincati, which reads
+        its old settings only when it starts
     :ivar etcd_keys: what etcd would go on knowing of the machine, as M(flotilla.cluster.etcd_kv) takes it; [] when etcd
         goes, too
     :ivar services: all of them, with their files, data, keys and certificates
@@ -94,6 +95,7 @@ def plan_reset(
     services = [service for service in services if service["name"] != firewall.UNIT]
     if host.path("network_role")["kind"] != "absent" and all(one["name"] != network.UNIT for one in services):
         services.insert(0, network.installed(host))
+    zincati = [{"name": one["name"], "state": "stopped"} for one in services if one["name"] == os_updates.ZINCATI]
     paths = _paths(host, present)
     stays = {*cluster.group(host.values["etcd_group"])} - {*cluster.playing}
     return ResetPlan(
@@ -105,7 +107,7 @@ def plan_reset(
         # one that etcd_scale.yml has taken out has its data beside
         if host.path("etcd_data")["kind"] != "absent" and stays
         else [],
-        first=[stopped(service) for service in fleet],
+        first=[*map(stopped, fleet), *zincati],
         etcd_keys=_keys(host) if fleet and stays else [],
         services=[
             *(removed(service, paths if number == 0 else ()) for number, service in enumerate(services)),
