@@ -25,6 +25,7 @@ from support.shop_with_data import Shop
 SCALE = 68  # of pgbench, for 1 GB
 SECONDS = 60
 PGBENCH = "PGDATABASE=postgres pgbench -h 127.0.0.1 -U postgres"
+CHECKPOINT = "/usr/lib/postgresql/*/bin/psql -h 127.0.0.1 -U postgres -c CHECKPOINT"
 START = """chown postgres /data; PATH=$$(echo /usr/lib/postgresql/*/bin):$$PATH
 run="setpriv --reuid=postgres --regid=postgres --init-groups"
 test -e /data/pg || { $$run initdb -A trust /data/pg && echo host all all all trust >>/data/pg/pg_hba.conf; }
@@ -128,19 +129,22 @@ def test_rates(shop: Database) -> None:
 
 
 def last_copy_seconds(lab: Lab, host: str) -> float:
-    """What btrfs itself takes for the last snapshot of a move, from a warm cache to the same disk."""
+    """What btrfs itself takes for the last snapshot of a move, which is in no cache, to the same disk."""
     script = """set -e; cd /var/lib/flotilla/pool; set -- $(ls -d shop/snapshot-* | tail -n 2); mkdir floor
+    find $2 -type f -size +1M -exec dd if={} iflag=nocache count=0 status=none \\;
     TIMEFORMAT=%R; { time { btrfs -q send -p $1 $2 | btrfs -q receive floor; sync -f .; }; } 2>&1
     btrfs -q subvolume delete floor/*; rmdir floor"""
     return float(lab.on(host, script))
 
 
-def test_moves(shop: Database) -> None:
+@pytest.mark.parametrize("before_move", ["", CHECKPOINT], ids=["plain", "checkpoint"])
+def test_moves(shop: Database, before_move: str) -> None:
+    shop.up_with(standby="1m", before_move=before_move)
+    with under_load(shop, "a restart in place"):
+        shop.flotilla("restart")
     for _turn in range(3):
-        with under_load(shop, "a restart in place"):
-            shop.flotilla("restart")
         source = shop.machine()
-        with under_load(shop, "a move by snapshots") as moved:
+        with under_load(shop, f"a move by snapshots{', with before_move' * bool(before_move)}") as moved:
             shop.flotilla("volume", "move", "data")
         print(f"floor, its last copy without a network: {last_copy_seconds(shop.lab, source):.1f} s", flush=True)
         assert moved["lost"] == 0

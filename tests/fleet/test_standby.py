@@ -87,6 +87,15 @@ def test_a_move_takes_snapshots_and_leaves_a_standby_behind(shop: Shop, second: 
     wait("no snapshots", SECONDS, lambda: dropped <= set(shop.cluster.tasks), pause=0.05)
 
 
+def test_a_copy_follows_before_move_even_if_that_fails(shop: Shop, second: str) -> None:
+    write(shop, "{standby: 1h, before_move: sync}")
+    shop.ok("up", "--monitor=0")
+    shop.cluster.failures[command := ("a", "before-move", False)] = "sh: not found"
+    shop.ok("volume", "move", "shop_data")
+    later = shop.cluster.tasks[shop.cluster.tasks.index(command) :]
+    assert [is_last for _machine, action, is_last in later if action == "send-snapshot"][-2:] == [False, True]
+
+
 def test_a_machine_that_shuts_down_gives_a_last_copy(shop: Shop, second: str) -> None:
     shop.cluster.run(shop.cluster.api.volumes.hand_over("a" * 32))
     volume = status(shop).volume

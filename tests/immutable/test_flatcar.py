@@ -59,7 +59,10 @@ def test_backups_and_certificates_work_with_the_bundles_programs(shop: Applicati
     lab, wiki = shop.lab, Application(shop.lab, tmp_path / "wiki", "wiki")
     with pebble.authority(lab.gateway, tmp_path) as authority:
         authority.lead_to(lab.addresses[0])
-        lab.on_all("cat >/etc/pebble.pem", stdin=authority.trusted.read_text())
+        lab.on_all(
+            f"echo {lab.addresses[0]} wiki.example >>/etc/hosts; cat >/etc/pebble.pem",
+            stdin=authority.trusted.read_text(),
+        )
         acme = {"email": "ops@wiki.example", "directory_url": authority.url, "ca_file": "/etc/pebble.pem"}
         ours = {
             "web": {"listen": [{"host": "wiki.example", "tls": True}], "acme": acme},

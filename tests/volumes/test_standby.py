@@ -28,7 +28,8 @@ def no_snapshot_is_left(lab: Lab) -> Iterator[None]:
 
 
 def deploy(shop: Shop, interval: str = "10s") -> str:
-    file = {"services": SERVICES, "volumes": {"data": {}, "more": {}}, "x-flotilla": {"db": {"standby": interval}}}
+    ours = {"db": {"standby": interval}, "files": {"before_move": 'echo "100% $$HOME" >>/more/moves'}}
+    file = {"services": SERVICES, "volumes": {"data": {}, "more": {}}, "x-flotilla": ours}
     shop.write({"compose.yaml": json.dumps(file)})
     return shop.up()
 
@@ -64,6 +65,8 @@ def test_an_application_survives_its_machines(shop: Shop, lab: Lab) -> None:
             shop.flotilla("volume", "move", "data", target)
         print(f"a move by snapshots to {target}: no answer for {gap(times):.1f} s")
         assert shop.in_volume(target, DESCRIBED) == before
+
+    assert shop.sh("files", "cat /more/moves").count("100% /") == 3
 
     for number in "12":
         dying = shop.host()

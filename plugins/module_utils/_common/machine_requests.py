@@ -61,7 +61,7 @@ class ImageDelivery:
 
 INSPECT, MARK, CHECK, SERVE, RECEIVE = "inspect", "mark", "check", "serve", "receive"
 COPY, INSTALL, DISCARD, RESTORE = "copy", "install", "discard", "restore"
-EXPECT_RESTORE, KEEP_ASIDE = "expect-restore", "keep-aside"
+EXPECT_RESTORE, KEEP_ASIDE, BEFORE_MOVE = "expect-restore", "keep-aside", "before-move"
 #: These are about all volumes of the application that the task names.
 ENTER_POOL, SEND_SNAPSHOT, RECEIVE_SNAPSHOT = "enter-pool", "send-snapshot", "receive-snapshot"
 PROMOTE, DROP_SNAPSHOTS = "promote", "drop-snapshots"
@@ -86,6 +86,7 @@ class VolumeTask:
     :ivar volumes: the application's, each with its generation; 0 for one that nothing has used yet
     :ivar snapshot: the name of the one to send, receive or promote
     :ivar keep: names of older snapshots that have to stay
+    :ivar command: for a shell in the container of the unit that the task names, as a JSON string
     """
 
     action: str
@@ -104,6 +105,7 @@ class VolumeTask:
     volumes: Mapping[str, int] = field(default_factory=dict)
     snapshot: str = ""
     keep: tuple[str, ...] = ()
+    command: str = ""
 
 
 @dataclass(frozen=True)

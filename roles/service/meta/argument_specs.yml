@@ -273,6 +273,12 @@ argument_specs:
           machine is cut off, and so B(also while etcd has no quorum). The volumes are then on btrfs, where a database
           commits more slowly.
         type: str
+      before_move:
+        description: >-
+          A shell command that runs in the container shortly before it is stopped for a move of its volumes, such as
+          V(psql -U postgres -c CHECKPOINT). What it writes is copied while the service still answers. If it fails, the
+          pause is only longer.
+        type: str
       health:
         description: >-
           Health check. Without one, that of the image counts, or else C(wait_for_ports). An unhealthy new version is

@@ -39,6 +39,7 @@ STATE = Path("/run/flotilla/transfers")
 #: Bytes that a machine keeps free beside a copy.
 RESERVE = 256 << 20
 MEASURE_SECONDS = 20
+BEFORE_MOVE_SECONDS = 300
 # --modify-window=-1 compares nanoseconds
 _RSYNC = (
     *("rsync", "--archive", "--hard-links", "--acls", "--xattrs", "--sparse", "--numeric-ids"),
@@ -168,6 +169,14 @@ def check(task: VolumeTask) -> VolumeReport:
         if not storage.marker():
             storage.mark(Marker(task.generation))
     return VolumeReport(task.name, exists=True)
+
+
+def before_move(task: VolumeTask) -> VolumeReport:
+    """Run a service's command for writing out what it has in memory, if the task's unit has a container."""
+    for container in output("docker", "ps", "--quiet", f"--filter=label=flotilla.unit={task.name}").split():
+        words = ("docker", "exec", container, "sh", "-c", str(json.loads(task.command)))
+        output("timeout", "--verbose", str(BEFORE_MOVE_SECONDS), *words)
+    return VolumeReport(task.name)
 
 
 def _start_daemon(task: VolumeTask, folder: Path) -> int:
@@ -366,6 +375,7 @@ def actions(session: Session) -> dict[str, Callable[[VolumeTask], VolumeReport]]
         requests.INSPECT: inspect,
         requests.MARK: mark,
         requests.CHECK: check,
+        requests.BEFORE_MOVE: before_move,
         requests.SERVE: serve,
         requests.RECEIVE: receive,
         requests.COPY: copy,

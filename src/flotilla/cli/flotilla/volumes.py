@@ -115,7 +115,7 @@ def _tell_plan(plan: MovePlan, status: VolumeStatus) -> None:
     for one in plan.volumes:
         tell(f"move  {one.name}  {size_text(one.size)}  {status.host} -> {plan.host}")
     if plan.units and plan.by_snapshots:
-        tell(f"{', '.join(plan.units)} will stop for the last snapshot: for about 2 s beside the restart.")
+        tell(f"{', '.join(plan.units)} will stop for the last snapshot: for 2 to 4 s beside the restart.")
     elif plan.units:
         tell(
             f"{', '.join(plan.units)} will run during the first copy, and stop for the last one: for about 2 s beside"

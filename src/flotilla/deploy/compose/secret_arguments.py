@@ -30,7 +30,7 @@ _MAPPINGS = {
     "logging.options": "--log-opt",
 }
 # Keys of x-flotilla that go into the unit as they are, with systemd's specifiers.
-_UNIT_KEYS = ("arguments", "command", "environment", "health.command")
+_UNIT_KEYS = ("arguments", "before_move", "command", "environment", "health.command")
 
 
 def _strings(value: t.Any) -> list[str]:

@@ -225,6 +225,7 @@ def render(service: Service, application: str) -> str:
     # what a standby machine has to have
     marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
+    marks += [("BeforeMove", json.dumps(service.before_move))] if service.before_move else []
     kind = [
         # a job has no time by which it must have ended
         ("Type", "oneshot" if service.ends else "notify"),

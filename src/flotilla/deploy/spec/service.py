@@ -237,6 +237,12 @@ class Service:
         " commits more slowly.",
         default="",
     )
+    before_move: str = key(
+        "A shell command that runs in the container shortly before it is stopped for a move of its volumes, such as"
+        " V(psql -U postgres -c CHECKPOINT). What it writes is copied while the service still answers. If it fails, the"
+        " pause is only longer.",
+        default="",
+    )
     health: Health | None = key(
         "Health check. Without one, that of the image counts, or else C(wait_for_ports). An unhealthy new version"
         " is abandoned, and the previous one keeps running.",

@@ -24,6 +24,7 @@ from typing import TypeVar
 
 from ... import etcd as e
 from ...common.machine_requests import (
+    BEFORE_MOVE,
     ENTER_POOL,
     EXPECT_RESTORE,
     MARK,
@@ -76,6 +77,8 @@ class Move:
     async def _move(self) -> None:
         if not self._group()[0].stopped:
             sizes = {one.name: one.size for one in await self._catch_up()}
+            if await self._run_before_move():
+                await self._catch_up()
             await self._write(
                 lambda group: [replace(one, stopped=True, size=sizes.get(one.name, one.size)) for one in group]
             )
@@ -98,6 +101,17 @@ class Move:
             if seconds < SHORT_COPY or seconds > 0.7 * before:
                 return reports
             before = seconds
+
+    async def _run_before_move(self) -> bool:
+        """Run the units' ``before_move``, and return whether they have any."""
+        users = Users(self._engine.image)
+        commands = {name: text for name in users.of(self._group()) if (text := users.units[name].mark("BeforeMove"))}
+        for name, command in commands.items():
+            try:
+                await self._do(self._source, [VolumeTask(BEFORE_MOVE, name, command=command)])
+            except WorkError as error:  # a machine that is lost ends the next copy, too
+                log.warning("move %s: before_move of %s has failed: %s", self._token, name, error)
+        return bool(commands)
 
     async def _enter_pool(self) -> None:
         await self._watching(self._until_stopped())

@@ -152,7 +152,9 @@ class VolumeUpkeep:
         return started if started or not (is_coming or (application and application.lock_holder)) else None
 
     async def _move(self, token: str) -> None:
-        if any(one.token == token for one in self._engine.image.volumes.values()):
+        if group := [one for one in self._engine.image.volumes.values() if one.token == token]:
+            # counting their files on the target would slow the start of their units down
+            self._rests |= {(one.target, one.name): time.monotonic() + MEASURE_SECONDS for one in group}
             await Move(self._leader, token).run()
 
     async def _task(self, machine: str, task: VolumeTask) -> VolumeReport | None:
