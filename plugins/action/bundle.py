@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The action of M(flotilla.cluster.bundle); its options are documented there."""
+"""The action of ``flotilla.cluster.bundle``; its options are documented there."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ echo {_MARK} "$(uname -m)" "$(id -u)" "$free" "$current" $(ls {BUNDLES} 2>/dev/n
 
 
 class Present(t.NamedTuple):
-    """What a host has. C(free) is in bytes; C(current) is "" without a bundle."""
+    """What a host has. ``free`` is in bytes; ``current`` is "" without a bundle."""
 
     architecture: str
     user_id: int

@@ -28,7 +28,7 @@ OF_OTHERS = (
 
 
 def signed_for(name: str, answer: t.Any) -> dict[str, t.Any] | None:
-    """What M(flotilla.cluster.pki_authority) has signed for a host, None when nothing is new for it."""
+    """What ``flotilla.cluster.pki_authority`` has signed for a host, None when nothing is new for it."""
     if not isinstance(answer, dict) or "signed" not in answer:
         return None
     own = answer["signed"].get(name)

@@ -27,13 +27,13 @@ for _role in ROLES:
 
 
 class ActionModule(CachedAction):
-    """With its option C(settings) it is the first step of a play that brings up a cluster."""
+    """With its option ``settings`` it is the first step of a play that brings up a cluster."""
 
     _supports_check_mode = True
     changes_hosts = False
 
     def _credentials(self, values: t.Mapping[str, t.Any], variables: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
-        """The module's option C(credentials). A member of etcd tries the controller's password for root."""
+        """The module's option ``credentials``. A member of etcd tries the controller's password for root."""
         option = {"directory": values["pki_host_directory"]}
         if variables["inventory_hostname"] in variables["groups"].get(values["etcd_group"], ()):
             option["etcd_port"] = values["etcd_client_port"]

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The controller's side of M(flotilla.cluster.host_service); its options are documented there."""
+"""The controller's side of ``flotilla.cluster.host_service``; its options are documented there."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The action of M(flotilla.cluster.image_build): sends what an image is made of, and fetches the image."""
+"""The action of ``flotilla.cluster.image_build``: sends what an image is made of, and fetches the image."""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 
-"""The action of M(flotilla.cluster.machine_power)."""
+"""The action of ``flotilla.cluster.machine_power``."""
 
 from __future__ import annotations
 

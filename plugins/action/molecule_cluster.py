@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 
-"""The action of M(flotilla.cluster.molecule_cluster)."""
+"""The action of ``flotilla.cluster.molecule_cluster``."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The action of M(flotilla.cluster.network_move): plans here, and reaches the cluster through a module."""
+"""The action of ``flotilla.cluster.network_move``: plans here, and reaches the cluster through a module."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The action of M(flotilla.cluster.pki_authority); its options are documented there."""
+"""The action of ``flotilla.cluster.pki_authority``; its options are documented there."""
 
 from __future__ import annotations
 
@@ -134,8 +134,8 @@ class Authorities:
         """Take an authority one step further in its rotation, if it is not there yet; return whether it was not.
 
         Which step is next is read from the files, so that a run that was killed is finished by the next one: with
-        C(<name>.next.crt) the new one is trusted and does not sign yet, with two certificates in C(<name>.crt) the old
-        one is still trusted.
+        ``<name>.next.crt`` the new one is trusted and does not sign yet, with two certificates in ``<name>.crt`` the
+        old one is still trusted.
         """
         paths = {suffix: self._path(name, suffix) for suffix in ("key", "crt", "next.key", "next.crt")}
         present = self._blocks(paths["crt"])
@@ -239,7 +239,7 @@ def granted(asker: str, request: t.Mapping[str, t.Any]) -> _pki.Wanted:
 
 
 def registered(variable: str, task_vars: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
-    """The requests that hosts have registered. With C(serial) those before this batch have what they asked for."""
+    """The requests that hosts have registered. With ``serial`` those before this batch have what they asked for."""
     results = {name: task_vars["hostvars"][name].get(variable) for name in task_vars["ansible_play_batch"]}
     return {name: result["requests"] for name, result in results.items() if result and "requests" in result}
 

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The controller's side of M(flotilla.cluster.pki_request); its options are documented there."""
+"""The controller's side of ``flotilla.cluster.pki_request``; its options are documented there."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def described(
 ) -> list[dict[str, t.Any]]:
     """Requests of a host, each with the description that the host was given.
 
-    What the host says of it counts for nothing: M(flotilla.cluster.pki_authority) judges the request by it.
+    What the host says of it counts for nothing: ``flotilla.cluster.pki_authority`` judges the request by it.
 
     :raises AnsibleActionFail: for a request that nobody wanted
     """

@@ -88,18 +88,18 @@ DOCKER_LISTEN = "0.0.0.0:2376"
 
 
 def address_prefix_of(settings: str) -> str:
-    """C($address_prefix) of the text of a config.rb, as the Vagrantfile reads it."""
+    """``$address_prefix`` of the text of a config.rb, as the Vagrantfile reads it."""
     matches = re.findall(r"""^[ \t]*\$address_prefix[ \t]*=[ \t]*(["'])([0-9.]+)\1""", settings, re.MULTILINE)
     return matches[-1][1] if matches else ADDRESS_PREFIX
 
 
 def is_docker_exposed(settings: str) -> bool:
-    """Whether the text of a config.rb has a port for C($expose_docker_tcp)."""
+    """Whether the text of a config.rb has a port for ``$expose_docker_tcp``."""
     return re.search(r"^[ \t]*\$expose_docker_tcp[ \t]*=[ \t]*[0-9]", settings, re.MULTILINE) is not None
 
 
 def states(status: str) -> dict[str, str]:
-    """The state of each machine in their order, from C(vagrant status --machine-readable)."""
+    """The state of each machine in their order, from ``vagrant status --machine-readable``."""
     lines = [line.split(",") for line in status.splitlines()]
     return dict(sorted((fields[1], fields[3]) for fields in lines if len(fields) > 3 and fields[2] == "state"))
 
@@ -111,13 +111,13 @@ def private_address(name: str, address_prefix: str) -> str:
 
 
 def providers(status: str) -> dict[str, str]:
-    """What runs each machine, from C(vagrant status --machine-readable)."""
+    """What runs each machine, from ``vagrant status --machine-readable``."""
     lines = [line.split(",") for line in status.splitlines()]
     return {fields[1]: fields[4] for fields in lines if fields[2:4] == ["metadata", "provider"] and len(fields) > 4}
 
 
 def parse_ssh_config(text: str) -> dict[str, dict[str, str]]:
-    """Settings by host, their names in small letters, from C(vagrant ssh-config)."""
+    """Settings by host, their names in small letters, from ``vagrant ssh-config``."""
     hosts: dict[str, dict[str, str]] = {}
     current: dict[str, str] = {}
     for line in text.splitlines():

@@ -75,7 +75,7 @@ class Importer(zipimport.zipimporter):
 
 
 def importer(path: str) -> Importer:
-    """The hook for C(sys.path_hooks). Raises ImportError for what is not Ansible's zip."""
+    """The hook for ``sys.path_hooks``. Raises ImportError for what is not Ansible's zip."""
     if Importer.payload not in path:
         raise ImportError(path)
     return Importer(path)

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The one blocking HTTP client of modules and plugins: C(requests) with bounds, and failures as sentences."""
+"""The one blocking HTTP client of modules and plugins: ``requests`` with bounds, and failures as sentences."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ _SOCKET_ROOT = "http+unix://localhost"
 
 
 def require_requests(module: AnsibleModule) -> None:
-    """Ends the module with one sentence where C(requests) is missing."""
+    """Ends the module with one sentence where ``requests`` is missing."""
     if REQUESTS_ERROR is not None:
         module.fail_json(msg=f"{missing_required_lib('requests')}. {MISSING}", exception=REQUESTS_ERROR)
 
@@ -62,7 +62,7 @@ def require_requests(module: AnsibleModule) -> None:
 def answer(module: AnsibleModule, work: t.Callable[[], dict[str, t.Any]], online: bool = True) -> t.NoReturn:
     """Ends a module with the result of its work, or with the one sentence that says why there is none.
 
-    :param online: whether the work needs C(requests)
+    :param online: whether the work needs ``requests``
     """
     if online:
         require_requests(module)
@@ -90,7 +90,7 @@ class Deadline:
 
 
 class Tls(t.NamedTuple):
-    """PEM files for an C(https) URL. An empty string: the host's authorities, or no certificate."""
+    """PEM files for an ``https`` URL. An empty string: the host's authorities, or no certificate."""
 
     ca_cert: str = ""
     client_cert: str = ""
@@ -102,7 +102,7 @@ class Tls(t.NamedTuple):
         return cls(params["ca_cert"] or "", params["client_cert"] or "", params["client_key"] or "")
 
     def check(self) -> None:
-        """Raises C(OptionError) for a file that is missing, unreadable or not what it should be.
+        """Raises ``OptionError`` for a file that is missing, unreadable or not what it should be.
 
         requests would find out on the first connection, and say so less clearly.
         """
@@ -155,7 +155,7 @@ def base_url(option: str, value: str, *, sockets: bool = False) -> str:
     """A checked base URL without the slash at its end.
 
     :param option: name of the option, for the message
-    :param sockets: whether C(unix:///path) is allowed, too
+    :param sockets: whether ``unix:///path`` is allowed, too
     :raises OptionError: when the value is no such URL
     """
     forms = "https://host:port or http://host:port"
@@ -189,7 +189,7 @@ class Reply(t.NamedTuple):
     def json_object(self) -> dict[str, t.Any]:
         """The body as a JSON object.
 
-        :raises HttpError: of kind C(answer) when it is anything else
+        :raises HttpError: of kind ``answer`` when it is anything else
         """
         try:
             data = json.loads(self.body)
@@ -282,8 +282,8 @@ def _lines_of(response: requests.Response) -> t.Iterator[bytes]:
 class HttpClient:
     """One kept session to one base URL.
 
-    :param base: as C(base_url) returns it
-    :param tls: files for C(https); checked when the first request is made
+    :param base: as ``base_url`` returns it
+    :param tls: files for ``https``; checked when the first request is made
     :param timeout: seconds for one request, from name look-up to the last byte
     :param deadline: bound for all requests together
     :param max_body: bytes that an answer may have

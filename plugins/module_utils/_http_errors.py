@@ -55,7 +55,7 @@ class OptionError(ClusterError):
 
 
 def printable(text: str, limit: int = 200) -> str:
-    """Text of unknown origin for a message: one line, no control characters, at most C(limit) long."""
+    """Text of unknown origin for a message: one line, no control characters, at most ``limit`` long."""
     clean = re.sub(r"\s+", " ", text.encode("utf-8", "replace").decode("utf-8")).strip()
     clean = "".join(char if char.isprintable() else "?" for char in clean)
     return clean if len(clean) <= limit else clean[: limit - 3] + "..."

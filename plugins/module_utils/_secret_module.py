@@ -4,7 +4,7 @@
 
 """For modules whose parameters hold secrets among other texts.
 
-Ansible's C(no_log) is for a parameter that is a secret as a whole. Of a dictionary or a list it takes every text for a
+Ansible's ``no_log`` is for a parameter that is a secret as a whole. Of a dictionary or a list it takes every text for a
 secret, and since ansible-core 2.22 masks all of them in whatever the play prints later. A part of a secret, such as one
 line of a file in a unit's journal, is masked by no release.
 """
@@ -31,7 +31,7 @@ def masked(value: t.Any, secrets: t.Sequence[str]) -> t.Any:
 
 
 class SecretModule(AnsibleModule):
-    """Keeps all parameters out of the host's log, and out of the result until C(hide) was called."""
+    """Keeps all parameters out of the host's log, and out of the result until ``hide`` was called."""
 
     def __init__(self, **options: t.Any) -> None:
         self._secrets: t.Sequence[str] = ()
@@ -49,7 +49,7 @@ class SecretModule(AnsibleModule):
         self._shown = {**self.params, **instead}
 
     def log(self, msg: str, log_args: dict[str, t.Any] | None = None) -> None:
-        """Log that the module runs, without C(msg): it has the parameters before C(hide) could be called."""
+        """Log that the module runs, without ``msg``: it has the parameters before ``hide`` could be called."""
         AnsibleModule.log(self, "Invoked")
 
     def warn(self, warning: str, **more: t.Any) -> None:

@@ -69,7 +69,7 @@ from ..module_utils._http import answer
 
 
 def difference(steps: t.Sequence[Step]) -> dict[str, str]:
-    """What C(--diff) shows: the names that go."""
+    """What ``--diff`` shows: the names that go."""
     names = [step.what.rpartition(" is ")[0] for step in steps]
     return {"before": "".join(f"{name}\n" for name in names), "after": ""}
 

@@ -20,7 +20,7 @@ from ..module_utils._etcd.client import ETCD_ARGUMENTS, EtcdClient, KeyValue
 
 
 def client_parameters(option: t.Callable[[str], t.Any]) -> dict[str, t.Any]:
-    """The parameters of C(ETCD_ARGUMENTS); C(user:password), as etcdctl takes it, is two of them.
+    """The parameters of ``ETCD_ARGUMENTS``; ``user:password``, as etcdctl takes it, is two of them.
 
     :raises OptionError: for a user without a password
     """
@@ -54,7 +54,7 @@ class EtcdLookup(LookupBase):
     """A lookup that asks etcd."""
 
     def run(self, terms: list[str], variables: t.Any = None, **kwargs: t.Any) -> list[t.Any]:
-        """Return what C(find) finds; AnsibleLookupError with one sentence when that cannot be."""
+        """Return what ``find`` finds; AnsibleLookupError with one sentence when that cannot be."""
         plugin: t.Any = self  # ansible-core's plugins have no annotations
         plugin.set_options(var_options=variables, direct=kwargs)
         if _http.REQUESTS_ERROR is not None:

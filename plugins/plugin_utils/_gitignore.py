@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 
-"""Keeps a block in the .gitignore of a folder on the controller, so that C(git add -A) takes no plain secret."""
+"""Keeps a block in the .gitignore of a folder on the controller, so that ``git add -A`` takes no plain secret."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def updated(text: str, patterns: t.Iterable[str], visible: t.Iterable[str]) -> s
 
 
 def update(folder: str, patterns: t.Iterable[str], visible: t.Callable[[], t.Iterable[str]]) -> None:
-    """Write what M(updated) returns, if that is new. Raises OSError.
+    """Write what ``updated`` returns, if that is new. Raises OSError.
 
     :arg visible: is called while the file is locked against other plays and their workers
     """

@@ -12,7 +12,7 @@ from ansible.plugins.inventory import BaseInventoryPlugin, Constructable
 
 
 class ConstructedInventory(BaseInventoryPlugin, Constructable):
-    """A plugin whose file is called C(<KIND>.yml) or C(<KIND>.yaml), perhaps with something before it."""
+    """A plugin whose file is called ``<KIND>.yml`` or ``<KIND>.yaml``, perhaps with something before it."""
 
     KIND = ""
 
@@ -30,7 +30,7 @@ class ConstructedInventory(BaseInventoryPlugin, Constructable):
         self.fill(inventory, path)
 
     def fill(self, inventory: t.Any, path: str) -> None:
-        """Add hosts, groups and variables; the options of the file at C(path) are read."""
+        """Add hosts, groups and variables; the options of the file at ``path`` are read."""
         raise NotImplementedError
 
     def construct(self, inventory: t.Any, name: str) -> None:

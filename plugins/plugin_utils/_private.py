@@ -8,7 +8,7 @@
 ansible-core has no public way for a plugin to do these three things. tests/releases notices when a release changes one:
 
 * Encrypt with the vault passwords of a run. After a change, the functions here raise ValueError with a sentence.
-* Keep packed modules and their bytecode between runs (C(_cache.py)). After a change, plays only take longer.
+* Keep packed modules and their bytecode between runs (``_cache.py``). After a change, plays only take longer.
 * Hide a result without hiding the task's failures, too.
 """
 

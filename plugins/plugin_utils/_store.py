@@ -83,7 +83,7 @@ class Store:
     Methods raise OSError, and ValueError with a sentence for a file that cannot be decrypted or must not be written.
 
     :ivar directory: pki_directory
-    :ivar users: the folder of passwords; "" for M(USERS) in C(directory)
+    :ivar users: the folder of passwords; "" for ``USERS`` in ``directory``
     :ivar passphrase: pki_ca_passphrase
     :ivar given: pki_secrets
     :ivar read_only: pki_read_only
@@ -105,7 +105,7 @@ class Store:
         return "awx_job_id" in variables or "tower_job_id" in variables
 
     def path(self, name: str) -> str:
-        """Return the absolute path of a file by its name in pki_secrets, such as C(etcd-users/root)."""
+        """Return the absolute path of a file by its name in pki_secrets, such as ``etcd-users/root``."""
         folder, _slash, rest = name.partition("/")
         moved = folder == USERS and self.users
         return os.path.abspath(os.path.join(self.users, rest) if moved else os.path.join(self.directory, name))
@@ -261,7 +261,7 @@ class Store:
         self.hide(folder)
 
     def write(self, path: str, content: bytes) -> None:
-        """Replace a file in one step, encrypted with what M(password_for) returns."""
+        """Replace a file in one step, encrypted with what ``password_for`` returns."""
         protected = self._protected(path, content)
         with self._changing(path, protected):
             files.write(path, protected, 0o644 if path.endswith(".crt") else 0o600)
@@ -289,6 +289,6 @@ class Store:
             os.unlink(path)
 
     def takes_note(self, path: str) -> bool:
-        """Return whether to write one of the M(LOCAL) files. One that is encrypted is in git, and stays as it is."""
+        """Return whether to write one of the ``LOCAL`` files. One that is encrypted is in git, and stays as it is."""
         read_only = bool(self.in_awx or self.given) if self.read_only is None else self.read_only
         return is_writable(path) and not read_only and not _is_encrypted(path)

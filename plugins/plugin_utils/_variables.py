@@ -98,7 +98,7 @@ def type_name(value: t.Any) -> str:
 
 
 def plain_types(text: str, value: t.Any) -> str:
-    """A message about a value in which its class, and those of its parts, have the names that M(type_name) gives."""
+    """A message about a value in which its class, and those of its parts, have the names that ``type_name`` gives."""
     text = TYPE.sub(r"\1", text).replace(type(value).__name__, type_name(value))
     for part in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
         text = plain_types(text, part)
@@ -164,7 +164,7 @@ def read(
 
     :arg variables: of a host, as they are written; what is missing has its default
     :arg templating: returns what works out a value by these variables, and raises AnsibleError where it cannot
-    :arg beside: one of M(BESIDE) that runs on the host, "" for none
+    :arg beside: one of ``BESIDE`` that runs on the host, "" for none
     """
     roles = (*ROLES, beside) if beside else ROLES
     # Only the roles' own texts are trusted here: what a host has said may be among the variables.

@@ -42,7 +42,7 @@ _UPDATE_UNITS = ("locksmithd.service", "update-engine.service")  # who reads it,
 class Manifest(t.NamedTuple):
     """What earlier calls have put on the host, and units that were changed and not yet told.
 
-    C(replaced): paths of which there is a copy of what was there before.
+    ``replaced``: paths of which there is a copy of what was there before.
     """
 
     files: t.Mapping[str, str] = {}  # path to SHA-256 of what was written there
@@ -68,7 +68,7 @@ class Manifest(t.NamedTuple):
 
 
 class Desired(t.NamedTuple):
-    """What shall be on the host. C(merged) are files of which only some lines are ours."""
+    """What shall be on the host. ``merged`` are files of which only some lines are ours."""
 
     files: tuple[FileSpec, ...] = ()
     merged: tuple[File, ...] = ()
@@ -88,8 +88,8 @@ class Account(t.NamedTuple):
 
 
 class Observed(t.NamedTuple):
-    """The host. C(accounts) are those of the description that exist; C(users) and C(groups) are names of any that do;
-    C(cluster) are units that the cluster's roles look after.
+    """The host. ``accounts`` are those of the description that exist; ``users`` and ``groups`` are names of any that
+    do; ``cluster`` are units that the cluster's roles look after.
     """
 
     paths: t.Mapping[str, PathState] = {}
@@ -103,9 +103,9 @@ class Observed(t.NamedTuple):
 
 
 class ApplyPlan(t.NamedTuple):
-    """What to do. C(host) is carried out as it is for other services.
+    """What to do. ``host`` is carried out as it is for other services.
 
-    C(left): paths that earlier calls have made and somebody else has changed since. C(missing): units that shall run
+    ``left``: paths that earlier calls have made and somebody else has changed since. ``missing``: units that shall run
     and that neither the host nor the description has.
     """
 

@@ -194,7 +194,7 @@ def cluster_problems(data: t.Mapping[str, t.Any], units: t.Collection[str]) -> l
 
 
 class Request(t.NamedTuple):
-    """What to render. C(addresses) None: the machine's agent puts them in, which only the format coreos knows."""
+    """What to render. ``addresses`` None: the machine's agent puts them in, which only the format coreos knows."""
 
     format: str
     addresses: t.Mapping[str, str] | None = None
@@ -212,7 +212,7 @@ def render(config: t.Any, request: Request, extra_files: t.Sequence[t.Mapping[st
     """Check a description and render it.
 
     :param config: the neutral model's data
-    :param extra_files: entries of C(write_files) that may hold secrets
+    :param extra_files: entries of ``write_files`` that may hold secrets
     :raises CloudConfigError: with all errors
     """
     return render_checked(

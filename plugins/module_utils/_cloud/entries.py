@@ -20,7 +20,7 @@ _OWN_UNIT = re.compile(r"/(?:etc|run)/systemd/system/([^/]+)")
 
 
 class Migration(t.NamedTuple):
-    """C(entry) takes the place of the one at C(path), such as coreos.units[2]; None removes it."""
+    """``entry`` takes the place of the one at ``path``, such as coreos.units[2]; None removes it."""
 
     path: str
     entry: Entry | None

@@ -399,7 +399,7 @@ def _leaves(value: t.Any, wanted: t.Any, path: str = "") -> t.Iterator[tuple[str
 
 
 def _check_variables(walker: Walker, data: t.Any, known: t.Mapping[str, str] | None) -> None:
-    """Address variables that stay what they are. C(known) None: the machine's own agent will replace them."""
+    """Address variables that stay what they are. ``known`` None: the machine's own agent will replace them."""
     for path, _key, text in _leaves(data, None):
         for escaped, open_, side, version, close in _VARIABLE.findall(text):
             name = f"{side}_ipv{version}"
@@ -415,7 +415,7 @@ def _check_variables(walker: Walker, data: t.Any, known: t.Mapping[str, str] | N
 
 
 def substitute(data: t.Any, known: t.Mapping[str, str]) -> t.Any:
-    """The data with addresses in place of their variables; C(\\$private_ipv4) stays as C($private_ipv4)."""
+    """The data with addresses in place of their variables; ``\\$private_ipv4`` stays as ``$private_ipv4``."""
 
     def put(match: t.Match[str]) -> str:
         escaped, open_, side, version, close = match.groups()
@@ -433,7 +433,7 @@ def check_tree(
     """Apply every rule to a tree.
 
     :param neutral: keys that are beyond CoreOS are allowed, too
-    :param addresses: values of C($private_ipv4) and so on; None leaves them to the machine
+    :param addresses: values of ``$private_ipv4`` and so on; None leaves them to the machine
     """
     walker = Walker()
     wanted = {**schema.DOCUMENT, **(schema.EXTENSIONS if neutral else {})}

@@ -21,7 +21,10 @@ SECTION_DROP_IN = "20-cloudinit.conf"
 
 
 class File(t.NamedTuple):
-    """A file. C(append): its lines are added to what the system's own file has, by C(merge) where that is possible."""
+    """A file.
+
+    ``append``: its lines are added to what the system's own file has, by ``merge`` where that is possible.
+    """
 
     path: str
     content: bytes
@@ -49,8 +52,8 @@ class DropIn(t.NamedTuple):
 
 
 class Unit(t.NamedTuple):
-    """A unit. C(content) None: the system has it, or another entry of the description, which writes C(text) to C(file).
-    C(runtime): below /run, gone after the next boot.
+    """A unit. ``content`` None: the system has it, or another entry of the description, which writes ``text`` to
+    ``file``. ``runtime``: below /run, gone after the next boot.
     """
 
     name: str
@@ -96,7 +99,7 @@ class User(t.NamedTuple):
 
 
 class Route(t.NamedTuple):
-    """A route to the network C(to), in CIDR notation, by the gateway C(via); without one it is reached directly."""
+    """A route to the network ``to``, in CIDR notation, by the gateway ``via``; without one it is reached directly."""
 
     to: str
     via: str = ""
@@ -112,7 +115,7 @@ class Route(t.NamedTuple):
 
 
 class Interface(t.NamedTuple):
-    """A network interface. C(bond): the bond it is part of; C(bond_mode): it is one; C(vlan_id): it is a VLAN."""
+    """A network interface. ``bond``: the bond it is part of; ``bond_mode``: it is one; ``vlan_id``: it is a VLAN."""
 
     name: str = ""
     mac: str = ""
@@ -156,7 +159,7 @@ class Interface(t.NamedTuple):
 
 
 class Filesystem(t.NamedTuple):
-    """A file system. C(path) means nothing to swap."""
+    """A file system. ``path`` means nothing to swap."""
 
     device: str
     path: str = ""
@@ -174,7 +177,7 @@ class Download(t.NamedTuple):
 
 
 class Model(t.NamedTuple):
-    """Everything. C(sections) maps a section's name to its variables; C(addresses) are those of the machine."""
+    """Everything. ``sections`` maps a section's name to its variables; ``addresses`` are those of the machine."""
 
     hostname: str = ""
     hosts_localhost: bool = False
@@ -330,7 +333,7 @@ def build(data: t.Mapping[str, t.Any], addresses: t.Mapping[str, str] | None = N
 
 
 def escape_environment(value: str) -> str:
-    """A value for C(Environment="NAME=value"), so that systemd reads what was written."""
+    """A value for ``Environment="NAME=value"``, so that systemd reads what was written."""
     for char, escaped in (("\\", "\\\\"), ('"', '\\"'), ("%", "%%"), ("\n", "\\n"), ("\t", "\\t")):
         value = value.replace(char, escaped)
     return value

@@ -24,7 +24,7 @@ from . import model as models
 from .networks import network_problems
 from .walk import shown
 
-#: Where the installer looks for what it does. An initramfs of initramfs-tools runs it for C(boot=flotilla).
+#: Where the installer looks for what it does. An initramfs of initramfs-tools runs it for ``boot=flotilla``.
 INSTALLER_PATH = "scripts/flotilla"
 #: The kernel of x86 takes 2,048 bytes, the last of which is a zero.
 COMMAND_LINE = 2047
@@ -45,10 +45,10 @@ Variables = t.Mapping[str, t.Any]
 class Server(t.NamedTuple):
     """What all machines have in common.
 
-    C(secret) makes the names of their folders; C(present) are paths that were found below C(directory); C(taken) maps
-    the addresses of the cluster's other hosts to their names; C(kernel), C(initrd) and C(image) are where these come
-    from, a URL or a path on the controller; C(installer) is a path below C(url), and so is what `asset` makes of the
-    others.
+    ``secret`` makes the names of their folders; ``present`` are paths that were found below ``directory``; ``taken``
+    maps the addresses of the cluster's other hosts to their names; ``kernel``, ``initrd`` and ``image`` are where these
+    come from, a URL or a path on the controller; ``installer`` is a path below ``url``, and so is what `asset` makes of
+    the others.
     """
 
     url: str
@@ -88,10 +88,10 @@ class Machine(t.NamedTuple):
 class BootFilesPlan(t.NamedTuple):
     """What is to be there.
 
-    C(assets): where large files come from (url), their sha256, and their path on the server, unless they are there.
-    C(files) and C(directories) as host_service takes them. C(leases): MAC address, address or "", and name or "".
-    C(absent): what earlier runs have left. C(state): the machines' names by what they are: waiting, failed, installed.
-    C(network): the subnet's address and mask.
+    ``assets``: where large files come from (url), their sha256, and their path on the server, unless they are there.
+    ``files`` and ``directories`` as host_service takes them. ``leases``: MAC address, address or "", and name or "".
+    ``absent``: what earlier runs have left. ``state``: the machines' names by what they are: waiting, failed,
+    installed. ``network``: the subnet's address and mask.
     """
 
     problems: Problems
@@ -350,7 +350,10 @@ def _device(one: models.Interface) -> str:
 
 
 def command_line(machine: Machine, server: Server) -> list[str]:
-    """Arguments of the installer's kernel. Those of C(initrd) are for UEFI, where the kernel reads the files itself."""
+    """Arguments of the installer's kernel.
+
+    Those of ``initrd`` are for UEFI, where the kernel reads the files itself.
+    """
     return [
         "initrd=initrd",
         "initrd=installer",

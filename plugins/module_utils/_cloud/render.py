@@ -469,7 +469,7 @@ def network_data(networks: t.Sequence[Interface]) -> dict[str, t.Any]:
 
 
 def _network_data_entries(one: Interface) -> list[dict[str, t.Any]]:
-    """Return an entry of C(networks) for each address of the interface, or one for DHCP."""
+    """Return an entry of ``networks`` for each address of the interface, or one for DHCP."""
     gateways = _outside_gateways(one)
     routes = [_network_data_route(route) for route in one.all_routes() if route not in gateways.values()]
     entries: list[dict[str, t.Any]] = [{"type": "ipv4_dhcp"}] if one.dhcp else []

@@ -15,7 +15,10 @@ Type = str  # "str", "bool", "int", "float", "list" (of str)
 
 
 class Key(t.NamedTuple):
-    """One key. C(env) is the variable it becomes, C(pattern) what values match, C(allowed) says the same in words."""
+    """One key.
+
+    ``env`` is the variable it becomes, ``pattern`` what values match, ``allowed`` says the same in words.
+    """
 
     type: Type = "str"
     env: str = ""
@@ -26,9 +29,9 @@ class Key(t.NamedTuple):
 
 
 class Section(t.NamedTuple):
-    """One section of C(coreos) that becomes environment variables of one unit, in the order of its keys.
+    """One section of ``coreos`` that becomes environment variables of one unit, in the order of its keys.
 
-    C(file): where the original writes them, which is gone after a boot, "" for a drop-in of the unit.
+    ``file``: where the original writes them, which is gone after a boot, "" for a drop-in of the unit.
     """
 
     keys: t.Mapping[str, Key]
@@ -38,7 +41,7 @@ class Section(t.NamedTuple):
 
 
 def _keys(prefix: str, words: str, **special: Key) -> dict[str, Key]:
-    """Keys of a section in their order: C(name:type), text when it has no type; C(special) replaces single ones."""
+    """Keys of a section in their order: ``name:type``, text when it has no type; ``special`` replaces single ones."""
     keys = {}
     for word in words.split():
         name, _colon, type_ = word.partition(":")

@@ -18,10 +18,10 @@ from .walk import ERROR, Finding
 class Target(t.NamedTuple):
     """One place.
 
-    C(limit) in bytes of what C(counted) names: the document (raw) or its base64 form. C(encoding) is what the place's
-    API takes: text or base64. C(encodes): the command in C(how) makes that of a file by itself. C(packs): a gzip of the
-    document is understood. C(networks): cloud-init finds a network there, which is never in the user-data. C(how): how
-    to do it, with the name of the file; C(ignition) where that is another way.
+    ``limit`` in bytes of what ``counted`` names: the document (raw) or its base64 form. ``encoding`` is what the
+    place's API takes: text or base64. ``encodes``: the command in ``how`` makes that of a file by itself. ``packs``: a
+    gzip of the document is understood. ``networks``: cloud-init finds a network there, which is never in the user-data.
+    ``how``: how to do it, with the name of the file; ``ignition`` where that is another way.
     """
 
     title: str
@@ -86,8 +86,8 @@ TARGETS: dict[str, Target] = {
 class Payload(t.NamedTuple):
     """What is handed over.
 
-    C(text) in C(encoding) is what an API takes, C(size) what counts of it. The file C(name) holds C(data), exactly what
-    the place's command reads.
+    ``text`` in ``encoding`` is what an API takes, ``size`` what counts of it. The file ``name`` holds ``data``, exactly
+    what the place's command reads.
     """
 
     text: str

@@ -28,7 +28,7 @@ MAX_BYTES = 8_000_000
 
 
 class DocumentError(Exception):
-    """A text that is no document. C(line) is 0 when no single line is to blame."""
+    """A text that is no document. ``line`` is 0 when no single line is to blame."""
 
     def __init__(self, message: str, rule: str = "yaml", line: int = 0) -> None:
         super().__init__(message)
@@ -38,10 +38,10 @@ class DocumentError(Exception):
 class Node(t.NamedTuple):
     """One value.
 
-    C(kind) is map, list, str, int, float, bool or null. C(value) holds the children of a map as C((key, line of the
-    key, node)), those of a list as nodes, and is a scalar's value otherwise. C(text) is a scalar as it was written.
-    C(colon): it has a colon and no quotes inside of brackets, where the parsers of that time took every colon for that
-    of a key. C(span) is where it begins and ends in the text, C(key) where its key does.
+    ``kind`` is map, list, str, int, float, bool or null. ``value`` holds the children of a map as C((key, line of the
+    key, node)), those of a list as nodes, and is a scalar's value otherwise. ``text`` is a scalar as it was written.
+    ``colon``: it has a colon and no quotes inside of brackets, where the parsers of that time took every colon for that
+    of a key. ``span`` is where it begins and ends in the text, ``key`` where its key does.
     """
 
     kind: str
@@ -108,7 +108,7 @@ class _Reader:
         return scalar._replace(colon=flow and seen.style is None and ":" in seen.value)
 
     def _merged(self, seen: t.Any, depth: int) -> list[tuple[t.Any, t.Any]]:
-        """The pairs of a mapping with those that it takes over from others by C(<<); its own win, then the first's."""
+        """The pairs of a mapping with those that it takes over from others by ``<<``; its own win, then the first's."""
         own = [pair for pair in seen.value if pair[0].tag != _MERGE]
         names = {str(key.value) for key, _value in own}
         for key, value in seen.value:
@@ -167,7 +167,7 @@ def comments(text: str) -> list[int]:
 
 
 def _unpacked(text: str, line: int) -> str:
-    """The text that is given as C(!!binary)."""
+    """The text that is given as ``!!binary``."""
     try:
         return base64.b64decode("".join(text.split()), validate=True).decode("utf-8")
     except ValueError:
@@ -227,7 +227,7 @@ def replaced(value: t.Any, pattern: t.Pattern[str], new: str | t.Callable[[t.Mat
 class Unwrapped(t.NamedTuple):
     """What a file of user-data is.
 
-    C(kind) is cloud-config, script, ignition or unknown. C(wrapping) lists what was around it, outermost first: gzip,
+    ``kind`` is cloud-config, script, ignition or unknown. ``wrapping`` lists what was around it, outermost first: gzip,
     mime.
     """
 
@@ -305,7 +305,7 @@ def _kind(text: str) -> str:
 
 
 def decode_content(content: str, encoding: str) -> bytes:
-    """Contents of a file of C(write_files).
+    """Contents of a file of ``write_files``.
 
     :raises DocumentError: when it is not what its encoding says
     """

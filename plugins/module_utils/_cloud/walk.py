@@ -19,7 +19,7 @@ _MOST_TOLD = 20
 
 
 class Finding(t.NamedTuple):
-    """One thing that is wrong. C(line) is 0 for data, C(key) the path of the key, "" for the document."""
+    """One thing that is wrong. ``line`` is 0 for data, ``key`` the path of the key, "" for the document."""
 
     rule: str
     severity: str

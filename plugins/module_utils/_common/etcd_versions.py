@@ -133,7 +133,7 @@ def parse(version: str) -> Version | None:
 
 
 def minor_of(version: str) -> str:
-    """The minor version, such as C(3.6); empty when the text is no version."""
+    """The minor version, such as ``3.6``; empty when the text is no version."""
     parts = parse(version)
     return f"{parts[0]}.{parts[1]}" if parts else ""
 

@@ -53,7 +53,7 @@ class Certificate:
 
 @dataclass(frozen=True)
 class Disk:
-    """Bytes of the disk that has C(path); C(free) is what a service may still use."""
+    """Bytes of the disk that has ``path``; ``free`` is what a service may still use."""
 
     path: str
     size: int
@@ -99,7 +99,7 @@ def disk_findings(disk: Disk | None, limits: Limits) -> list[str]:
 
 
 def quota_findings(size: int, in_use: int, quota: int, limits: Limits) -> list[str]:
-    """A sentence when the database of an etcd, of which C(in_use) bytes hold something, comes near its quota.
+    """A sentence when the database of an etcd, of which ``in_use`` bytes hold something, comes near its quota.
 
     :param quota: in bytes; 0 when it is not known
     """

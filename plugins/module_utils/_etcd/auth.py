@@ -2,8 +2,8 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Users, roles and permissions of etcd: what is wanted (C(parse_wanted)), what there is (C(read)), what is to be done
-(C(plan_auth), pure), and doing it (C(carry_out))."""
+"""Users, roles and permissions of etcd: what is wanted (``parse_wanted``), what there is (``read``), what is to be done
+(``plan_auth``, pure), and doing it (``carry_out``)."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ WANTED_ARGUMENTS: dict[str, dict[str, t.Any]] = {
 
 
 class Permission(t.NamedTuple):
-    """Access (READ, WRITE or READWRITE) to one key, or to those from C(key) up to but not including C(range_end)."""
+    """Access (READ, WRITE or READWRITE) to one key, or to those from ``key`` up to but not including ``range_end``."""
 
     access: str
     key: bytes
@@ -103,7 +103,7 @@ class Names(t.NamedTuple):
 
 @dataclass(frozen=True)
 class Step:
-    """One request, below C(/v3), and what to tell of it."""
+    """One request, below ``/v3``, and what to tell of it."""
 
     path: str
     body: t.Mapping[str, t.Any] = field(repr=False)
@@ -112,7 +112,7 @@ class Step:
 
 def parse_wanted(params: t.Mapping[str, t.Any]) -> Wanted:
     """
-    :param params: C(roles), C(users) and C(enabled) of the module
+    :param params: ``roles``, ``users`` and ``enabled`` of the module
     :raises OptionError: for names that are given twice or are missing
     """
     roles: dict[str, frozenset[Permission] | None] = {}

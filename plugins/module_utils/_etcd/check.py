@@ -126,7 +126,7 @@ def served_certificate(url: str, tls: Tls, seconds: float) -> Certificate | None
 def read_certificates(paths: t.Iterable[str]) -> list[Certificate]:
     """The certificates of PEM files on this host; of several in one file the one that ends first.
 
-    :raises OptionError: without C(cryptography)
+    :raises OptionError: without ``cryptography``
     """
     # late, as it takes a while and few runs need it
     from .._pki import certificates as _pki

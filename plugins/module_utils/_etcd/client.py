@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The one etcd client of the modules: etcd's API v3 through its JSON gateway below C(/v3/).
+"""The one etcd client of the modules: etcd's API v3 through its JSON gateway below ``/v3/``.
 
 Works with etcd 3.4 and later. Keys and values are bytes, revisions and ids are ints; the gateway's
 base64 and numbers-as-strings stay inside this file. Errors are told apart by gRPC code only: the HTTP
@@ -60,7 +60,7 @@ _COMMITTED = 0.3
 
 
 class KeyValue(t.NamedTuple):
-    """One key as etcd stores it. C(lease) is 0 when it has none."""
+    """One key as etcd stores it. ``lease`` is 0 when it has none."""
 
     key: bytes
     value: bytes
@@ -71,7 +71,7 @@ class KeyValue(t.NamedTuple):
 
 
 class RangeResult(t.NamedTuple):
-    """Keys in order. C(total) is the number in the whole range, C(more) says that a limit cut them."""
+    """Keys in order. ``total`` is the number in the whole range, ``more`` says that a limit cut them."""
 
     kvs: tuple[KeyValue, ...]
     total: int
@@ -80,7 +80,7 @@ class RangeResult(t.NamedTuple):
 
 
 class TxnResult(t.NamedTuple):
-    """C(ranges) has the result of each range operation that was done, in its order."""
+    """``ranges`` has the result of each range operation that was done, in its order."""
 
     succeeded: bool
     revision: int
@@ -92,7 +92,7 @@ Compare = dict[str, t.Any]
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """The key after all that begin with the prefix; C(\\x00), etcd's "to the end", when there is none."""
+    """The key after all that begin with the prefix; ``\\x00``, etcd's "to the end", when there is none."""
     for index in range(len(prefix) - 1, -1, -1):
         if prefix[index] < 0xFF:
             return prefix[:index] + bytes([prefix[index] + 1])
@@ -100,7 +100,7 @@ def prefix_end(prefix: bytes) -> bytes:
 
 
 def _keys(key: bytes, range_end: bytes) -> dict[str, t.Any]:
-    """One key, or those from it up to but not including C(range_end)."""
+    """One key, or those from it up to but not including ``range_end``."""
     return {"key": b64(key), "range_end": b64(range_end)} if range_end else {"key": b64(key)}
 
 
@@ -218,7 +218,7 @@ class EtcdClient:
 
     @classmethod
     def of(cls: type[_Client], params: t.Mapping[str, t.Any]) -> _Client:
-        """The client for the parameters of C(ETCD_ARGUMENTS)."""
+        """The client for the parameters of ``ETCD_ARGUMENTS``."""
         return cls(
             params["endpoints"],
             tls=Tls.of(params),
@@ -247,7 +247,7 @@ class EtcdClient:
     def range(
         self, key: bytes, range_end: bytes = b"", *, limit: int = 0, revision: int = 0, keys_only: bool = False
     ) -> RangeResult:
-        """Reads one key, or the keys from C(key) up to but not including C(range_end)."""
+        """Reads one key, or the keys from ``key`` up to but not including ``range_end``."""
         operation = request_range(key, range_end, limit=limit, revision=revision, keys_only=keys_only)
         return _range_result(self.call("/kv/range", operation["request_range"]))
 
@@ -293,7 +293,7 @@ class EtcdClient:
         self.call("/kv/deleterange", _keys(key, range_end), write=True)
 
     def txn(self, compares: t.Sequence[Compare], success: t.Sequence[Operation]) -> TxnResult:
-        """Does C(success), as one, when all compares hold.
+        """Does ``success``, as one, when all compares hold.
 
         :raises EtcdUncertain: when it writes, and may have been done
         """
@@ -350,7 +350,7 @@ class EtcdClient:
     ) -> Fields:
         """Asks any member, or the one given.
 
-        :param path: below C(/v3)
+        :param path: below ``/v3``
         :param write: whether doing it twice would matter; if so it is not sent again once it may have arrived
         :raises EtcdError: when a member refuses
         :raises EtcdUnavailable: when none answers

@@ -27,7 +27,7 @@ class Member(t.NamedTuple):
 
 
 class Status(t.NamedTuple):
-    """What one member says of itself; C(leader) is 0 when it knows none."""
+    """What one member says of itself; ``leader`` is 0 when it knows none."""
 
     endpoint: str
     member_id: int
@@ -121,7 +121,7 @@ def member_opener(params: t.Mapping[str, t.Any]) -> OpenMember:
 class View(t.NamedTuple):
     """The cluster as one host sees it.
 
-    C(statuses) has an entry for each member that has a client URL, by member id: what it says, or
+    ``statuses`` has an entry for each member that has a client URL, by member id: what it says, or
     the sentence that says why it did not answer.
     """
 
@@ -199,10 +199,10 @@ def look(client: EtcdClusterClient, open_member: OpenMember) -> View:
 def judge(
     params: t.Mapping[str, t.Any], expected: t.Collection[str], *, others: bool = True, wait: bool = False
 ) -> tuple[View | None, list[str]]:
-    """Look at the cluster, until it is healthy or C(timeout) is up if that is wanted.
+    """Look at the cluster, until it is healthy or ``timeout`` is up if that is wanted.
 
-    :param params: those of C(ETCD_ARGUMENTS)
-    :param expected: see C(problems_of), as for C(others)
+    :param params: those of ``ETCD_ARGUMENTS``
+    :param expected: see ``problems_of``, as for ``others``
     :returns: the view, None when no member gives the list, and what is wrong with it
     """
     deadline = time.monotonic() + params["timeout"]

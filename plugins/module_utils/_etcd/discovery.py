@@ -6,7 +6,7 @@
 
 In v2 a service makes tokens, and one is a URL with 32 hexadecimal digits. In v3 any etcd is the registry, and a token
 is the digits alone. Whoever knows it reads the members' addresses and can take a place among them, so it never stands
-in a message: it is shown as C(<token>).
+in a message: it is shown as ``<token>``.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _NO_PAGE_FIX = "check the URL, or bootstrap etcd without discovery (etcd_bootstr
 
 @dataclass(frozen=True)
 class Registration:
-    """One member that registered itself; C(peer_urls) in the order it gave them."""
+    """One member that registered itself; ``peer_urls`` in the order it gave them."""
 
     id: str
     name: str
@@ -45,14 +45,14 @@ class Registration:
 
 @dataclass(frozen=True)
 class Token:
-    """What the service knows of a token; C(size) None: it has none, so no member can use it."""
+    """What the service knows of a token; ``size`` None: it has none, so no member can use it."""
 
     size: int | None
     members: tuple[Registration, ...]
 
     @property
     def status(self) -> str:
-        """C(open), C(full), C(burnt) or C(unknown)."""
+        """``open``, ``full``, ``burnt`` or ``unknown``."""
         if self.size is None:
             return "burnt" if self.members else "unknown"
         if _clash(self.members) or len(self.members) > self.size or self.size not in SIZES:
@@ -99,7 +99,7 @@ def _clash(members: t.Sequence[Registration]) -> str:
 def split_token(value: str, url: str | None) -> tuple[str, str]:
     """The service's URL and the 32 digits of a token.
 
-    :param value: the token's URL, or its digits alone together with C(url)
+    :param value: the token's URL, or its digits alone together with ``url``
     :raises OptionError: when it is neither; the value is not repeated
     """
     service, slash, digits = value.rstrip("/").rpartition("/")
@@ -220,7 +220,7 @@ class DiscoveryClient:
         return f"{service}/{digits}"
 
     def read(self, digits: str) -> Token:
-        """What the service knows of a token; its status may be C(unknown)."""
+        """What the service knows of a token; its status may be ``unknown``."""
         sized = self._node(digits, "/_config/size")
         size: int | None = None
         if sized is not None:

@@ -4,7 +4,7 @@
 
 """Brings many keys of etcd to what is wanted: reads, decides, and writes in guarded transactions.
 
-What to do is decided by pure functions (C(unexpected), C(plan_keys)); C(apply) does the requests.
+What to do is decided by pure functions (``unexpected``, ``plan_keys``); ``apply`` does the requests.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ class Condition(t.NamedTuple):
 
 
 class Wanted(t.NamedTuple):
-    """One entry of the option: a key, or with C(prefix) all keys that begin so; C(value) None: absent.
+    """One entry of the option: a key, or with ``prefix`` all keys that begin so; ``value`` None: absent.
 
     :ivar ttl: seconds of the lease that the key is bound to; 0: to none; None: whatever it is
     """
@@ -74,9 +74,9 @@ def text_or_base64(data: bytes) -> str:
 
 
 def parse_wanted(raw: t.Any, default_state: str) -> list[Wanted]:
-    """The entries of option C(keys), whichever form they have.
+    """The entries of option ``keys``, whichever form they have.
 
-    :param raw: a mapping of key to value, or a list of entries; for C(absent) an entry may be the key alone
+    :param raw: a mapping of key to value, or a list of entries; for ``absent`` an entry may be the key alone
     :raises OptionError: for anything that is not clear; nothing is guessed
     """
     wanted: list[Wanted] = []
@@ -97,7 +97,7 @@ def parse_wanted(raw: t.Any, default_state: str) -> list[Wanted]:
 
 
 def parse_prune(prefixes: t.Sequence[str], wanted: t.Sequence[Wanted]) -> list[bytes]:
-    """The prefixes of option C(prune).
+    """The prefixes of option ``prune``.
 
     :raises OptionError: for one that is empty, or overlaps another or an entry that deletes a prefix
     """

@@ -4,7 +4,7 @@
 
 """Upkeep of etcd's database: old revisions, room that nothing uses, and alarms.
 
-What is due is decided by pure functions; C(Maintenance) does it, on one member at a time and the leader last.
+What is due is decided by pure functions; ``Maintenance`` does it, on one member at a time and the leader last.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
 
 """Adding, promoting and removing members of etcd, and moving the leadership, only where no majority is at stake.
 
-What may be done is decided by pure functions on a C(View); C(apply) does the requests.
+What may be done is decided by pure functions on a ``View``; ``apply`` does the requests.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Wanted:
     """The member that is meant, by whatever of it is known, and how it shall be.
 
     :ivar id: 0 when it is not given
-    :ivar state: C(present), C(promoted), C(absent), C(leader) or C(follower)
+    :ivar state: ``present``, ``promoted``, ``absent``, ``leader`` or ``follower``
     """
 
     state: str

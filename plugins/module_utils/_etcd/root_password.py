@@ -53,7 +53,7 @@ class Signer(t.NamedTuple):
 
 
 def login(member: Member, password: str) -> str:
-    """Return what etcd answers to a login as root, one of the answers in C(credentials) but UNKNOWN.
+    """Return what etcd answers to a login as root, one of the answers in ``credentials`` but UNKNOWN.
 
     Raises HostError when it does not answer in time.
     """
@@ -78,7 +78,7 @@ def _issue(signer: Signer | None, name: str, signs: bool) -> tuple[bytes, t.Any,
 
 
 def _intermediate(member: Member) -> Signer | None:
-    """The CA with which the member renews certificates; it has none with C(pki_renewal=controller)."""
+    """The CA with which the member renews certificates; it has none with ``pki_renewal=controller``."""
     certificate, key = (Path(member.directory, f"{AUTHORITY}-issuer.{suffix}") for suffix in ("crt", "key"))
     loaded = pki.load_key(key.read_bytes()) if certificate.exists() and key.exists() else None
     return Signer(certificate.read_bytes(), loaded) if loaded else None

@@ -36,7 +36,7 @@ RunCommand = t.Callable[[list[str]], tuple[int, str, str]]
 
 @dataclass(frozen=True)
 class Snapshot:
-    """A verified file. C(sha256) is of the whole file, so that any tool can check a copy of it."""
+    """A verified file. ``sha256`` is of the whole file, so that any tool can check a copy of it."""
 
     path: str
     size: int

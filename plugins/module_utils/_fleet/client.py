@@ -149,7 +149,7 @@ def with_names(text: str, machines: t.Iterable[Machine]) -> str:
 
 
 def fleet_client(params: t.Mapping[str, t.Any], timeout: float | None = None) -> FleetClient:
-    """The client for the parameters of C(FLEET_ARGUMENTS), and the timeout of C(RETRY_ARGUMENTS)."""
+    """The client for the parameters of ``FLEET_ARGUMENTS``, and the timeout of ``RETRY_ARGUMENTS``."""
     return FleetClient(
         params["endpoint"],
         tls=Tls.of(params),

@@ -23,7 +23,7 @@ if t.TYPE_CHECKING:
 #: Keys that tell which machines are present, and those that nobody else removes.
 KINDS = ("presence/", "drain/", "metadata/", "peer/", "endpoints/", "snapshot/")
 
-#: Options of what removes users of machines that left; C(machines) are those that stay.
+#: Options of what removes users of machines that left; ``machines`` are those that stay.
 LEFT_ARGUMENTS: dict[str, t.Any] = {
     "machines": {"type": "list", "elements": "str"},
     "prefix": {"type": "str", "default": "/_coreos.com/fleet/"},
@@ -40,7 +40,7 @@ def check_machines(machines: t.Iterable[str]) -> None:
 class Left(t.NamedTuple):
     """What there is of machines that left.
 
-    :ivar keys: below C(prefix), each with the id of its machine; all others of a machine end with its lease
+    :ivar keys: below ``prefix``, each with the id of its machine; all others of a machine end with its lease
     """
 
     names: Names
@@ -51,7 +51,7 @@ class Left(t.NamedTuple):
 def read_left(client: EtcdClient, machines: t.Iterable[str], prefix: str, names: Names) -> Left:
     """Of these names, and of fleet's keys, those of machines that are neither named nor present.
 
-    Machines of other fleets on the same etcd are left out: their roles are about keys that are not below C(prefix).
+    Machines of other fleets on the same etcd are left out: their roles are about keys that are not below ``prefix``.
 
     :param names: who was there before this call: a machine that registers meanwhile had its user before
     """

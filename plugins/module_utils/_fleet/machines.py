@@ -4,7 +4,8 @@
 
 """Drains a machine of a fleet, ends that, and sets its metadata.
 
-Which machine is meant (C(choose)) and what to do (C(plan_machine)) are pure functions; C(carry_out) does the requests.
+Which machine is meant (``choose``) and what to do (``plan_machine``) are pure functions; ``carry_out`` does the
+requests.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ _MOST_TOLD = 10  # units that an error names
 
 @dataclass(frozen=True)
 class MachinePlan:
-    """What is to be done: C(drain) is None when nothing is; C(metadata) has "" for a key that is to go."""
+    """What is to be done: ``drain`` is None when nothing is; ``metadata`` has "" for a key that is to go."""
 
     drain: bool | None
     metadata: t.Mapping[str, str]

@@ -60,7 +60,8 @@ _MOST_TOLD = 5
 def parse_units(params: t.Mapping[str, t.Any]) -> list[WantedUnit]:
     """The units asked for, in their order.
 
-    :param params: either C(name), C(content) and C(state), or a list of such in C(units), whose C(state) may be None
+    :param params: either ``name``, ``content`` and ``state``, or a list of such in ``units``, whose ``state`` may be
+        None
     :raises OptionError: for a name or a content that no fleet takes
     """
     entries = params["units"] if params["units"] is not None else [params]
@@ -155,7 +156,7 @@ def _state_and_text(state: str, options: t.Sequence[UnitOption]) -> str:
 
 
 def observe(client: FleetClient, actions: t.Sequence[Action]) -> Observation:
-    """All that C(judge) needs for these."""
+    """All that ``judge`` needs for these."""
     names = [action.name for action in actions]
     units = client.units_named(names)
     spread = any(unit.needs.is_global for unit in units.values())
@@ -262,7 +263,7 @@ def results(actions: t.Sequence[Action], seen: Observation | None) -> list[dict[
 
 
 def _carry_out(client: FleetClient, actions: t.Sequence[Action], seconds: float | None) -> Observation:
-    """Does it step by step, and returns what there is then; C(seconds) None: without waiting for anything."""
+    """Does it step by step, and returns what there is then; ``seconds`` None: without waiting for anything."""
     if seconds is None:
         execute(client, actions)
         return observe(client, actions)

@@ -15,7 +15,7 @@ REPLACED = "/var/lib/flotilla/replaced"
 
 
 class Before(t.NamedTuple):
-    """How a unit was when C(host_service) wrote files for it for the first time."""
+    """How a unit was when ``host_service`` wrote files for it for the first time."""
 
     written: tuple[str, ...] = ()  # paths that are ours since; what stood there is below `replaced_path`
     ran: t.Mapping[str, bool] = {}  # units that ran already, and whether they started at boot

@@ -18,7 +18,7 @@ import typing as t
 FILES_KEY = "/etc/fleet/files.key"
 #: Keys with which it only decrypts, one on each line: those before a rotation, and the next one during it.
 OTHER_FILES_KEYS = "/etc/fleet/files.other-keys"
-#: Lines C(part=user:password) for etcd.
+#: Lines ``part=user:password`` for etcd.
 ETCD_CREDENTIALS = "/etc/fleet/etcd-credentials"
 #: Settings of an etcd member that is no machine, with the password of the API's user.
 MEMBER_SETTINGS = "/etc/flotilla/member.conf"
@@ -87,7 +87,7 @@ def _read_host_keys(root: str) -> dict[str, t.Any]:
 
 
 def ask_etcd(directory: str, address: str, port: int, path: str, body: t.Mapping[str, str] | None = None) -> bytes:
-    """Return the body of etcd's answer to a GET, or with C(body) to a POST; b"" when there is no answer in time.
+    """Return the body of etcd's answer to a GET, or with ``body`` to a POST; b"" when there is no answer in time.
 
     :arg directory: the folder of the host's certificates
     """
@@ -126,10 +126,10 @@ def try_root_login(directory: str, port: int, password: str) -> str:
 def read_credentials(
     directory: str, etcd_port: int = 0, root_password: str = "", reveal: bool = False, root: str = ""
 ) -> dict[str, t.Any]:
-    """Return what C(host_info) documents as C(host.credentials).
+    """Return what ``host_info`` documents as ``host.credentials``.
 
     :arg directory: the folder of the host's certificates
-    :arg etcd_port: client port of the host's etcd member, at which C(root_password) is tried; 0 without a member
+    :arg etcd_port: client port of the host's etcd member, at which ``root_password`` is tried; 0 without a member
     :arg reveal: whether the secrets themselves are returned in place of their fingerprints
     :arg root: a folder that stands for the root of the file system
     """

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What C(host_info) says of the docker of a host: where it keeps containers, how many, and who has configured it.
+"""What ``host_info`` says of the docker of a host: where it keeps containers, how many, and who has configured it.
 
 It is read from disk, so that a docker that does not run is judged like one that does, and none is started.
 """

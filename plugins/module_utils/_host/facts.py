@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What C(host_info) reads: parsers that take text, and one function that reads the host.
+"""What ``host_info`` reads: parsers that take text, and one function that reads the host.
 
 Nearly all comes from /proc, /etc and one netlink question; only dpkg or rpm and systemd-detect-virt are started, while
 the rest is read. The parsers are pure, so that tests can feed them files of other machines.
@@ -449,7 +449,7 @@ def read_host(
     seals: t.Mapping[str, str] | None = None,
     credentials: t.Mapping[str, t.Any] | None = None,
 ) -> dict[str, t.Any]:
-    """Read everything C(host_info) returns. Raises ValueError for a name that no package can have."""
+    """Read everything ``host_info`` returns. Raises ValueError for a name that no package can have."""
     for name in packages:
         if name != ALL_PACKAGES and not PACKAGE_NAME.match(name):
             raise ValueError(

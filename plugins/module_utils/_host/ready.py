@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Readiness checks of C(host_service): does what was started answer?"""
+"""Readiness checks of ``host_service``: does what was started answer?"""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The parameters of C(host_service): their specification, what they mean, and how they are shown."""
+"""The parameters of ``host_service``: their specification, what they mean, and how they are shown."""
 
 from __future__ import annotations
 

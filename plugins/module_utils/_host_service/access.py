@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Option C(etcd_auth) of C(host_service): users of an etcd, as soon as it answers.
+"""Option ``etcd_auth`` of ``host_service``: users of an etcd, as soon as it answers.
 
 Loaded only for a service that has the option: it takes longer to load than a run without changes.
 """

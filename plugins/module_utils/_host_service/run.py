@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What C(host_service) does with its services: files one after the other, systemd once, starts side by side.
+"""What ``host_service`` does with its services: files one after the other, systemd once, starts side by side.
 
 A service is looked at and planned on its own (`_host/plan`). Only when none of them has a problem is anything changed.
 """

@@ -5,7 +5,7 @@
 """What a host's keys and certificates must look like, and whether they do.
 
 Nothing here touches a file: functions take PEM bytes and return decisions, keys or requests.
-C(cryptography) does all the cryptographic work; a host gets it from its own distribution.
+``cryptography`` does all the cryptographic work; a host gets it from its own distribution.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def check_file_name(what: str, name: str) -> None:
 
 
 def wanted_from(options: t.Mapping[str, t.Any]) -> Wanted:
-    """Check one entry of the module's C(certificates) and return it as a record."""
+    """Check one entry of the module's ``certificates`` and return it as a record."""
     name = options["name"]
     check_file_name("certificate", name)
     common_name = options["common_name"]
@@ -399,7 +399,7 @@ def request(wanted: Wanted, key: t.Any) -> str:
 
 
 def asks_for(pem: str, wanted: Wanted) -> bool:
-    """Tell whether a request is what C(request) makes, and so asks for nothing that is not wanted."""
+    """Tell whether a request is what ``request`` makes, and so asks for nothing that is not wanted."""
     try:
         csr = x509.load_pem_x509_csr(pem.encode())
         extensions = [(item.value, item.critical) for item in csr.extensions]

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Keys and certificates of a host: what C(pki_request) does, and C(host_service) on its way to the services.
+"""Keys and certificates of a host: what ``pki_request`` does, and ``host_service`` on its way to the services.
 
 All of it is decided before anything is written.
 """
@@ -311,7 +311,7 @@ def _set_seal(params: t.Mapping[str, t.Any], store: Store, authorities: t.Iterab
 
 
 def checked(described: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
-    """Options of C(pki_request) with their defaults. Raises PkiError with one sentence for the user."""
+    """Options of ``pki_request`` with their defaults. Raises PkiError with one sentence for the user."""
     result = ArgumentSpecValidator(ARGUMENTS).validate(dict(described))
     if result.error_messages:
         raise PkiError("; ".join(result.error_messages))
@@ -393,7 +393,7 @@ def _carry_out(
 
 
 def keep(params: t.Mapping[str, t.Any], check_mode: bool) -> tuple[dict[str, t.Any], list[dict[str, str]]]:
-    """Make, check and install what checked parameters describe; return what C(pki_request) returns, and its diff.
+    """Make, check and install what checked parameters describe; return what ``pki_request`` returns, and its diff.
 
     Raises PkiError and HostError with a sentence, and OSError.
     """

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Renews the certificates of a machine long before they end. C(roles/pki/files/renewal.py) starts it.
+"""Renews the certificates of a machine long before they end. ``roles/pki/files/renewal.py`` starts it.
 
 Members of etcd sign, each with an authority of its own, for themselves and for who sends them a certificate over TCP:
 with --issue it answers what comes on standard input.

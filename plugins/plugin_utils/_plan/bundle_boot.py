@@ -46,7 +46,7 @@ def with_bundle(
 
     That unit also makes the accounts. Flatcar has the user etcd below /usr, where Ignition would try to change it.
 
-    :arg needed: what the services need, as M(flotilla.cluster.cloud_config) takes it
+    :arg needed: what the services need, as ``flotilla.cluster.cloud_config`` takes it
     :arg installer: the text of install-bundle.sh
     """
     entries = [*needed["directories"], *needed["write_files"], *secrets]

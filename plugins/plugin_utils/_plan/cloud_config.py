@@ -53,9 +53,9 @@ class Member:
 class CloudConfigPlan:
     """Decisions about one machine.
 
-    :ivar config: the description, as M(flotilla.cluster.cloud_config) takes it
+    :ivar config: the description, as ``flotilla.cluster.cloud_config`` takes it
     :ivar secret_files: keys and certificates, as it takes them
-    :ivar addresses: values of C($private_ipv4) and its like
+    :ivar addresses: values of ``$private_ipv4`` and its like
     :ivar label: name of the ISO's file system
     :ivar token_file: where the controller keeps the cluster's discovery token
     """
@@ -165,7 +165,7 @@ def _units(service: Item) -> list[dict[str, t.Any]]:
 
 
 def of_services(services: t.Sequence[Item]) -> dict[str, t.Any]:
-    """Services, as M(flotilla.cluster.host_service) takes them, as M(flotilla.cluster.cloud_config) does.
+    """Services, as ``flotilla.cluster.host_service`` takes them, as ``flotilla.cluster.cloud_config`` does.
 
     What a running host is needed for is left out. That is checks of contents, readiness and restarts.
     """
@@ -223,7 +223,7 @@ def combined(needed: Values, description: Values) -> tuple[dict[str, t.Any], lis
 def secret_files(request: Values, folder: str, controller: Controller) -> list[dict[str, str]]:
     """Keys and certificates that were made in a folder of the controller. What is not there yet has no content.
 
-    :arg request: options of M(flotilla.cluster.pki_request) for the machine
+    :arg request: options of ``flotilla.cluster.pki_request`` for the machine
     """
     wanted: dict[str, tuple[str, str]] = {}
     for one in request["certificates"]:
@@ -265,7 +265,7 @@ def _member(host: Host, cluster: Cluster, controller: Controller, decided: Value
 def _incomplete(host: Host, cluster: Cluster, controller: Controller, files: t.Iterable[Item]) -> t.Iterator[str]:
     """Yield what a member's documents would lack, or have a placeholder for, if they were written now.
 
-    :arg files: from M(secret_files)
+    :arg files: from ``secret_files``
     """
     settings = CloudConfig.of(host.values)
     needs_token = settings.discovery_url and host.name in cluster.group(host.values["etcd_group"])
@@ -291,7 +291,7 @@ def plan_cloud_config(
 ) -> CloudConfigPlan:
     """Decide about one machine.
 
-    :arg member: what M(flotilla.cluster.cluster_plan) has decided about it, None for a machine of its own
+    :arg member: what ``flotilla.cluster.cluster_plan`` has decided about it, None for a machine of its own
     :arg user: who runs the play
     :arg final: whether documents are written from this plan, so that the token and the keys must exist by now
     """

@@ -46,7 +46,7 @@ class HostPlan:
     :ivar prepare: whether anything is to be done before the services
     :ivar due: names of the steps of steps.SETUP that it needs
     :ivar certificates: what was signed for the host, to be installed with the services; {} when that is done before
-    :ivar services: as M(flotilla.cluster.host_service) takes them
+    :ivar services: as ``flotilla.cluster.host_service`` takes them
     """
 
     packages: list[str]
@@ -347,7 +347,7 @@ def plan_cluster(
 ) -> ClusterPlan:
     """Decide about all hosts of the play that were looked at.
 
-    :arg roles: names of roles that the play runs; C(bootstrap) stands for checks of the hosts themselves
+    :arg roles: names of roles that the play runs; ``bootstrap`` stands for checks of the hosts themselves
     :arg current: a host that the play runs them on, "" when each host gets what its groups say
     :arg left_out: those of the roles that the tags leave out; they are checked like the others, and change nothing
     """

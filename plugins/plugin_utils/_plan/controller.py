@@ -140,7 +140,7 @@ class Disk:
         return self._store.takes_note(os.path.join(self._folder, path))
 
     def note(self, path: str, text: str) -> None:
-        """Write such a file, where M(takes_note) says so; check mode leaves it. Raises OSError."""
+        """Write such a file, where ``takes_note`` says so; check mode leaves it. Raises OSError."""
         if self._keep and self.takes_note(path) and self.text(path) != text:
             self._store.write(os.path.join(self._folder, path), text.encode())
 
@@ -153,7 +153,7 @@ class Disk:
         return self._store.secret_files()
 
     def encrypts(self, path: str) -> bool:
-        """Whether a secret that is written to this path is encrypted. Raises as M(text) does."""
+        """Whether a secret that is written to this path is encrypted. Raises as ``text`` does."""
         return self._store.password_for(os.path.join(self._folder, path)) is not None
 
     def unkept(self, paths: t.Iterable[str]) -> list[str]:
@@ -166,7 +166,7 @@ class Disk:
 
     @property
     def new_passwords(self) -> list[str]:
-        """The paths that M(commit) will write."""
+        """The paths that ``commit`` will write."""
         return list(self._new_passwords)
 
     def new_secret(self) -> str:
@@ -174,7 +174,7 @@ class Disk:
         return "".join(secrets.choice(CHARACTERS) for index in range(LENGTH))
 
     def password(self, directory: str, name: str) -> str:
-        """The password in a file of that folder, else a new one that M(commit) stores. Raises as M(text) does."""
+        """The password in a file of that folder, else a new one that ``commit`` stores. Raises as ``text`` does."""
         path = os.path.join(directory, name)
         return self.text(path).strip() or self._new_passwords.setdefault(path, self.new_secret())
 
@@ -201,7 +201,7 @@ class Disk:
             self._store.refresh()
 
     def apply(self, writes: t.Iterable[Write | Hide]) -> None:
-        """Change files in this order, each in one step; check mode leaves them. Raises as M(text) does."""
+        """Change files in this order, each in one step; check mode leaves them. Raises as ``text`` does."""
         for write in writes if self._keep else ():
             if isinstance(write, Hide):
                 folder = os.path.join(self._folder, os.path.expanduser(write.folder))
@@ -219,7 +219,7 @@ class Disk:
         return "".join(f"{line}\n" for line in done.stdout.splitlines() if not line.startswith("#"))
 
     def program(self, name: str) -> str:
-        """One of M(PROGRAMS), as C(host_service) takes it in C(trees[].packed)."""
+        """One of ``PROGRAMS``, as ``host_service`` takes it in ``trees[].packed``."""
         if name not in self._programs:
             texts = {
                 place + path: Path(FOLDER, folder, path).read_text(encoding="utf-8")
@@ -232,7 +232,7 @@ class Disk:
         return self._programs[name]
 
     def render(self, role: str, template: str, values: t.Mapping[str, t.Any]) -> str:
-        """A template of a role with these values; a name without C(.j2) is a file and taken as it is."""
+        """A template of a role with these values; a name without ``.j2`` is a file and taken as it is."""
         if template.endswith(".j2"):
             return self._templates.get_template(f"{role}/templates/{template}").render(values)
         return self.text(os.path.join(FOLDER, role, "files", template))

@@ -23,8 +23,8 @@ class DiscoveryPlan:
     """Decisions about one host.
 
     :ivar packages: those that are missing
-    :ivar services: as M(flotilla.cluster.host_service) takes them
-    :ivar access: options by which M(flotilla.cluster.etcd_discovery) reaches the service from the host
+    :ivar services: as ``flotilla.cluster.host_service`` takes them
+    :ivar access: options by which ``flotilla.cluster.etcd_discovery`` reaches the service from the host
     :ivar told: the variable by which members find it
     """
 

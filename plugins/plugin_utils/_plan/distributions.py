@@ -27,7 +27,7 @@ NAMES: dict[str, dict[str, list[str]]] = {
 
 
 def self_updating(release: t.Mapping[str, t.Any]) -> str:
-    """Return which of M(SELF_UPDATING) a system is, or ""."""
+    """Return which of ``SELF_UPDATING`` a system is, or ""."""
     return next(
         (
             one
@@ -39,7 +39,7 @@ def self_updating(release: t.Mapping[str, t.Any]) -> str:
 
 
 def names(release: t.Mapping[str, t.Any]) -> dict[str, list[str]]:
-    """The packages that have other names on a system, of which M(flotilla.cluster.host_info) returns C(os)."""
+    """The packages that have other names on a system, of which ``flotilla.cluster.host_info`` returns ``os``."""
     system = f"{release.get('id')} {release.get('version_id')}"
     return {
         name: there for known, other in NAMES.items() if re.fullmatch(known, system) for name, there in other.items()

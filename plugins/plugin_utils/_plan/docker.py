@@ -46,7 +46,7 @@ class DockerPlan:
     """Decisions about one machine.
 
     :ivar repository: None when the packages are the distribution's
-    :ivar rules_check: how M(flotilla.cluster.host_service) sees that nobody has removed docker's rules from iptables,
+    :ivar rules_check: how ``flotilla.cluster.host_service`` sees that nobody has removed docker's rules from iptables,
         None where it has none
     :ivar services: that of the repository and docker itself, as host_service takes them
     """

@@ -41,7 +41,7 @@ def _logs(asked: Settings, defaults: Settings, theirs: Settings) -> dict[str, t.
 def settings(asked: Settings, defaults: Settings, host: Settings | None = None) -> dict[str, t.Any]:
     """What daemon.json gets: what is asked for, and those defaults that leave a host's containers and settings alone.
 
-    :arg host: the docker that the host has, as M(flotilla.cluster.host_info) returns it
+    :arg host: the docker that the host has, as ``flotilla.cluster.host_info`` returns it
     """
     host = host or {}
     theirs = host.get("settings") or {}

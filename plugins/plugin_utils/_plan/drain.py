@@ -32,9 +32,9 @@ def plan_drain(
 ) -> DrainPlan:
     """Decide for all hosts.
 
-    :arg hosts: C(drain_hosts), a list or names with commas
+    :arg hosts: ``drain_hosts``, a list or names with commas
     :arg machines: those of the fleet, of which one has to stay in use; None where that does not matter
-    :arg timeout: C(drain_timeout)
+    :arg timeout: ``drain_timeout``
     """
     if wrong := validated({"drain_timeout": {"type": "float"}}, {"drain_timeout": timeout})[1]:
         return DrainPlan(wrong, [])

@@ -55,8 +55,8 @@ DEFAULT = Options()
 class EtcdPlan:
     """Decisions about one member.
 
-    :ivar members: those that the inventory names: C(host), C(name), C(address), C(url_host), C(peer_url), and
-        C(listen_address), which is another one behind NAT
+    :ivar members: those that the inventory names: ``host``, ``name``, ``address``, ``url_host``, ``peer_url``, and
+        ``listen_address``, which is another one behind NAT
     :ivar by_host: the same by the names of their hosts
     :ivar undecided: whether nothing says yet where the programs come from
     :ivar wanted: the release that would run, should the programs come from one
@@ -72,11 +72,11 @@ class EtcdPlan:
     :ivar refused: why no member may start
     :ivar token_judged: whether the discovery token that was given counts
     :ivar token_left: whether a discovery token is kept on the controller
-    :ivar discovery: options of module C(etcd_discovery)
+    :ivar discovery: options of module ``etcd_discovery``
     :ivar discovery_from: the host that asks for the token: a member, which has certificates and has to reach the
         service anyhow
     :ivar certificates: files on the host that run out one day
-    :ivar service: the service, as M(flotilla.cluster.host_service) takes it
+    :ivar service: the service, as ``flotilla.cluster.host_service`` takes it
     """
 
     members: list[dict[str, str]]
@@ -428,7 +428,7 @@ def plan_etcd(
 ) -> EtcdPlan:
     """Decide about one host of the group.
 
-    :arg reach: from M(access) of this module
+    :arg reach: from ``access`` of this module
     """
     asked = Etcd.of(host.values)
     members = members_of(cluster, cluster.group(asked.group), asked.peer_port)

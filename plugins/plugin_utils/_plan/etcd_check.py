@@ -24,7 +24,7 @@ def plan_etcd_check(
     """A host that has not answered is a finding, too.
 
     :arg gathered: what each host has seen of itself
-    :arg etcd: what M(flotilla.cluster.etcd_cluster_info) has seen of the cluster
+    :arg etcd: what ``flotilla.cluster.etcd_cluster_info`` has seen of the cluster
     """
     findings = list(etcd["findings"])
     for name, own in gathered.items():

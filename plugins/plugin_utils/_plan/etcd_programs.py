@@ -15,7 +15,7 @@ from ...module_utils._common.etcd_versions import DEFAULT, archive_name, archive
 from .hosts import Host
 from .settings import Etcd
 
-#: Releases lie below it, each in a folder of its own; C(current) links to the one in use.
+#: Releases lie below it, each in a folder of its own; ``current`` links to the one in use.
 ROOT = "/opt/flotilla/etcd"
 
 
@@ -95,7 +95,7 @@ def _has_chosen(host: Host) -> bool:
 
 
 def origin(settings: Etcd, members: t.Sequence[Host]) -> str:
-    """What settles where the programs come from: C(release), C(distribution), or "" for a new cluster."""
+    """What settles where the programs come from: ``release``, ``distribution``, or "" for a new cluster."""
     if settings.source != "auto":
         return settings.source
     if settings.release_version or settings.release_url or any(map(release_of, members)):

@@ -45,7 +45,7 @@ def plan_etcd_recover(
 ) -> EtcdRecoverPlan:
     """Only a cluster without a leader is recovered, and only from a host with data.
 
-    :arg gathered: by host what M(flotilla.cluster.etcd_cluster_info) returned
+    :arg gathered: by host what ``flotilla.cluster.etcd_cluster_info`` returned
     """
     if problems := choice_problems(host, cluster, "etcd_recover_survivor", "the host whose data is to be kept"):
         return EtcdRecoverPlan(problems)

@@ -40,8 +40,8 @@ def plan_etcd_replace(
 ) -> EtcdReplacePlan:
     """The old member is found by its name, too, as a new machine may have another address than the one that is gone.
 
-    :arg members: those that the inventory names, by host, from M(cluster_plan)
-    :arg gathered: by host what M(flotilla.cluster.etcd_cluster_info) returned
+    :arg members: those that the inventory names, by host, from ``cluster_plan``
+    :arg gathered: by host what ``flotilla.cluster.etcd_cluster_info`` returned
     """
     if problems := choice_problems(host, cluster, "etcd_replace_host", "the host that needs a new member"):
         return EtcdReplacePlan(problems)

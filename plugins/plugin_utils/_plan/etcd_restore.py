@@ -17,12 +17,12 @@ from .hosts import Cluster, Controller, Host, on_controller
 
 @dataclasses.dataclass(frozen=True)
 class EtcdRestorePlan:
-    """The new cluster, as M(flotilla.cluster.etcd_snapshot) takes it.
+    """The new cluster, as ``flotilla.cluster.etcd_snapshot`` takes it.
 
     :ivar token: a name that no cluster had, so that no member of the old one can join
     :ivar snapshot: its file on the controller
     :ivar root_password: of etcd's user root, which the snapshot may know by an earlier one; "" without users
-    :ivar users: fleet's users whose passwords a rotation replaces, as M(flotilla.cluster.etcd_auth) takes them
+    :ivar users: fleet's users whose passwords a rotation replaces, as ``flotilla.cluster.etcd_auth`` takes them
     """
 
     problems: list[str]
@@ -38,7 +38,7 @@ def plan_etcd_restore(
 ) -> EtcdRestorePlan:
     """All hosts of the group become its members.
 
-    :arg members: those that the inventory names, from M(cluster_plan)
+    :arg members: those that the inventory names, from ``cluster_plan``
     :arg time: the present one, as it stands in names
     :arg here: the folder in which the command was called
     """

@@ -24,10 +24,10 @@ class EtcdScalePlan:
 
     :ivar first: members that leave before any host joins: they do not answer, and only a whole cluster takes new ones
     :ivar join: hosts of the group that have no vote yet
-    :ivar admit: C(host) of a member that leaves, and C(argv) that lets one that joins through its firewall
+    :ivar admit: ``host`` of a member that leaves, and ``argv`` that lets one that joins through its firewall
     :ivar remove: members that leave when all have joined
     :ivar stop: hosts outside of the group whose member leaves, or has left
-    :ivar services: what these hosts lose, as M(flotilla.cluster.host_service) takes it
+    :ivar services: what these hosts lose, as ``flotilla.cluster.host_service`` takes it
     """
 
     problems: list[str]
@@ -67,8 +67,8 @@ def plan_etcd_scale(
 
     A host is a member by its peer URL; by its name alone it is a machine that came in the place of another one.
 
-    :arg members: those that the inventory names, from M(cluster_plan)
-    :arg running: those of the cluster, from M(flotilla.cluster.etcd_cluster_info)
+    :arg members: those that the inventory names, from ``cluster_plan``
+    :arg running: those of the cluster, from ``flotilla.cluster.etcd_cluster_info``
     """
     group, port, remove = (host.values[f"etcd_{name}"] for name in ("group", "peer_port", "scale_remove"))
     others = members_of(cluster, [name for name in cluster.group("all") if name not in cluster.group(group)], port)

@@ -198,11 +198,11 @@ def decide(
     It goes by what hosts have and running members say, never by the inventory alone: whatever could form a second
     cluster, or bring back a member without its data, is a problem.
 
-    :arg seen: by host what C(etcd_cluster_info) returned; what is not in there does not exist
+    :arg seen: by host what ``etcd_cluster_info`` returned; what is not in there does not exist
     :arg found_by: options by which members find each other when they are not told all addresses
     :arg remove: names of members that are about to leave
-    :returns: C(start), the options of each host that starts without data; C(join), hosts to add to the cluster that
-        runs; C(forms), whether they make a new one; C(again), hosts that wait with an older token; C(problems)
+    :returns: ``start``, the options of each host that starts without data; ``join``, hosts to add to the cluster that
+        runs; ``forms``, whether they make a new one; ``again``, hosts that wait with an older token; ``problems``
     """
     nothing: dict[str, t.Any] = {"start": {}, "join": [], "forms": False, "again": []}
     unfinished = _unfinished(seen)

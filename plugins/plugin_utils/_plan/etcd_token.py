@@ -78,12 +78,12 @@ def plan_etcd_token(
 ) -> EtcdTokenPlan:
     """Judge a token.
 
-    :arg token: what M(flotilla.cluster.etcd_discovery) returned for it, or its failure
-    :arg members: those that the inventory names, from M(flotilla.cluster.cluster_plan)
-    :arg running: those of the cluster that was formed, from M(flotilla.cluster.etcd_cluster_info); None before
+    :arg token: what ``flotilla.cluster.etcd_discovery`` returned for it, or its failure
+    :arg members: those that the inventory names, from ``flotilla.cluster.cluster_plan``
+    :arg running: those of the cluster that was formed, from ``flotilla.cluster.etcd_cluster_info``; None before
     :arg booting: whether members may have registered, as those do that read the token at their first boot
-    :arg joined: with C(booting), members that are up already; once all are, nobody needs the token any more
-    :arg kept_in: with C(booting), the file of role P(flotilla.cluster.cloud_config#role) that has the token
+    :arg joined: with ``booting``, members that are up already; once all are, nobody needs the token any more
+    :arg kept_in: with ``booting``, the file of role P(flotilla.cluster.cloud_config#role) that has the token
     """
     if "status" not in token:
         problems = [str(token.get("msg", "the token cannot be read"))]

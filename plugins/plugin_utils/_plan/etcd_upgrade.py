@@ -37,7 +37,7 @@ def plan_etcd_upgrade(
 ) -> EtcdUpgradePlan:
     """etcd goes up one minor version at a time, from certain patch versions on, and never down.
 
-    :arg running: the members, from M(flotilla.cluster.etcd_cluster_info)
+    :arg running: the members, from ``flotilla.cluster.etcd_cluster_info``
     :arg flushes: whether the play has members write a raft snapshot where that is needed
     """
     # one that was added and waits for its host has no version

@@ -39,9 +39,9 @@ Network = t.Union[ipaddress.IPv4Network, ipaddress.IPv6Network]
 class FirewallPlan:
     """Decisions about one host.
 
-    :ivar service: the service, as M(flotilla.cluster.host_service) takes it
+    :ivar service: the service, as ``flotilla.cluster.host_service`` takes it
     :ivar due: whether the rules on the host differ from those of the service
-    :ivar admit: C(host) outside of the play, and C(argv) that lets this host through its firewall
+    :ivar admit: ``host`` outside of the play, and ``argv`` that lets this host through its firewall
     :ivar warnings: what closes or opens on a host that is in the cluster already
     """
 
@@ -275,7 +275,7 @@ def plan_firewall(
 ) -> FirewallPlan:
     """Decide about one host.
 
-    :arg by_group: whether the play goes by groups and so by C(firewall_enabled), as site.yml does
+    :arg by_group: whether the play goes by groups and so by ``firewall_enabled``, as site.yml does
     :arg first_boot: whether the rules are for the documents of a machine that does not exist yet
     """
     settings, present = Firewall.of(host.values), host.path("firewall_rules")

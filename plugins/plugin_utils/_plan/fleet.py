@@ -145,7 +145,7 @@ def _role(name: str, prefix: str, writes: t.Iterable[str]) -> dict[str, t.Any]:
 def roles(
     machines: t.Iterable[str], prefix: str = "/_coreos.com/fleet/", units: bool = False
 ) -> list[dict[str, t.Any]]:
-    """Roles of etcd for all parts of fleet, as M(flotilla.cluster.etcd_auth) takes them.
+    """Roles of etcd for all parts of fleet, as ``flotilla.cluster.etcd_auth`` takes them.
 
     :arg machines: machine-ids
     :arg units: whether units of machines may write the keys of etcd's old API
@@ -168,7 +168,7 @@ class Users:
     :ivar root_password: "" as long as nobody needs it
     :ivar asker: the host from which etcd is asked for all: one of its own, if any takes part
     :ivar login: how modules reach etcd as root
-    :ivar option: the same with users and roles, as C(host_service) takes them with its option C(etcd_auth)
+    :ivar option: the same with users and roles, as ``host_service`` takes them with its option ``etcd_auth``
     """
 
     wanted: bool
@@ -268,7 +268,7 @@ class FleetPlan:
     :ivar installs_haproxy: whether that package is new, so that the service which it starts is nobody's
     :ivar venv: folder of the virtual environment that fleetd runs in, "" with the distribution's libraries
     :ivar fleetd: the path of that command
-    :ivar coreos: what old units expect of CoreOS, as M(flotilla.cluster.host_service) takes it
+    :ivar coreos: what old units expect of CoreOS, as ``flotilla.cluster.host_service`` takes it
     :ivar coreos_removed: the same as it is taken away
     :ivar coreos_wanted: whether the machine is to have that
     :ivar coreos_due: whether it has that, or is to have it
@@ -416,7 +416,7 @@ def interpreter(host: Host, controller: Controller) -> str:
 def plan_fleet(host: Host, cluster: Cluster, controller: Controller, etcd_users: Users | None) -> FleetPlan:
     """Decide about one machine.
 
-    :arg etcd_users: from M(users) of this module, None for a machine whose user is made later
+    :arg etcd_users: from ``users`` of this module, None for a machine whose user is made later
     """
     with_users = etcd_users is not None and etcd_users.wanted
     settings, servers = Fleet.of(host.values), servers_of(host, cluster)

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""How C(fleetctl) on the controller reaches the cluster: as Ansible does, over ssh."""
+"""How ``fleetctl`` on the controller reaches the cluster: as Ansible does, over ssh."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ MOST = 3
 
 
 def destination(host: str, port: t.Any) -> str:
-    """A host as C(fleetctl --tunnel) takes it."""
+    """A host as ``fleetctl --tunnel`` takes it."""
     if not port or int(port) == 22:
         return host
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 def context(path: str, hosts: t.Sequence[str], option: t.Callable[[str], t.Any]) -> str:
-    """The file for C(fleetctl --cluster).
+    """The file for ``fleetctl --cluster``.
 
     :arg path: where it will be
     :arg hosts: machines of the cluster as ssh takes them

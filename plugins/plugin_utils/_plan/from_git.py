@@ -74,10 +74,10 @@ class FromGitPlan:
 
     :ivar job: name of the unit without its type, and of the group of its files
     :ivar packages: those that a machine needs
-    :ivar service: files of a machine, as M(flotilla.cluster.host_service) takes them; {} if the job needs none
+    :ivar service: files of a machine, as ``flotilla.cluster.host_service`` takes them; {} if the job needs none
     :ivar ansible: folder of the virtual environment with Ansible; "" if the job needs none
-    :ivar settings: the file of the job, as M(flotilla.cluster.fleet_file) takes it
-    :ivar unit: the unit's text, with the word C(SETTINGS) for the path of that file
+    :ivar settings: the file of the job, as ``flotilla.cluster.fleet_file`` takes it
+    :ivar unit: the unit's text, with the word ``SETTINGS`` for the path of that file
     """
 
     problems: list[str]
@@ -97,7 +97,7 @@ def name_of(repository: str) -> str:
 
 
 def _ssh_host(repository: str) -> str:
-    """The host as C(known_hosts) has it, "" when git takes another way than ssh."""
+    """The host as ``known_hosts`` has it, "" when git takes another way than ssh."""
     match = _URL.match(repository)
     if not match or match["scheme"] not in ("ssh", "git+ssh", None) or repository.startswith("/"):
         return ""
@@ -174,14 +174,14 @@ def plan_from_git(
 ) -> FromGitPlan:
     """Decide about one machine.
 
-    :arg paths: what to deploy, by the keys of M(PLAYBOOKS); "" where that is not it
+    :arg paths: what to deploy, by the keys of ``PLAYBOOKS``; "" where that is not it
     :arg variables: for the playbook
-    :arg secrets: texts of C(token), C(key), C(authority), C(signers) and C(vault), "" for none
+    :arg secrets: texts of ``token``, ``key``, ``authority``, ``signers`` and ``vault``, "" for none
     :arg known_hosts: path of a file on the controller
     :arg name: of the deployment, "" for that of the repository
     :arg docker_compose: its version on the machine, "" without it
     :arg signed: whether a file of signers was named, even an empty one
-    :arg rollback: C(FROM..TO), two commits: allows that one step out of the signed history
+    :arg rollback: ``FROM..TO``, two commits: allows that one step out of the signed history
     """
     name = name or name_of(repository)
     wanted = [kind for kind in PLAYBOOKS if paths.get(kind)]

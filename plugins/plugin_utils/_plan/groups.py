@@ -30,10 +30,10 @@ def plan_groups(
     named: t.Sequence[t.Mapping[str, str]],
     required: t.Collection[str],
 ) -> GroupsPlan:
-    """Check the groups of a playbook against the inventory and C(--limit).
+    """Check the groups of a playbook against the inventory and ``--limit``.
 
-    :arg named: for each variable (C(key)) the group (C(value)) that it names on a host. C(cluster.pattern) begins with
-        the groups that the same variables name for a play, which does not see the inventory's variables.
+    :arg named: for each variable (``key``) the group (``value``) that it names on a host. ``cluster.pattern`` begins
+        with the groups that the same variables name for a play, which does not see the inventory's variables.
     :arg required: the variables of which at least one must name a group with a host in the play
     """
     meant = {item["key"]: item["value"] for item in named}

@@ -82,7 +82,7 @@ def current(host: Host, cluster: Cluster, controller: Controller) -> dict[str, l
 
 
 def owned(keys: Keys, hosts: t.Collection[str]) -> dict[str, list[str]]:
-    """Return the keys of these hosts of the inventory (C(known)), and of those that have left it (C(revoked))."""
+    """Return the keys of these hosts of the inventory (``known``), and of those that have left it (``revoked``)."""
     present = {key for name, own in keys.items() if name in hosts for key in own}
     left = {key for own in keys.values() for key in own} - present
     return {"known": sorted(present), "revoked": sorted(left)}

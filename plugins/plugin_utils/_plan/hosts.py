@@ -26,10 +26,10 @@ class Host:
     """One host of the inventory.
 
     :ivar values: the collection's public variables; of a host that takes no part in the play only some
-    :ivar facts: what M(flotilla.cluster.host_info) returned, {} for a host that was not looked at
+    :ivar facts: what ``flotilla.cluster.host_info`` returned, {} for a host that was not looked at
     :ivar errors: what is wrong with variables by themselves, by role
     :ivar answered_at: the controller's clock when the host had answered
-    :ivar member: what C(etcd_cluster_info) saw from there, None when it was not asked
+    :ivar member: what ``etcd_cluster_info`` saw from there, None when it was not asked
     :ivar role: the role that runs on the host and has asked last, "" when a play asks for several
     :ivar signed: certificates that were signed for the host in this play, by name
     """
@@ -99,8 +99,8 @@ class Cluster:
 
     :ivar playing: hosts that take part in the play
     :ivar forks: hosts that Ansible works for at the same time
-    :ivar ordered: whether they take their turns in the order of M(playing), which a play's C(order) ends
-    :ivar pattern: the play's keyword C(hosts), after templating
+    :ivar ordered: whether they take their turns in the order of ``playing``, which a play's ``order`` ends
+    :ivar pattern: the play's keyword ``hosts``, after templating
     """
 
     hosts: t.Mapping[str, Host]
@@ -194,10 +194,10 @@ class Controller(t.Protocol):
         """The lines of a file of known hosts that are about a host."""
 
     def program(self, name: str) -> str:
-        """What runs on hosts, one of C(controller.PROGRAMS), as C(host_service) takes it in C(trees[].packed)."""
+        """What runs on hosts, one of ``controller.PROGRAMS``, as ``host_service`` takes it in ``trees[].packed``."""
 
     def render(self, role: str, template: str, values: Values) -> str:
-        """A template of a role with these values; a name without C(.j2) is a file and taken as it is."""
+        """A template of a role with these values; a name without ``.j2`` is a file and taken as it is."""
 
 
 def is_address(text: t.Any) -> bool:

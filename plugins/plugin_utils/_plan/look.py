@@ -50,7 +50,7 @@ def with_bundle(given: str, url: str) -> dict[str, t.Any]:
 
 
 def with_installed(looked: t.Mapping[str, t.Any], results: t.Iterable[t.Mapping[str, t.Any]]) -> dict[str, t.Any]:
-    """What M(flotilla.cluster.host_info) has returned, with the packages that were installed since.
+    """What ``flotilla.cluster.host_info`` has returned, with the packages that were installed since.
 
     :arg results: of apt, which says what it sets up and so saves a second look, or of such a look
     """
@@ -62,7 +62,7 @@ def with_installed(looked: t.Mapping[str, t.Any], results: t.Iterable[t.Mapping[
 
 
 def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
-    """Options of M(flotilla.cluster.host_info) for paths that decisions depend on.
+    """Options of ``flotilla.cluster.host_info`` for paths that decisions depend on.
 
     :arg values: the roles' variables
     """

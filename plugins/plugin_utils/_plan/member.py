@@ -38,7 +38,7 @@ FILES: dict[str, tuple[str, dict[str, t.Any]]] = {
 
 @dataclasses.dataclass(frozen=True)
 class MemberPlan:
-    """:ivar service: as M(flotilla.cluster.host_service) takes it"""
+    """:ivar service: as ``flotilla.cluster.host_service`` takes it"""
 
     problems: list[str]
     packages: list[str]

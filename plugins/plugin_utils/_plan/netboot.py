@@ -24,8 +24,8 @@ class NetbootPlan:
     """Decisions about one host.
 
     :ivar packages: those that are missing
-    :ivar assets: large files that are not there yet, with C(url), C(sha256) and C(path)
-    :ivar services: as M(flotilla.cluster.host_service) takes them
+    :ivar assets: large files that are not there yet, with ``url``, ``sha256`` and ``path``
+    :ivar services: as ``flotilla.cluster.host_service`` takes them
     :ivar told: what machines have told, in a sentence
     """
 
@@ -140,7 +140,7 @@ def _dhcp(settings: Netboot, files: list[dict[str, t.Any]]) -> dict[str, t.Any]:
 def plan_netboot(host: Host, cluster: Cluster, controller: Controller, present: t.Sequence[str] = ()) -> NetbootPlan:
     """Decide about one host.
 
-    :arg present: paths that were found below C(netboot_directory)
+    :arg present: paths that were found below ``netboot_directory``
     """
     settings = Netboot.of(host.values)
     # Names of folders are made of it, so that nobody can guess them.

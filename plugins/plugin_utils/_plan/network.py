@@ -35,7 +35,7 @@ FIXED = ("container_range", "subnet_size", "service_range")
 
 @dataclasses.dataclass(frozen=True)
 class Probe:
-    """A machine's part in the test of the tunnels' port, as M(flotilla.cluster.network_probe) takes it."""
+    """A machine's part in the test of the tunnels' port, as ``flotilla.cluster.network_probe`` takes it."""
 
     listen: int = 0
     targets: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
@@ -45,7 +45,7 @@ class Probe:
 class NetworkPlan:
     """Decisions about one machine.
 
-    :ivar services: as M(flotilla.cluster.host_service) takes them; [] if it gets no network
+    :ivar services: as ``flotilla.cluster.host_service`` takes them; [] if it gets no network
     :ivar probes: whether it takes part in the test of the port
     :ivar warnings: about a cluster that stays without the network
     """
@@ -265,7 +265,7 @@ def _without(host: Host, settings: Network) -> NetworkPlan:
 def plan_network(host: Host, cluster: Cluster, controller: Controller, by_group: bool) -> NetworkPlan:
     """Decide about one machine.
 
-    :arg by_group: whether the play goes by groups and so by C(network_enabled), as site.yml does
+    :arg by_group: whether the play goes by groups and so by ``network_enabled``, as site.yml does
     """
     settings, names = Network.of(host.values), cluster.group(host.values["fleet_group"]) or cluster.playing
     machines = [cluster.hosts[name] for name in names if name in cluster.hosts]

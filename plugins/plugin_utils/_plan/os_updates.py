@@ -53,7 +53,7 @@ def configuration(host: Host, window: str, etcd_members: int) -> dict[str, str]:
 
 
 def services(host: Host) -> list[dict[str, t.Any]]:
-    """Return them as M(flotilla.cluster.host_service) takes them."""
+    """Return them as ``flotilla.cluster.host_service`` takes them."""
     possible = systems(host)
     # where it is not known to be there, the system starts it or does not
     zincati = {**_ZINCATI, "state": "stopped", "enabled": False} if FLATCAR in possible else _ZINCATI

@@ -17,7 +17,7 @@ class PackagesPlan:
     """What a host is to get.
 
     :ivar missing: the packages that it lacks, by the names of its distribution
-    :ivar by: C(apt), C(package) for any other manager, or C(simulated) where check mode cannot ask apt
+    :ivar by: ``apt``, ``package`` for any other manager, or ``simulated`` where check mode cannot ask apt
     :ivar update_lists: whether apt's lists are too old to install from
     """
 
@@ -44,6 +44,6 @@ def installation(host: Host, missing: list[str], check_mode: bool) -> PackagesPl
 
 
 def plan_packages(host: Host, cluster: Cluster, _controller: Controller) -> PackagesPlan:
-    """Decide about one host, for entry point C(packages)."""
+    """Decide about one host, for entry point ``packages``."""
     asked = Bootstrap.of(host.values)
     return installation(host, host.missing(asked.packages + asked.extra_packages), cluster.check_mode)

@@ -84,10 +84,10 @@ class PkiPlan:
     """Decisions about one host.
 
     :ivar authorities: names of the authorities to have on the controller
-    :ivar options: options of M(flotilla.cluster.pki_request)
+    :ivar options: options of ``flotilla.cluster.pki_request``
     :ivar due: whether anything was touched on the host, is wanted in another way, or runs out
     :ivar installation: options that bring to the host what was signed for it, {} when nothing was
-    :ivar services: what renews certificates on the host, as M(flotilla.cluster.host_service) takes it
+    :ivar services: what renews certificates on the host, as ``flotilla.cluster.host_service`` takes it
     :ivar warnings: sentences for the user
     :ivar creates: paths of the CAs that the controller is to create
     """
@@ -166,7 +166,7 @@ def issuers(host: str, authorities: t.Iterable[str]) -> list[dict[str, t.Any]]:
 
 
 def without_issuers(settings: Pki) -> dict[str, t.Any]:
-    """What a host loses that is no member of etcd any more, as M(flotilla.cluster.host_service) takes it."""
+    """What a host loses that is no member of etcd any more, as ``flotilla.cluster.host_service`` takes it."""
     names = settings.authorities or OF_CLUSTER
     keys = [f"{settings.host_directory}/{issuer(name)}{suffix}" for name in names for suffix in (".key", ".crt")]
     # the socket last, as it tells the next run that there is something left
@@ -261,7 +261,7 @@ def _names(host: Host, settings: Pki, own: str) -> list[str]:
 def plan_pki(host: Host, cluster: Cluster, controller: Controller, public_keys: host_keys.Keys) -> PkiPlan:
     """Decide about one host.
 
-    :arg public_keys: from C(host_keys.current), which is the same for all hosts
+    :arg public_keys: from ``host_keys.current``, which is the same for all hosts
     """
     settings = Pki.of(host.values)
     fleet_api = _listening(cluster, "fleet_listen") if settings.fleet_api is None else settings.fleet_api

@@ -12,7 +12,7 @@ from ...module_utils._common.layout import BUNDLE_VERSION, Layout
 
 
 def reads(layout: Layout) -> list[str]:
-    """Return the option C(reads) of a service that restarts for a new bundle."""
+    """Return the option ``reads`` of a service that restarts for a new bundle."""
     return [BUNDLE_VERSION] * layout.has_bundle
 
 

@@ -14,7 +14,7 @@ from .hosts import Cluster, Controller, Host
 
 @dataclasses.dataclass(frozen=True)
 class QuadletsPlan:
-    """C(command) has the words that come before the folder on the machine."""
+    """``command`` has the words that come before the folder on the machine."""
 
     problems: list[str]
     command: list[str]

@@ -28,7 +28,7 @@ class RebootPlan:
     :ivar machine: whether it is a machine of the fleet
     :ivar machines: how many machines the fleet has when it is whole
     :ivar addresses: of those of them whose address the inventory tells
-    :ivar lock: as M(flotilla.cluster.etcd_kv) takes it
+    :ivar lock: as ``flotilla.cluster.etcd_kv`` takes it
     :ivar mark: key of the note that this playbook has drained it
     :ivar marked: whether an earlier run has left that note
     """
@@ -65,9 +65,9 @@ def plan_reboot(
 ) -> RebootPlan:
     """Decide about one host.
 
-    :arg variables: those of M(TYPES)
-    :arg seen: what M(flotilla.cluster.host_info) says of it, with the path C(reboot_required)
-    :arg notes: keys in etcd, the lock and those below M(DRAINED)
+    :arg variables: those of ``TYPES``
+    :arg seen: what ``flotilla.cluster.host_info`` says of it, with the path ``reboot_required``
+    :arg notes: keys in etcd, the lock and those below ``DRAINED``
     :arg ended: names of runs that were killed on this controller
     """
     asked, problems = validated({name: {"type": kind} for name, kind in TYPES.items()}, variables)

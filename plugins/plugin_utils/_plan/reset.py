@@ -19,12 +19,12 @@ from .removal import removed, stopped
 
 @dataclasses.dataclass(frozen=True)
 class ResetPlan:
-    """Services, as M(flotilla.cluster.host_service) takes them.
+    """Services, as ``flotilla.cluster.host_service`` takes them.
 
     :ivar first: fleet, which has to stop before its units do, as those need docker for it; and Zincati, which reads
         its old settings only when it starts
-    :ivar etcd_keys: what etcd would go on knowing of the machine, as M(flotilla.cluster.etcd_kv) takes it; [] when etcd
-        goes, too
+    :ivar etcd_keys: what etcd would go on knowing of the machine, as ``flotilla.cluster.etcd_kv`` takes it; [] when
+        etcd goes, too
     :ivar services: all of them, with their files, data, keys and certificates
     """
 
@@ -86,8 +86,8 @@ def plan_reset(
 ) -> ResetPlan:
     """Decide about one host.
 
-    :arg present: what M(flotilla.cluster.cluster_plan) says that the host has
-    :arg discovery_data: C(discovery_data_dir), "" for its default
+    :arg present: what ``flotilla.cluster.cluster_plan`` says that the host has
+    :arg discovery_data: ``discovery_data_dir``, "" for its default
     """
     fleet = [service for service in present["services"] if service["name"] == "fleet.service"]
     services = [*(service for service in present["services"] if service not in fleet), *map(_without_secrets, fleet)]

@@ -35,7 +35,7 @@ class RotationPlan:
 
 
 def partial_problems(host: Host, cluster: Cluster, why: str) -> t.Iterator[str]:
-    """Yield a problem if hosts of the cluster are not in the play. C(why) says what would go wrong."""
+    """Yield a problem if hosts of the cluster are not in the play. ``why`` says what would go wrong."""
     groups = [host.values["etcd_group"], host.values["fleet_group"]]
     left_out = dict.fromkeys(name for group in groups for name in cluster.group(group) if name not in cluster.playing)
     if left_out:
@@ -50,8 +50,8 @@ def plan_rotation(
 ) -> RotationPlan:
     """Decide for all hosts.
 
-    :arg before: C(rotate_certs_before), "" to begin now or to go on with what was begun
-    :arg variables: those of M(TYPES)
+    :arg before: ``rotate_certs_before``, "" to begin now or to go on with what was begun
+    :arg variables: those of ``TYPES``
     """
     asked, problems = validated(TYPES, variables)
     note, replaces = f"{host.values['pki_directory']}/.rotation", bool(asked.get("rotate_certs_authorities"))

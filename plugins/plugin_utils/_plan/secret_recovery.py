@@ -41,7 +41,7 @@ class SecretRecoveryPlan(Writing):
 
 @dataclasses.dataclass
 class _Recovery:
-    """Collects the writes. C(suffix) is added to the name of each file that is replaced."""
+    """Collects the writes. ``suffix`` is added to the name of each file that is replaced."""
 
     controller: Controller
     suffix: str

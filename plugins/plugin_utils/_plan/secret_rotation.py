@@ -52,9 +52,9 @@ def _switch(host: Host, controller: Controller) -> list[Write]:
 def plan_secret_rotation(host: Host, cluster: Cluster, controller: Controller, step: str) -> SecretRotationPlan:
     """Decide one step for the whole cluster.
 
-    :arg step: C(prepare) makes the next key of files, with which machines can decrypt after the next site.yml;
-        C(switch) makes it the current one, and replaces the passwords of the API and the engine;
-        C(root) replaces the password of etcd's user root
+    :arg step: ``prepare`` makes the next key of files, with which machines can decrypt after the next site.yml;
+        ``switch`` makes it the current one, and replaces the passwords of the API and the engine;
+        ``root`` replaces the password of etcd's user root
     """
     if step == "root":
         password = controller.new_secret()

@@ -43,7 +43,7 @@ class Mismatch:
 
 @dataclasses.dataclass(frozen=True)
 class Stored:
-    """The values that the controller has of one secret; C(current) and C(upcoming) are "" where there is none."""
+    """The values that the controller has of one secret; ``current`` and ``upcoming`` are "" where there is none."""
 
     path: str
     current: str
@@ -97,7 +97,7 @@ def derivable(host: Host, controller: Controller, user: str) -> list[str]:
 
 
 def machine_password(host: Host, controller: Controller, user: str, root: str) -> str:
-    """Return the password of a machine's user in etcd: the one that it has, else the one that C(root) gives.
+    """Return the password of a machine's user in etcd: the one that it has, else the one that ``root`` gives.
 
     The preflight refuses a machine that has a password which is not among the controller's.
     """

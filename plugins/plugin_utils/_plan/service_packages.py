@@ -16,7 +16,7 @@ from .hosts import Cluster, Controller, Host
 class ServicePackagesPlan:
     """Decisions about one host.
 
-    :ivar listed: the new text of the file from which C(site.yml) learns the packages, "" when it stays
+    :ivar listed: the new text of the file from which ``site.yml`` learns the packages, "" when it stays
     """
 
     problems: list[str]

@@ -56,7 +56,7 @@ def _failed(result: Record, what: str) -> list[str]:
 def looping_of(result: Record | None) -> list[str]:
     """Services that end again and again; one that runs just now may be among them.
 
-    The output is that of C(/proc/uptime), then that of C(systemctl show).
+    The output is that of ``/proc/uptime``, then that of ``systemctl show``.
     """
     uptime, _newline, text = str((result or {}).get("stdout") or "0").partition("\n")
     names = []
@@ -69,7 +69,7 @@ def looping_of(result: Record | None) -> list[str]:
 
 
 def docker_of(result: Record | None, rules: Record | None = None) -> dict[str, t.Any]:
-    """Version and numbers of containers; C(problem) without an answer, {} when nobody asked.
+    """Version and numbers of containers; ``problem`` without an answer, {} when nobody asked.
 
     :param rules: result of looking for its rules in iptables
     """
@@ -101,7 +101,7 @@ def docker_of(result: Record | None, rules: Record | None = None) -> dict[str, t
 def unit_of(unit: Record, hosts: Record, looping: Record) -> dict[str, t.Any]:
     """A unit in short: what it is, where, and why not.
 
-    :param looping: C(looping_of) each host
+    :param looping: ``looping_of`` each host
     """
     places = [
         {
@@ -144,7 +144,7 @@ def _word(place: Record) -> str:
 
 
 def looked_at(variables: Record) -> Record:
-    """What C(host_info) returned for a host, {} for one that did not answer."""
+    """What ``host_info`` returned for a host, {} for one that did not answer."""
     return (variables.get("__flotilla_look") or {}).get("host") or {}
 
 
@@ -215,7 +215,7 @@ def network_of(result: Record | None) -> tuple[list[str], list[str]]:
 
 
 def _reboot_problems(hosts: t.Sequence[Record], reboots: Record) -> t.Iterator[str]:
-    """Machines that C(reboot.yml) has drained, and not let be used again."""
+    """Machines that ``reboot.yml`` has drained, and not let be used again."""
     owner = reboots.get(LOCK)
     for host in hosts:
         if not host["draining"] or DRAINED + host["name"] not in reboots:
@@ -266,14 +266,14 @@ def plan_status(
     """Put together what the tasks of the playbook have found.
 
     :arg gathered: what each host has registered
-    :arg etcd: result of M(flotilla.cluster.etcd_cluster_info)
-    :arg machines: result of M(flotilla.cluster.fleet_machine_info)
-    :arg units: result of M(flotilla.cluster.fleet_unit_info)
-    :arg moves: result of C(fleetctl rebalance --format=json)
-    :arg reboots: result of M(flotilla.cluster.etcd_kv_info) for the notes of C(reboot.yml)
-    :arg advice: of M(flotilla.cluster.cluster_plan)
+    :arg etcd: result of ``flotilla.cluster.etcd_cluster_info``
+    :arg machines: result of ``flotilla.cluster.fleet_machine_info``
+    :arg units: result of ``flotilla.cluster.fleet_unit_info``
+    :arg moves: result of ``fleetctl rebalance --format=json``
+    :arg reboots: result of ``flotilla.cluster.etcd_kv_info`` for the notes of ``reboot.yml``
+    :arg advice: of ``flotilla.cluster.cluster_plan``
     :arg now: seconds since the epoch
-    :arg network: result of C(flotilla network --format=json)
+    :arg network: result of ``flotilla network --format=json``
     """
     there = cluster.playing
     others = set(cluster.group(first.values["fleet_group"])) - set(gathered)

@@ -34,7 +34,7 @@ def plan_volume_restore(
 ) -> VolumeRestorePlan:
     """Decide for all hosts.
 
-    :arg gathered: by host C(__volume_found), the result of C(fleetctl volumes find), empty where the unit is not
+    :arg gathered: by host ``__volume_found``, the result of ``fleetctl volumes find``, empty where the unit is not
     :arg again: whether to restore what was restored already
     """
     answers = {name: own["__volume_found"] for name, own in gathered.items()}

@@ -108,11 +108,11 @@ class FleetApi:
         return [str(name) for name in self._only_ours("GET", "/files", "keep files").get("files") or []]
 
     def put_file(self, file: Json) -> Json:
-        """Stores a file of units; its whole C(name), and whether it C(changed)."""
+        """Stores a file of units; its whole ``name``, and whether it ``changed``."""
         return self._only_ours("PUT", "/files", "keep files", file)
 
     def reencrypt_files(self, dry_run: bool = False) -> dict[str, list[str]]:
-        """Encrypts all files with the current key; their names as C(reencrypted), C(unchanged) or C(unreadable)."""
+        """Encrypts all files with the current key; their names as ``reencrypted``, ``unchanged`` or ``unreadable``."""
         answer = self._only_ours("POST", f"/files?dryRun={int(dry_run)}", "encrypt files again")
         return {
             kind: [str(name) for name in answer.get(kind) or []] for kind in ("reencrypted", "unchanged", "unreadable")
