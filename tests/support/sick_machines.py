@@ -44,10 +44,8 @@ FAULTS = {
 
 @contextlib.contextmanager
 def cluster(folder: Path, name: str) -> Iterator[Lab]:
-    packages = ["btrfs-progs", "curl", "haproxy", "iproute2", "keepalived", "lego", "nftables", "rsync", "zstd"]
-    with Lab(
-        folder, name, f"{name[:2]}-", 3, packages="installed", variables={"fleet_service_packages": packages}
-    ) as lab:
+    packages = {"bootstrap_extra_packages": ["curl", "keepalived"]}
+    with Lab(folder, name, f"{name[:2]}-", 3, packages="installed", variables=packages) as lab:
         lab.on_all(_DISK)
         lab.play("site.yml")
         peers.prepare(lab)

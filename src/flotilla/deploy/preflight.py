@@ -56,7 +56,7 @@ def _of_proxies(deployment: Deployment, state: ClusterState, reports: Sequence[M
             yield from (f"proxy {one.name}: on {first.name}, {first.refusals[name]}" for first in refusing[:1])
         lacking = [report.name for report in own if _shared_address(one) and "keepalived" in report.missing_programs]
         if lacking:
-            yield f"{', '.join(lacking)} lacks keepalived: add it to fleet_service_packages, and run site.yml"
+            yield f"{', '.join(lacking)} lacks keepalived: add it to bootstrap_extra_packages, and run site.yml"
 
 
 def request_for(
