@@ -46,6 +46,14 @@
           discovery_data: "{{ discovery_data_dir | default('') }}"
       register: __reset_plan
 
+    # A fleetd that stops would move them to their standby machine.
+    - name: Keep volumes where they are if the whole cluster goes
+      ansible.builtin.shell:
+        cmd: |
+          echo '{"by": "reset.yml"}' >/run/fleet/agent/keep-volumes.json
+        removes: /run/fleet/agent
+      when: __reset_plan.etcd_keys | length == 0
+
     - name: Stop fleet
       flotilla.cluster.host_service:
         services: "{{ __reset_plan.first }}"

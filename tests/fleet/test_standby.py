@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from dataclasses import replace
 
@@ -97,7 +98,14 @@ def test_a_copy_follows_before_move_even_if_that_fails(shop: Shop, second: str) 
 
 
 def test_a_machine_that_shuts_down_gives_a_last_copy(shop: Shop, second: str) -> None:
-    shop.cluster.run(shop.cluster.api.volumes.hand_over("a" * 32))
+    async def while_its_standby_is_drained_for_a_moment() -> None:
+        await (api := shop.cluster.api).set_drain(second * 32, True)
+        shutdown = asyncio.create_task(api.volumes.hand_over("a" * 32))
+        await asyncio.sleep(1)
+        await api.set_drain(second * 32, False)
+        await shutdown
+
+    shop.cluster.run(while_its_standby_is_drained_for_a_moment())
     volume = status(shop).volume
     assert (volume.machine[0], volume.loss, ("a", "send-snapshot", True) in shop.cluster.tasks) == (second, "", True)
 

@@ -136,6 +136,8 @@ def test_an_update_of_the_system_fails_no_request_and_a_fallback_is_a_notice(sho
 
 
 def test_a_reset_gives_locksmith_back_and_leaves_the_bundle(shop: Application) -> None:
+    before = shop.lab.on_all(volumes := "docker volume ls --quiet")
     shop.lab.play("reset.yml", reset_confirm="flotilla")
+    assert shop.lab.on_all(f"systemctl start docker; {volumes}") == before
     left = shop.lab.on_all("systemctl is-active locksmithd; ls /opt/flotilla; ls /opt/bin")
     assert {*left.values()} == {"active\nbundle\n"}

@@ -146,7 +146,10 @@ def test_a_volume_that_is_removed_after_a_crash_is_not_made_anew(shop: Shop, lab
     for host in lab.hosts[1:]:  # docker and podman
         shop.sh("db", "echo rows >/d/file")
         shop.flotilla("volume", "move", "data", host)
-        lab.on(host, "docker kill shop-db-1; timeout 20 sh -c 'until docker volume rm shop_data; do sleep 0.2; done'")
+        lab.on(
+            host,
+            "docker rm -f shop-db-1; timeout 20 sh -c 'until docker volume rm shop_data; do sleep 0.2; done'",
+        )
         wait("the refusal", 60, lambda: "has had data on this machine, and is gone" in shop.flotilla("ps"), pause=1)
         assert not lab.on(host, "docker volume ls --quiet")
         shop.flotilla("volume", "rm", "--yes", "data")

@@ -30,6 +30,7 @@ from .. import etcd as e
 from ..common.config import Config, ConfigError, Login, load, logins
 from ..common.sd_notify import notify
 from ..common.unit.faults import SYSTEMD, Health
+from ..common.volumes import POOL_FOLDER
 from . import member, network_client
 from .agent.agent import Agent
 from .agent.fencing import LATER, fence, fence_later, must_fence
@@ -448,7 +449,8 @@ class Daemon:
 
     async def _shut_down(self) -> None:
         """``systemctl stop`` drains the machine, as upstream did; a restart leaves everything running."""
-        if drain := await self._is_final_stop():
+        drain = await self._is_final_stop()
+        if drain and self._gives_last_copy():
             await self.registry.volumes.hand_over(self.machine.id)
         with contextlib.suppress(e.EtcdError):  # the lease ends by itself
             await self.engine.resign()
@@ -462,6 +464,10 @@ class Daemon:
             log.warning("some units did not stop in %.0f s: %s", DRAIN_SECONDS, ", ".join(sorted(self.agent.local)))
         with contextlib.suppress(e.EtcdError):  # the lease ends by itself
             await self.presence.withdraw()
+
+    def _gives_last_copy(self) -> bool:
+        """Whether it may have volumes with a standby. reset.yml writes the record when the whole cluster goes."""
+        return os.path.isdir(POOL_FOLDER) and not self.state_files.read("keep-volumes")
 
     async def _is_final_stop(self) -> bool:
         """Whether systemd is to stop this service for good: its queued job tells stop from restart."""

@@ -98,6 +98,8 @@ def next_step(seen: Situation) -> tuple[Step, str]:
         return ("wait", seen.problems[0]) if seen.problems else ("release", "")
     if not seen.is_due:
         return "rest", ""
+    if seen.drained and seen.units:  # they may stay for good, and the lock would hold up all other machines
+        return "wait", "its drain has left units here"
     if seen.holder:
         hint = f"if it is gone for good, let the others go on with: etcdctl --user root del {LOCK}"
         return "wait", f"{seen.holder} has its turn; {hint}"

@@ -263,7 +263,10 @@ class Storage:
         if self.subvolume and self.path:
             if output("docker", "ps", "--all", "--quiet", f"--filter=volume={self.name}").strip():
                 raise CtlError(f"cannot remove {self.name}, which a container has mounted: remove that first")
-            self.forget()
+            try:  # by its token a removal that was interrupted goes on
+                self.mark(replace(self.marker() or Marker(0), complete=False))
+            except OSError:  # the disk is full
+                self.forget()
             pool.remove_data(self.path)
             self.entry.unlink()
             pool.trim()

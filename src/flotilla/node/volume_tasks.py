@@ -31,6 +31,7 @@ from ..common.atomic_file import write_atomic
 from ..common.machine_requests import COPY_SECONDS, VolumeReport, VolumeTask
 from ..common.volumes import is_folder, size_text
 from . import replica
+from .container import required_volumes
 from .container.arguments import next_replica_port
 from .programs import mesh_address, output, run
 from .storage import Marker, Storage, digest, exchange
@@ -168,6 +169,8 @@ def check(task: VolumeTask) -> VolumeReport:
         require_current(storage, task.generation)
         if not storage.marker():
             storage.mark(Marker(task.generation))
+        for unit in task.units if storage.is_plain and not is_folder(task.name) else ():
+            required_volumes.require(unit, task.name, str(storage.entry))
     return VolumeReport(task.name, exists=True)
 
 

@@ -30,7 +30,7 @@ VALID_SECONDS = 5.0  # for which the check before a unit is installed also count
 class VolumeGuard:
     """The engine places a unit by the records; only its machine can see that a volume has been removed or replaced.
 
-    ``required`` gets a folder for each unit that has passed: see ``node/container/required_volumes.py``.
+    ``required`` gets a folder for each unit that must keep its data: see ``node/container/required_volumes.py``.
     """
 
     def __init__(self, assignments: Assignments, client: e.Etcd, keys: Keys, machine_id: str, required: Path) -> None:
@@ -81,7 +81,8 @@ class VolumeGuard:
             for one in records
             if one.used and any(overlaps(one.name, name) for name in names)
         )
+        (folder := self._required / want.name).mkdir(parents=True, exist_ok=True)
+        for link in {*folder.glob("[!.]*")} - {folder / one.name for one in tasks}:  # its record was removed
+            link.unlink(missing_ok=True)
         if tasks and (report := await self.ask(MachineRequest(volume_tasks=tasks))).failure:
             raise NotUpError("; ".join(report.errors) or f"its volumes cannot be checked: {report.unreachable}")
-        self.forget(want.name)
-        (self._required / want.name).mkdir(parents=True, exist_ok=True)

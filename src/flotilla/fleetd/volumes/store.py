@@ -26,6 +26,8 @@ log = logging.getLogger(__name__)
 
 #: Seconds for which the last copy of volumes may delay a shutdown.
 LAST_COPY_SECONDS = 120.0
+#: Seconds after which that copy is given up if etcd does not answer, or the standby machine cannot take the units.
+REFUSED_SECONDS = 15.0
 Ask = Callable[[str, MachineRequest], Awaitable[MachineReport]]
 _KINDS = (
     *("unit", "target", "assign", "state", "presence", "metadata"),
@@ -116,7 +118,8 @@ class VolumeStore:
             plan = users.plan_move(volume, request.target, request.origin)
             if request.dry_run:
                 return plan
-            records = moving(plan, bool(request.origin), request.origin, request.until)
+            for_drain = volume.for_drain and volume.machine in image.draining
+            records = moving(plan, bool(request.origin), request.origin, request.until, for_drain)
             if await write_records(self._etcd, image, records):
                 return replace(plan, volumes=tuple(records))
 
@@ -138,19 +141,17 @@ class VolumeStore:
             if coming := [one.name for one in image.volumes.values() if one.target == machine]:
                 hint = f"wait for that, or end it with 'flotilla volume move --cancel {coming[0]}'"
                 raise RefusedError(f"{coming[0]} is moving to {image.host_name(machine)}: {hint}")
+            is_repeated = machine in image.draining
             image.draining.update(dict.fromkeys(others, "{}"))
             plans, refused = Users(image).plan_drain(machine)
             groups = [moving(plan, for_drain=True) for plan in plans]
-            groups += ([replace(one, for_drain=False)] for one in refused)
+            groups += ([replace(one, for_drain=one.for_drain and is_repeated)] for one in refused)
             revisions = [await write_records(self._etcd, image, group) for group in groups]
             if all(revisions):
                 return
 
-    async def switch_over(self, machine: str, stopped: bool = False) -> None:
-        """Begin the moves of a machine's applications to their standbys, as before a reboot. Other units wait for it.
-
-        :param stopped: whether their units stop at once, without a copy while they run
-        """
+    async def switch_over(self, machine: str) -> None:
+        """Begin the moves of a machine's applications to their standbys, as before a reboot; other units stop."""
         while True:
             image = await self._image(["snapshot", "volume"])
             here = (one for one in image.volumes.values() if one.machine == machine)
@@ -158,29 +159,54 @@ class VolumeStore:
                 await write_records(self._etcd, image, [replace(failed, for_drain=False)])
                 continue
             plans = Users(image := await self._image()).plan_switchovers(machine) if image.snapshots else []
-            if all([await write_records(self._etcd, image, moving(plan, stopped)) for plan in plans]):
+            if all([await write_records(self._etcd, image, moving(plan)) for plan in plans]):
                 return
 
     async def hand_over(self, machine: str) -> None:
         """Move the applications of a machine that shuts down to their standbys, with a last copy. It raises nothing."""
-        try:
-            async with asyncio.timeout(LAST_COPY_SECONDS):
-                await self.switch_over(machine, stopped=True)
-                while await self._is_handing_over(machine):
-                    pass
-        except (e.EtcdError, TimeoutError) as error:
-            log.warning("volumes with a standby may lack their last copy: %s", str(error) or "it took too long")
-
-    async def _is_handing_over(self, machine: str) -> bool:
-        """Whether a last copy of a machine's volumes is being made. If so, it first waits for a change of records."""
-        listing = await self._etcd.prefix(prefix := self._keys.volume(machine))
-        if not any(one.stopped for one in Image(self._keys, listing.kvs).volumes.values()):
-            return False
-        # a watch is silent when etcd loses its quorum, as when all machines shut down
+        tried, why = set[str](), "it took too long"
         with suppress(TimeoutError):
-            async with asyncio.timeout(5), aclosing(self._etcd.watch(prefix, listing.revision + 1)) as batches:
-                await anext(batch async for batch in batches if batch)
-        return True
+            async with asyncio.timeout(LAST_COPY_SECONDS):
+                end = time.monotonic() + REFUSED_SECONDS
+                while time.monotonic() < end:
+                    try:
+                        if not await self._go_on_handing_over(machine, tried):
+                            return
+                        end = time.monotonic() + REFUSED_SECONDS
+                    except (e.EtcdError, RefusedError) as error:
+                        why = str(error)
+                        await asyncio.sleep(1)
+        log.warning("volumes with a standby may lack their last copy: %s", why)
+
+    async def _go_on_handing_over(self, machine: str, tried: set[str]) -> bool:
+        """Begin one move or wait for a change of those that are under way; returns False when none is left.
+
+        :param tried: the applications whose move has begun, to which it adds
+        """
+        listing = await self._etcd.prefix(prefix := self._keys.volume(machine))
+        image = await self._image()
+        image.applications.clear()  # no release can hold a shutdown up
+        users, refusals = Users(image), []
+        here = [one for one in users.protected.values() if one.machine == machine]
+        for own in (one for one in here if one.application not in tried and not one.volumes[0].token):
+            try:
+                if own.copy and own.copy.is_of(own.volumes) and not image.is_gone(own.copy.machine):
+                    records = moving(users.plan_move(own.volumes[0], own.copy.machine), stopped=True)
+                    if await write_records(self._etcd, image, records):
+                        tried.add(own.application)
+                    return True
+            except RefusedError as error:
+                refusals.append(error)
+        if is_moving := any(one.volumes[0].token for one in here):
+            await self._await_change(prefix, listing.revision)
+        elif refusals:
+            raise refusals[0]
+        return is_moving
+
+    async def _await_change(self, prefix: str, revision: int) -> None:
+        async with aclosing(self._etcd.watch(prefix, revision + 1)) as batches:
+            while not await anext(batches):
+                pass
 
     async def remove(self, machine: str, name: str) -> None:
         """Remove a volume with its record. Of a folder, or on a machine that is away, only the record goes."""

@@ -5,17 +5,17 @@
 """Keeps systemd from starting a container on a new volume where it has had data, after a crash or by a timer.
 
 Between two containers nothing holds a volume, and "docker volume prune" removes it. fleetd checks the starts that it
-makes itself, and then gives a unit that must keep its data an empty folder here. Each of its containers leaves a link
-to each of its volumes in that folder.
+makes itself, and gives a unit that must keep its data a folder here. That check and each of the unit's containers
+leave a link to each of its volumes there.
 """
 
 from __future__ import annotations
 
+import json
 import os
+import re
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Any
+from .arguments import unit_of
 
 FOLDER = "/run/fleet/volumes"
 
@@ -24,20 +24,28 @@ def _names(folder: str) -> list[str]:
     return os.listdir(folder) if os.path.isdir(folder) else []
 
 
-def note(unit: str, mounts: list[dict[str, Any]]) -> None:
-    """Require the volumes that a removed container has left; ``mounts`` are those of its inspection. Raises OSError."""
-    if unit and os.path.isdir(folder := f"{FOLDER}/{unit}"):
-        for name in os.listdir(folder):
-            os.unlink(f"{folder}/{name}")
-        for name, source in {one["Name"]: one["Source"] for one in mounts if one.get("Driver") == "local"}.items():
-            if os.path.exists(source):
-                os.symlink(source, f"{folder}/{name}")
+def require(unit: str, name: str, path: str) -> None:
+    """Have a unit start only while a volume is at this path, unless it may leave its data. Raises OSError."""
+    if unit and os.path.isdir(f"{FOLDER}/{unit}"):
+        os.symlink(path, draft := f"{FOLDER}/{unit}/.{os.getpid()}")
+        os.replace(draft, f"{FOLDER}/{unit}/{name}")
 
 
-def refusal(unit: str) -> str:
-    """Return an error if a volume of the unit's last container is gone, else ""."""
-    for name in _names(f"{FOLDER}/{unit}"):
-        if not os.path.exists(f"{FOLDER}/{unit}/{name}"):
+def note(known: bytes) -> None:
+    """Require the named volumes of the container with this inspection."""
+    inspection = json.loads(known or "{}")
+    for one in inspection.get("Mounts") or ():
+        if one.get("Driver") == "local" and not re.fullmatch("[0-9a-f]{64}", one["Name"]):
+            try:
+                require(inspection["Config"]["Labels"].get("flotilla.unit", ""), one["Name"], one["Source"])
+            except OSError:  # a container that runs must not end for this
+                return
+
+
+def refusal(arguments: list[str]) -> str:
+    """Return an error if a required volume that these arguments of "docker run" name is gone, else ""."""
+    for name in _names(folder := f"{FOLDER}/{unit_of(arguments)}"):
+        if not os.path.exists(f"{folder}/{name}") and name in re.split("[ =:,]", " ".join(arguments)):
             return (
                 f"Error: {name} has had data on this machine, and is gone: bring the data back ('flotilla volume"
                 f" restore {name}', or 'cp'), or begin without them: 'flotilla volume rm {name}'"

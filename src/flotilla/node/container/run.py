@@ -19,7 +19,6 @@ from .arguments import (
     WORDS,
     WRITABLE,
     make_missing_folders,
-    unit_of,
     with_labels,
     with_replica_ports,
     with_secrets,
@@ -138,12 +137,10 @@ class Container:
         except OSError:
             self.was_not_answered = True
             return False
-        inspection = json.loads(known or "{}")
-        labels = inspection.get("Config", {}).get("Labels") or {}
-        ours = any(label.startswith("flotilla") for label in labels)
+        labels = json.loads(known)["Config"].get("Labels") if known else None
+        ours = any(label.startswith("flotilla") for label in labels or ())
         if ours:
             docker("rm", "--force", "--volumes", self.name)
-            required_volumes.note(labels.get("flotilla.unit", ""), inspection.get("Mounts") or [])
         return ours
 
     def prepare(self, arguments: list[str]) -> list[str]:
@@ -328,6 +325,7 @@ class Container:
         """
         since, self.has_joined = 0.0, self.has_joined or network.has_joined(known)
         while True:
+            required_volumes.note(known)
             pipe = network.open_pipe(known) if network.needs_no_process(known) else None
             if early:
                 early.join()
@@ -553,7 +551,7 @@ def main(name: str, ready: str, arguments: list[str]) -> int:
     container = Container(name)
     container.note_stop(False)
     code = 1
-    if problem := required_volumes.refusal(unit_of(arguments)):
+    if problem := required_volumes.refusal(arguments):
         container.say(problem)
     if problem := problem or container.start(arguments) or container.missing_check(ready):
         # who waits for the unit hears of it at once, and need not see it fail again and again
