@@ -682,6 +682,13 @@ releases:
           that has it.
         - fleet - a database with a standby could stay read-only after its disk had
           been full for a few seconds.
+        - fleet - a restart of fleetd that took more than five seconds restarted ``single``
+          replicas and applications with a standby.
+        - fleet - the move of a large volume by snapshots could fail with "Extra data".
+        - fleet - when a drain fails to move a volume, its services run on. They stayed
+          down until ``undrain``.
+        - service - a replica whose volume was removed between a crash and its restart
+          no longer starts empty.
         - service - an empty ``allow`` or ``basic_auth`` is refused. It left its route
           open.
         - service - services of a compose file may share a floating address, and take
@@ -697,8 +704,12 @@ releases:
       minor_changes:
         - cloud_config - ``cloud_config_bundle_url`` lets a machine with Ignition
           join at its first boot; descriptions take ``downloads``.
+        - fleet - an application with a standby loses nothing when its machine is
+          shut down by hand, or when docker or podman breaks there.
         - fleet - standby copies are compressed, which shortens the pause of a move.
           Machines get the package zstd.
+        - service - ``before_move`` runs a command, such as a checkpoint, that shortens
+          the pause of a move.
         - site.yml - on a host whose ``/usr`` is read-only, programs go below ``/opt``.
         - volume - ``copy_of`` fills a new volume, and ``restore_from`` brings that
           of a lost machine up on another.
@@ -711,6 +722,7 @@ releases:
           instead.
     fragments:
       - immutable.yml
+      - last-copy.yml
       - podman-folders.yml
       - volumes-and-routes.yml
     modules:
@@ -718,4 +730,4 @@ releases:
           no package manager.
         name: bundle
         namespace: ''
-    release_date: '2026-12-28'
+    release_date: '2026-12-29'

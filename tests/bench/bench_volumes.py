@@ -168,8 +168,13 @@ def test_failover(shop: Database, gigabytes: int) -> None:
     lab, dying = shop.lab, shop.machine()
     with under_load(shop, f"a failover with {gigabytes} GB") as failover:
         time.sleep(SECONDS)
+        killed = time.monotonic()
         lab.kill(dying)
-    print(f"of which its crash recovery: {recovery_seconds(shop):.1f} s", flush=True)
+        # a new leader of etcd begins all leases anew
+        is_listed = f"! fleetctl list-machines --full >/tmp/listed || grep -q {lab.machine_id(dying)} /tmp/listed"
+        lab.on(lab.others(dying)[0], f"while {is_listed}; do sleep 0.2; done", timeout=60)
+        lease = time.monotonic() - killed
+    print(f"of which its lease: {lease:.1f} s; its crash recovery: {recovery_seconds(shop):.1f} s", flush=True)
     assert failover["lost_seconds"] <= 60
     sums = "SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(bbalance) FROM pgbench_branches)"
     assert lab.on(shop.machine(), f"{postgresql.PSQL} -c '{sums}'") == "t\n"
