@@ -68,7 +68,8 @@ def test_zincati_reboots_one_drained_machine_at_a_time(tmp_path: Path) -> None:
         lab.on_all(POSE, stdin=ZINCATI)
         add_podman(lab, lab.hosts[2])
         (tmp_path / "host_vars").mkdir()
-        (tmp_path / f"host_vars/{lab.hosts[2]}.yml").write_text(json.dumps(PODMAN))
+        built_in = {name: value for name, value in PODMAN.items() if name != "docker_packages"}
+        (tmp_path / f"host_vars/{lab.hosts[2]}.yml").write_text(json.dumps(built_in))
         for host in lab.hosts:
             lab.stop(host)
         lab.start()
