@@ -91,8 +91,6 @@ def deploy(shop: Application, folder: Path) -> ssl.SSLContext:
 def test_no_write_is_lost_beyond_what_was_stated(shop: Application, lab: Lab, tmp_path: Path, number: int) -> None:
     first = int(os.environ.get("FAULTS_SEED", "0"))
     print(f"FAULTS_SEED={(seed := first + number if first else random.SystemRandom().randrange(1, 2**31))}", flush=True)
-    # else machines remember the faults of earlier seeds, and stay out for ten minutes after the next
-    lab.on_all("systemctl restart flotilla-network")
     chance, context, address = random.Random(seed), deploy(shop, tmp_path), free_address(lab)
     rows, numbers, end = list[Row](), itertools.count(1), time.monotonic() + SECONDS
 

@@ -28,7 +28,7 @@ def no_snapshot_is_left(lab: Lab) -> Iterator[None]:
 
 
 def deploy(shop: Shop, interval: str = "10s") -> str:
-    ours = {"db": {"standby": interval}, "files": {"before_move": 'echo "100% $$HOME" >>/more/moves'}}
+    ours = {"db": {"standby": interval}, "files": {"before_move": 'echo "100% $$HOME" >>/site/moves'}}
     file = {"services": SERVICES, "volumes": {"data": {}, "more": {}}, "x-flotilla": ours}
     shop.write({"compose.yaml": json.dumps(file)})
     return shop.up()
@@ -66,7 +66,7 @@ def test_an_application_survives_its_machines(shop: Shop, lab: Lab) -> None:
         print(f"a move by snapshots to {target}: no answer for {gap(times):.1f} s")
         assert shop.in_volume(target, DESCRIBED) == before
 
-    assert shop.sh("files", "cat /more/moves").count("100% /") == 3
+    assert shop.sh("files", "cat /site/moves").count("100% /") == 3
 
     for number in "12":
         dying = shop.host()
