@@ -64,7 +64,7 @@ class VolumeGuard:
 
     def forget(self, name: str) -> None:
         """Require no volume of a unit any more."""
-        shutil.rmtree(self._required / name, ignore_errors=True)
+        shutil.rmtree(self._required / name, ignore_errors=True)  # it holds only links, and most units have none
 
     async def _check(self, want: Assignment) -> None:
         needs = requirements(want.name, want.options)

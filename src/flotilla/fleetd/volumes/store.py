@@ -165,7 +165,7 @@ class VolumeStore:
     async def hand_over(self, machine: str) -> None:
         """Move the applications of a machine that shuts down to their standbys, with a last copy. It raises nothing."""
         tried, why = set[str](), "it took too long"
-        with suppress(TimeoutError):
+        with suppress(TimeoutError):  # it is logged below, and a failover states its loss
             async with asyncio.timeout(LAST_COPY_SECONDS):
                 end = time.monotonic() + REFUSED_SECONDS
                 while time.monotonic() < end:
