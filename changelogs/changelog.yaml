@@ -685,6 +685,8 @@ releases:
         - fleet - a restart of fleetd that took more than five seconds restarted ``single``
           replicas and applications with a standby.
         - fleet - the move of a large volume by snapshots could fail with "Extra data".
+        - fleet - the standby copy of a volume that was just removed could count as
+          that of a new volume of the same name.
         - fleet - when a drain fails to move a volume, its services run on. They stayed
           down until ``undrain``.
         - service - a replica whose volume was removed between a crash and its restart
@@ -724,6 +726,7 @@ releases:
       - immutable.yml
       - last-copy.yml
       - podman-folders.yml
+      - removed-volume.yml
       - volumes-and-routes.yml
     modules:
       - description: Install Python and the cluster's programs on a host that has

@@ -127,6 +127,21 @@ def test_the_copy_of_wiped_data_stays_when_the_application_is_removed(shop: Shop
     assert (second, "drop-snapshots", False) not in cluster.tasks
 
 
+def test_the_copy_of_a_removed_volume_is_no_standby_for_a_new_one_of_its_name(shop: Shop) -> None:
+    cluster = shop.cluster
+    cluster.held |= {(letter, "drop-snapshots", False) for letter in "abc"}
+    write(shop, "{standby: 1h}")
+    cluster.volumes["a"] = {"shop_data"}
+    shop.ok("up", "--monitor=0")
+    shop.ok("down", "--volumes", "--yes")
+    removed = time.time()
+    cluster.failures |= dict.fromkeys(cluster.held, "is busy")
+    cluster.held.clear()
+    cluster.volumes["a"] = {"shop_data"}
+    shop.ok("up", "--monitor=0")
+    assert status(shop).standby.time > removed
+
+
 def test_a_copy_stays_good_when_a_release_adds_or_removes_a_volume() -> None:
     data, more = Volume("data", "a", used=True), Volume("more", "a", used=True)
     copy = StoredSnapshot("shop", "b", "1-x", source="a", generations={"data": 1, "old": 1})

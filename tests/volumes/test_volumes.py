@@ -98,6 +98,8 @@ def test_a_move_that_is_refused_or_cut_loses_nothing(shop: Shop, lab: Lab) -> No
         lab.kill(target)
         mover.join()
         assert "stays on" in said[0] or target == lab.hosts[0], said
+        # the move would go on if the target were back before its lease ends
+        wait("the end of the move", 60, lambda: "was lost" in shop.flotilla("volume", "ls"), pause=1)
         lab.revive()
         wait("no part of the copy", 90, lambda: not lab.on(target, "docker volume ls --quiet"))
     assert shop.host() == first

@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from .unit.records import CANNOT
@@ -104,6 +104,10 @@ class StoredSnapshot:
     def is_of(self, group: Sequence[Volume]) -> bool:
         """Whether it was made of just these volumes, since they have come to their machine."""
         return self.source == group[0].machine and self.generations == {one.name: one.generation for one in group}
+
+    def without(self, name: str) -> StoredSnapshot:
+        """Return the record once a volume has been removed."""
+        return replace(self, generations={key: one for key, one in self.generations.items() if key != name})
 
     def lacks(self, group: Sequence[Volume]) -> list[Volume]:
         """Return those of these volumes that are not in it as they are now. Releases add and remove some."""

@@ -216,8 +216,16 @@ class VolumeStore:
             raise RefusedError(f"{name} is moving: wait for that, or end it with 'flotilla volume move --cancel'")
         if not image.is_gone(machine):
             await self._remove_data(image, volume)
-        while (machine, name) in image.volumes and not await write_records(self._etcd, image, gone=[volume]):
-            image = await self._image(["volume"])
+        while volume.key in image.volumes:
+            # else they would count as copies of the next volume that has this name here
+            copies = [
+                one.without(name)
+                for one in image.snapshots.values()
+                if one.source == machine and name in one.generations
+            ]
+            if await write_records(self._etcd, image, gone=[volume], snapshots=copies):
+                return
+            image = await self._image(["volume", "snapshot"])
 
     async def _remove_data(self, image: Image, volume: Volume) -> None:
         name, host = volume.name, image.host_name(volume.machine)
