@@ -127,7 +127,9 @@ def test_an_upgrade_restarts_nothing_and_volumes_get_their_records(lab: Lab, tmp
     lab.on(store, f"flotilla volume move store {target}")
     assert lab.active("store@1.service") == [target]
     wait_for_the_shop(lab, "two")
-    assert "too old to follow it" in lab.on(store, "! flotilla -p shop rollback 1 2>&1")
+    lab.on(store, "flotilla -p shop rollback 1")
+    assert lab.active("store@1.service") == [target]
+    wait_for_the_shop(lab, "one")
 
 
 def test_a_cluster_moves_to_the_network_without_a_failed_request(lab: Lab, tmp_path: Path) -> None:
