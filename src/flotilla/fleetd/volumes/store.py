@@ -159,7 +159,8 @@ class VolumeStore:
                 await write_records(self._etcd, image, [replace(failed, for_drain=False)])
                 continue
             plans = Users(image := await self._image()).plan_switchovers(machine) if image.snapshots else []
-            if all([await write_records(self._etcd, image, moving(plan)) for plan in plans]):
+            revisions = [await write_records(self._etcd, image, moving(plan)) for plan in plans]
+            if all(revisions):
                 return
 
     async def hand_over(self, machine: str) -> None:
