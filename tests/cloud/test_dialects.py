@@ -229,6 +229,23 @@ def test_a_system_filled_by_ignition_boots_as_described(root: Path, tmp_path: Pa
         assert lab.on(HOST, "cat /etc/hostname").strip() == "ignited-01"
 
 
+def test_units_without_install_section_outlast_the_presets_of_fedora_coreos(root: Path, tmp_path: Path) -> None:
+    content = "[Service]\nExecStart=/bin/true\n"
+    units = [
+        {"name": "plain.service", "command": "start", "content": content},
+        {"name": "many@.service", "content": content},
+        {"name": "many@1.service", "command": "start"},
+    ]
+    config = tmp_path / "config.ign"
+    config.write_text(render({"coreos": {"units": units}}, "ignition")["config.ign"])
+    ignite(root, config, tmp_path)
+    (root / "usr/lib/systemd/system-preset/99-default.preset").write_text("disable *\n")
+    subprocess.run(["systemctl", f"--root={root}", "preset-all"], check=True, timeout=60)
+    at_boot = {link.name for link in (root / "etc/systemd/system/multi-user.target.wants").iterdir()}
+    assert {"plain.service", "many@1.service"} <= at_boot
+    assert "ssh.service" not in at_boot
+
+
 @pytest.mark.parametrize(("target", "label"), [("iso", "cidata"), ("config-drive", "config-2")])
 def test_an_iso_has_the_label_and_the_files_that_machines_look_for(tmp_path: Path, target: str, label: str) -> None:
     debian.install("xorriso")

@@ -25,6 +25,7 @@ except ImportError:  # the module says so
     yaml = None  # type: ignore[assignment]
 
 IGNITION_VERSION = "3.3.0"
+_AT_BOOT = "/etc/systemd/system/multi-user.target.wants/"
 _SMALL = 256  # bytes below which packing a file makes it larger
 
 
@@ -153,12 +154,20 @@ def _ignition_unit(unit: Unit) -> dict[str, t.Any]:
 def boot_links(units: t.Iterable[Unit]) -> list[models.Link]:
     """Links that start units which have no [Install] section of their own."""
     return [
-        models.Link(
-            f"/etc/systemd/system/multi-user.target.wants/{unit.name}", f"/etc/systemd/system/{unit.file or unit.name}"
-        )
+        models.Link(_AT_BOOT + unit.name, f"/etc/systemd/system/{unit.file or unit.name}")
         for unit in units
         if _starts_at_boot(unit) and not unit.installs
     ]
+
+
+def _boot_presets(links: t.Iterable[models.Link]) -> list[File]:
+    """A preset for the units that links start: Fedora CoreOS's first boot removes the links of all others.
+
+    Ignition's own "enabled" is a warning for a unit without [Install]. See findings/systemd-preset-static-unit.sh.
+    """
+    names = sorted({one.target.rpartition("/")[2] for one in links if one.path.startswith(_AT_BOOT)})
+    text = "".join(f"enable {name}\n" for name in names)
+    return [File("/etc/systemd/system-preset/25-flotilla.preset", text.encode())] if names else []
 
 
 def mask_links(units: t.Iterable[Unit]) -> list[models.Link]:
@@ -199,8 +208,8 @@ def ignition(model: Model) -> str:
     ours = [*system, *(file for unit in networks for file in unit_paths(unit))]
     if model.hostname:
         ours.append(File("/etc/hostname", f"{model.hostname}\n".encode()))
-    files = models.settled(model, ours)
     links = {one.path: one for one in (*boot_links(units), *mask_links(networks), *model.links)}
+    files = models.settled(model, [*ours, *_boot_presets(links.values())])
     storage: dict[str, t.Any] = {
         "directories": [{"path": one.path, "mode": one.mode, **_owners(one)} for one in model.directories],
         "files": [*map(_ignition_file, files), *map(_ignition_download, model.downloads)],
