@@ -38,15 +38,13 @@
   gather_facts: false
   strategy: linear
   any_errors_fatal: true
-  environment:
-    PATH: /opt/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin # fleetctl, also where /usr is read-only
   tasks:
     - name: Wait until fleet has joined the restored etcd
       ansible.builtin.import_tasks: tasks/await_machine.yml
 
     - name: Restore the volumes of the lost machines from their backups
       ansible.builtin.command:
-        argv: [flotilla, volume, restore, --lost, --yes]
+        argv: ["{{ __flotilla_look.host.folders.commands }}/flotilla", volume, restore, --lost, --yes]
       register: __restored
       changed_when: __restored.stdout | length > 0
       run_once: true

@@ -15,16 +15,30 @@
   gather_facts: false
   strategy: linear
   any_errors_fatal: true
-  environment:
-    PATH: /opt/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin # fleetctl, also where /usr is read-only
+  vars:
+    __volume_fleetctl: "{{ __volume_host.host.folders.commands }}/fleetctl"
   tasks:
+    - name: Locate fleetctl
+      flotilla.cluster.host_info:
+        ports: false
+      register: __volume_host
+      # another machine than the replica's may be lost, and that be the reason for all of this
+      ignore_unreachable: true
+      any_errors_fatal: false
+
     - name: Query the replica's machine for its backup
       ansible.builtin.command:
-        argv: [sh, -c, 'test ! -e "/run/fleet/units/$1" || fleetctl volumes find "$@"', sh, "{{ volume_unit }}", "{{ volume_time }}"]
+        argv:
+          - sh
+          - -c
+          - test ! -e "/run/fleet/units/$1" || "$0" volumes find "$@"
+          - "{{ __volume_fleetctl }}"
+          - "{{ volume_unit }}"
+          - "{{ volume_time }}"
       register: __volume_found
       changed_when: false
       check_mode: false
-      # another one may be lost, and that be the reason for all of this
+      when: __volume_host is reachable
       ignore_unreachable: true
       any_errors_fatal: false
 
@@ -53,12 +67,12 @@
         # from here on the unit does not start without it, also when this play is interrupted
         - name: Choose the backup
           ansible.builtin.command:
-            argv: [fleetctl, volumes, choose, "{{ volume_unit }}", "{{ __volume.backups[inventory_hostname] }}"]
+            argv: ["{{ __volume_fleetctl }}", volumes, choose, "{{ volume_unit }}", "{{ __volume.backups[inventory_hostname] }}"]
           changed_when: true
 
         - name: Restart the replica to restore its volumes
           ansible.builtin.command:
-            argv: [fleetctl, restart, "{{ volume_unit }}"]
+            argv: ["{{ __volume_fleetctl }}", restart, "{{ volume_unit }}"]
           changed_when: true
 
         # else one that was made later would be the newest, and come back with another machine

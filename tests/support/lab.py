@@ -25,8 +25,9 @@ from typing import Any, Self
 
 from ansible_collections.flotilla.cluster.extensions.fixtures import get
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._molecule.scenario import Scenario
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._molecule.steps import AS_CORE
 from localhosts import cluster as clusters
-from localhosts import guest, render
+from localhosts import guest
 from localhosts.system import Progress
 
 from support.commands import ROOT
@@ -95,7 +96,7 @@ class Lab:
         self.first_boot = first_boot
         self.variables = {"pki_directory": str(folder / "pki"), "service_monitor": MONITOR, **(variables or {})}
         if packages == "immutable":
-            self.variables = {**render.AS_CORE, "bootstrap_bundle": str(BUNDLES), **self.variables}
+            self.variables = {**AS_CORE, "bootstrap_bundle": str(BUNDLES), **self.variables}
         self.hosts = [f"{prefix}{number:02}" for number in range(1, count + 1)]
         self.addresses: list[str] = []
         self.inventory = folder / "hosts.yml"

@@ -16,12 +16,6 @@ from .plan import Cluster, Host
 CLUSTER_VARIABLE = "flotilla_local_cluster"
 #: The same etcd whether a mirror of its releases can be reached or not.
 ROLE_VARIABLES = {"etcd_source": "distribution"}
-#: How Ansible reaches a host of the layer ``immutable``, as it does one with Flatcar.
-AS_CORE = {
-    "ansible_user": "core",
-    "ansible_become": True,
-    "ansible_python_interpreter": "/opt/flotilla/bundle/current/bin/python3",
-}
 
 
 def network_file(cluster: Cluster, host: Host, mtu: int) -> str:

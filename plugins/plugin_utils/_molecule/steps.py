@@ -16,12 +16,15 @@ from pathlib import Path
 
 import yaml
 
+from ...module_utils._common.layout import BUNDLE_PYTHON
 from .._localhosts import cluster, render
 from .._localhosts.plan import HostsError
 from .._localhosts.system import Progress, write_file
 from . import containers, machines
 from .scenario import ADDRESS_VARIABLE, PROJECT_VARIABLE, Platform, Scenario, Values, check_local, inventory, platforms
 
+#: How Ansible reaches a host of the layer ``immutable``, as it does one with Flatcar.
+AS_CORE = {"ansible_user": "core", "ansible_become": True, "ansible_python_interpreter": BUNDLE_PYTHON}
 # A connection to a machine that was killed must end by itself.
 _KEEP_ALIVE = "-o ServerAliveInterval=5 -o ServerAliveCountMax=6"
 
@@ -51,7 +54,7 @@ def create(scenario: Scenario, progress: Progress) -> bool:
     }
     hosts = {host.name: {**shared, "ansible_host": str(made.address(host))} for host in made.hosts}
     for platform in (one for one in wanted if one.packages == "immutable"):
-        hosts[platform.name] |= render.AS_CORE
+        hosts[platform.name] |= AS_CORE
     changed = _write(scenario, inventory(scenario, wanted, hosts, render.ROLE_VARIABLES))
     started = [machines.machine_of(platform.name, hosts[platform.name]) for platform in wanted if platform.started]
     off = [machine for machine in started if not machine.is_running()]

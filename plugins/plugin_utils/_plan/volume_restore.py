@@ -34,13 +34,14 @@ def plan_volume_restore(
 ) -> VolumeRestorePlan:
     """Decide for all hosts.
 
-    :arg gathered: by host ``__volume_found``, the result of ``fleetctl volumes find``, empty where the unit is not
+    :arg gathered: by host ``__volume_found``, the result of ``fleetctl volumes find``, empty where the unit is not,
+        and without ``stdout`` if the host was not reached
     :arg again: whether to restore what was restored already
     """
     answers = {name: own["__volume_found"] for name, own in gathered.items()}
     candidates = {name: json.loads(answer["stdout"]) for name, answer in answers.items() if answer.get("stdout")}
     if not candidates:
-        silent = [name for name, answer in answers.items() if answer.get("unreachable")]
+        silent = [name for name, answer in answers.items() if "stdout" not in answer]
         asked = ", ".join(name for name in answers if name not in silent)
         hint = "give the whole name of a unit that `fleetctl list-units` shows, such as db@1.service"
         if silent:

@@ -141,10 +141,7 @@ def _is_restoring(unit: str) -> bool:
 
 def require_current(storage: Storage, generation: int) -> None:
     name, marker = storage.name, storage.marker()
-    hint = (
-        f"bring the data back ('flotilla volume restore {name}', or 'cp'), or begin without them:"
-        f" 'flotilla volume rm {name}'"
-    )
+    hint = required_volumes.hint(name)
     if storage.has_lost_its_disk():
         raise CtlError(f"{name} is empty, and its file system is not mounted: mount that, or {hint}")
     if storage.path is None or (marker is None and storage.is_empty()):

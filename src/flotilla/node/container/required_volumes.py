@@ -42,14 +42,19 @@ def note(known: bytes) -> None:
                 return
 
 
+def hint(name: str) -> str:
+    """Return what a user can do about a volume whose data are missing."""
+    return (
+        f"bring the data back ('flotilla volume restore {name}', or 'cp'), or begin without them:"
+        f" 'flotilla volume rm {name}'"
+    )
+
+
 def refusal(arguments: list[str]) -> str:
     """Return an error if a required volume that these arguments of "docker run" name is gone, else ""."""
     for name in _names(folder := f"{FOLDER}/{unit_of(arguments)}"):
         if not os.path.exists(f"{folder}/{name}") and name in re.split("[ =:,]", " ".join(arguments)):
-            return (
-                f"Error: {name} has had data on this machine, and is gone: bring the data back ('flotilla volume"
-                f" restore {name}', or 'cp'), or begin without them: 'flotilla volume rm {name}'"
-            )
+            return f"Error: {name} has had data on this machine, and is gone: {hint(name)}"
     return ""
 
 
