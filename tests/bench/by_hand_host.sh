@@ -55,7 +55,7 @@ cat >/etc/systemd/system/fleet.service <<END
 [Service]
 Type=notify
 Environment=PYTHONPATH=/usr/lib/flotilla/fleet
-ExecStart=/usr/bin/python3 -m flotilla.fleetd.daemon
+ExecStart=/usr/bin/python3 -m flotilla.fleetd.main
 RuntimeDirectory=fleet
 
 [Install]

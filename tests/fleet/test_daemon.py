@@ -24,15 +24,15 @@ from pathlib import Path
 import pytest
 
 from flotilla.common.config import Config, load
-from flotilla.fleetd import daemon
+from flotilla.fleetd import daemon, main
 from flotilla.fleetd.api.access import NO_TLS
 from flotilla.fleetd.daemon import Daemon
 
 ALONE = """
 import sys
-from flotilla.fleetd import daemon
+from flotilla.fleetd import daemon, main
 daemon.read_machine_id = lambda: "a" * 32
-sys.exit(daemon.main(["-config", sys.argv[1]]))
+sys.exit(main.main(["-config", sys.argv[1]]))
 """
 
 
@@ -119,8 +119,8 @@ def test_what_stays_broken_is_logged_once(fleetd: subprocess.Popen[str]) -> None
 
 def test_a_failure_is_logged_again_when_it_lasts_or_comes_back(monkeypatch: pytest.MonkeyPatch) -> None:
     moment = 0.0
-    monkeypatch.setattr(daemon.time, "monotonic", lambda: moment)
-    repeats = daemon.Repeats()
+    monkeypatch.setattr(main.time, "monotonic", lambda: moment)
+    repeats = main.Repeats()
 
     def passes(*arguments: object) -> bool:
         return repeats.filter(logging.LogRecord("fleet", logging.WARNING, "", 1, "cannot: %s", arguments, None))
@@ -135,7 +135,7 @@ def test_a_failure_is_logged_again_when_it_lasts_or_comes_back(monkeypatch: pyte
         if passes(gone):
             told.append(moment)
     assert told == [600, 1200]
-    moment += daemon.TOLD_ANEW
+    moment += main.TOLD_ANEW
     assert passes(gone)
 
 

@@ -18,7 +18,7 @@ FLEET = ROOT / "src/flotilla"
 #: The folders of the package, from the top down. Each imports only those of later layers.
 LAYERS = (("cli",), ("deploy", "node", "fleetd"), ("client", "etcd"), ("common",))
 #: The files of fleetd that build on its folders, whereas those beside them are what the folders build on.
-ON_TOP = (FLEET / "fleetd/daemon.py", FLEET / "fleetd/exported_metrics.py")
+ON_TOP = (FLEET / "fleetd/main.py", FLEET / "fleetd/daemon.py", FLEET / "fleetd/exported_metrics.py")
 
 
 def imported(path: Path) -> Iterator[Path]:

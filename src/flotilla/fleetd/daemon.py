@@ -17,8 +17,6 @@ import re
 import signal
 import socket
 import ssl
-import sys
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Any
@@ -33,7 +31,6 @@ from ..common.unit.faults import SYSTEMD, Health
 from ..common.volumes import POOL_FOLDER
 from . import member, network_client
 from .agent.agent import Agent
-from .agent.fencing import LATER, fence, fence_later, must_fence
 from .api.access import NO_TLS
 from .api.app import make_app, make_runner
 from .api.connections import TlsSite
@@ -47,7 +44,7 @@ from .health import HealthCheck, watch_replicas
 from .keys import Keys
 from .model import Machine
 from .os_updates import OsUpdates
-from .presence import LeaseLost, Presence, booted, now, trusted_until
+from .presence import LeaseLost, Presence, booted
 from .reboot import Members, Rebooter
 from .releases.images import ImageCopies
 from .releases.rollout import Rollouts
@@ -59,17 +56,15 @@ from .systemd import ActiveState, Ended, Systemd, SystemdError
 from .upgrade_turn import give_turn, prepare
 from .volumes.upkeep import VolumeUpkeep
 
-log = logging.getLogger("flotilla.fleetd.daemon")
+log = logging.getLogger(__name__)
 
 DRAIN_SECONDS = 240.0
 WATCHDOG_LEAST = 3.0  # seconds for which fleetd may not answer systemd, at the least; else what its lease lasts
 FIRST_PASSED_FD = 3
-TOLD_AGAIN = 600.0  # seconds after which a failure that comes again and again is logged once more
-TOLD_ANEW = 60.0  # seconds without it after which it is over, and would be logged at once
 NO_SYSTEMD = {SYSTEMD: "has lost its connection to systemd: reboot it"}
 
 
-class StartError(Exception):
+class StartError(ConfigError):
     """fleetd cannot start; the text says why and what to do."""
 
 
@@ -371,7 +366,7 @@ class Daemon:
             if os.environ.get("SYSTEMD_EXEC_PID") != str(os.getpid()):
                 raise StartError("systemd did not start this fleetd and cannot restart it")
             await self.systemd.restart(own_unit(read_own_cgroup()))
-        except (ConfigError, StartError, OSError, SystemdError) as exc:
+        except (ConfigError, OSError, SystemdError) as exc:
             log.error("cannot reload, going on as before: %s", exc)
 
     async def _keep_systemd(self) -> None:
@@ -481,62 +476,6 @@ class Daemon:
             return False
 
 
-class Repeats(logging.Filter):
-    """Drops what was said a moment ago of the same exception: much is tried once a second until it works."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._said: dict[str, tuple[float, float]] = {}
-        """For each message when it was let through, and when it came last."""
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        if not any(isinstance(argument, Exception) for argument in record.args or ()):
-            return True
-        moment, text = time.monotonic(), record.getMessage()
-        self._said = {key: times for key, times in self._said.items() if moment - times[1] < TOLD_ANEW}
-        said = self._said.get(text, (moment - TOLD_AGAIN, moment))[0]
-        is_due = moment - said >= TOLD_AGAIN
-        self._said[text] = moment if is_due else said, moment
-        return is_due
-
-
-def configure_logging(verbosity: int) -> None:
-    """To standard error, which the journal takes; it adds the time."""
-    logging.basicConfig(
-        level=logging.DEBUG if verbosity > 0 else logging.INFO,
-        format="%(levelname)s %(name)s: %(message)s",
-        stream=sys.stderr,
-    )
-    if verbosity <= 0:
-        for handler in logging.getLogger().handlers:
-            handler.addFilter(Repeats())
-    logging.getLogger("asyncio").setLevel(logging.WARNING)
-
-
-def arguments(argv: Sequence[str]) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="fleetd", description="The daemon of fleet: agent, engine and HTTP API.")
-    parser.add_argument("-config", "--config", default="/etc/fleet/fleet.conf", help="path of the configuration file")
-    parser.add_argument(
-        "--fence",
-        action="store_true",
-        help="stop the OnPartition=stop units of a fleetd that hangs or cannot start (for ExecStopPost=), and exit",
-    )
-    parser.add_argument(
-        "--accept-registry",
-        action="store_true",
-        help="let this machine, which froze because etcd is another one or in an older state, follow it as it is, "
-        "and exit: units that are not in it are stopped",
-    )
-    parser.add_argument(
-        "--upgrade-turn",
-        choices=("take", "give"),
-        help="wait until no other machine installs updates or reboots, or let the next one go on, and exit",
-    )
-    parser.add_argument("--member", action="store_true", help="on a member of etcd: reboot and warn, and run no unit")
-    parser.add_argument("-version", "--version", action="version", version=f"fleetd version {__version__}")
-    return parser.parse_args(argv)
-
-
 async def _without_units(config: Config, turn: str | None) -> None:
     """Take or give the turn for updates; with neither, look after a member of etcd."""
     machine = Machine(read_machine_id(), config.public_ip or default_address(), name=socket.gethostname())
@@ -552,35 +491,13 @@ async def _without_units(config: Config, turn: str | None) -> None:
             await client.close()
 
 
-def main(argv: Sequence[str] | None = None) -> int:
-    options = arguments(sys.argv[1:] if argv is None else argv)
-    try:
-        config, warnings = load(Path(options.config))
-        configure_logging(config.verbosity)
-        for warning in warnings:
-            log.warning("%s: %s", options.config, warning)
-        if options.accept_registry:
-            accept(StateFiles(Path(config.state_directory)))
-            return 0
-        if options.fence:
-            state_files = StateFiles(Path(config.state_directory))
-            result, deadline = os.environ.get("SERVICE_RESULT", ""), trusted_until(state_files)
-            if must_fence(result, deadline, now()):
-                fence(state_files, config.partition_grace)
-            elif result not in ("", "success", LATER):
-                fence_later(deadline - now(), [sys.argv[0], "-config", options.config, "--fence"])
-            return 0
-        if options.upgrade_turn or options.member:
-            asyncio.run(_without_units(config, options.upgrade_turn))
-            return 0
+def run(config: Config, options: argparse.Namespace) -> None:
+    """Do what the command line asks for. Raises ConfigError and OSError."""
+    if options.accept_registry:
+        accept(StateFiles(Path(config.state_directory)))
+    elif options.upgrade_turn or options.member:
+        asyncio.run(_without_units(config, options.upgrade_turn))
+    else:
         gc.collect()
         gc.freeze()  # what is imported stays: looking through it at each collection is a waste
         asyncio.run(Daemon(config, Path(options.config)).run())
-    except (ConfigError, StartError, OSError) as exc:
-        print(f"fleetd: {exc}", file=sys.stderr)
-        return 1
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

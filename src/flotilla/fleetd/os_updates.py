@@ -22,7 +22,7 @@ from pathlib import Path
 from aiohttp import web
 
 from ..common.reserved_ports import FLEET_LOCK_PORT
-from .presence import now
+from .clock import now
 from .state_files import StateFiles
 
 log = logging.getLogger(__name__)

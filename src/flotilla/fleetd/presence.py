@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import Any
 
 from .. import etcd as e
+from .clock import now, trusted_until
 from .keys import Keys
 from .model import Machine, RecordError, decode_machine, encode_machine
 from .state_files import StateFiles
@@ -36,21 +37,10 @@ RENEWALS = 5
 """So often a lease is renewed while it lives once: a machine that is busy or was paused may be late by most of it."""
 
 
-def now() -> float:
-    """Seconds since boot, suspend included."""
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
-
-
 def booted() -> int:
     """When this system was started, in seconds since the epoch; in a container that is not when its kernel was."""
     fields = Path("/proc/1/stat").read_text(encoding="utf-8", errors="replace").rpartition(")")[2].split()
     return round(time.time() - now() + int(fields[19]) / os.sysconf("SC_CLK_TCK"))
-
-
-def trusted_until(state_files: StateFiles) -> float:
-    """The moment (seconds since boot) until which the machine's lease surely lived, as remembered; 0: not known."""
-    deadline = state_files.read("deadline").get("boottime")
-    return float(deadline) if isinstance(deadline, (int, float)) else 0.0
 
 
 class LeaseLost(Exception):

@@ -22,6 +22,7 @@ from urllib.parse import urlsplit
 
 from .. import etcd as e
 from ..common.config import Window
+from .clock import now
 from .keys import Keys
 from .model import (
     INACTIVE,
@@ -34,7 +35,6 @@ from .model import (
     decode_volume,
 )
 from .os_updates import OsUpdates
-from .presence import now
 from .state_files import StateFiles
 from .systemd import Systemd, SystemdError
 

@@ -23,8 +23,9 @@ from dataclasses import dataclass
 
 from .. import etcd as e
 from ..common.unit.name import UnitNameError, validate_unit_name
+from .clock import now
 from .keys import Keys
-from .presence import Lease, LeaseLost, now
+from .presence import Lease, LeaseLost
 
 log = logging.getLogger(__name__)
 

@@ -18,8 +18,8 @@ from urllib.parse import urlsplit
 from .. import etcd as e
 from ..common.atomic_file import write_atomic
 from ..common.config import ETCD_WAITS
+from .clock import now
 from .model import Machine
-from .presence import now
 from .reboot import LOCK, Members, holder_name, is_name
 
 log = logging.getLogger(__name__)

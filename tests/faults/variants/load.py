@@ -22,7 +22,7 @@ def main() -> int:
     index = sys.argv.index("--")
     for name in sys.argv[1:index]:
         importlib.import_module(name).apply()
-    from flotilla.fleetd.daemon import main as fleetd
+    from flotilla.fleetd.main import main as fleetd
 
     return fleetd(sys.argv[index + 1 :])
 

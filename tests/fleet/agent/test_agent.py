@@ -22,6 +22,7 @@ from flotilla.fleetd.agent import agent as agents
 from flotilla.fleetd.agent import states
 from flotilla.fleetd.agent.local import Local, Step, Way, next_step, way_to
 from flotilla.fleetd.agent.states import GATHER_STATES
+from flotilla.fleetd.clock import now
 from flotilla.fleetd.model import (
     Assignment,
     JobState,
@@ -31,7 +32,7 @@ from flotilla.fleetd.model import (
     encode_assignment,
     encode_state,
 )
-from flotilla.fleetd.presence import Lease, now
+from flotilla.fleetd.presence import Lease
 from flotilla.fleetd.systemd import MANAGER, MANAGER_PATH, ActiveState, Ended, Systemd
 
 TEXT = "[Service]\nExecStart=/bin/true\n"

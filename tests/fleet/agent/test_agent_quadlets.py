@@ -15,8 +15,8 @@ from support.wait import wait_async
 from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.quadlet import Options, quadlet_options, with_parts
 from flotilla.fleetd.agent import quadlets
-from flotilla.fleetd.agent.fencing import fence
 from flotilla.fleetd.agent.quadlets import Quadlets
+from flotilla.fleetd.fence_command import fence
 from flotilla.fleetd.model import Assignment, JobState
 from flotilla.fleetd.systemd import Ended
 

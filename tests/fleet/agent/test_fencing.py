@@ -6,14 +6,17 @@
 from __future__ import annotations
 
 import re
+import subprocess
+import sys
 import time
 from pathlib import Path
 
 import pytest
+from support.commands import ROOT
 
-from flotilla.fleetd.agent.fencing import fence, must_fence
-from flotilla.fleetd.daemon import main
-from flotilla.fleetd.presence import now
+from flotilla.fleetd.clock import now
+from flotilla.fleetd.fence_command import fence, must_fence
+from flotilla.fleetd.main import main
 from flotilla.fleetd.state_files import StateFiles
 
 
@@ -93,3 +96,14 @@ def test_a_crash_is_looked_at_again_when_the_lease_is_over(
     called = (tmp_path / "log").read_text() if (tmp_path / "log").exists() else ""
     assert bool(re.search(r"--on-active=(19|20)\.\ds .*SERVICE_RESULT=later .*--fence$", called, re.M)) == looks_again
     assert bool(called) == looks_again
+
+
+def test_a_unit_is_fenced_although_fleetds_libraries_are_missing(tmp_path: Path) -> None:
+    (tmp_path / "systemctl").symlink_to("/bin/echo")
+    (conf := tmp_path / "fleet.conf").write_text(f"state_directory={tmp_path}/state\n")
+    StateFiles(tmp_path / "state").write("unit-db.service", {"name": "db.service", "fenced": True, "job": "launched"})
+    output = subprocess.check_output(
+        [sys.executable, "-S", "-m", "flotilla.fleetd.main", "-config", conf, "--fence"],
+        env={"PATH": str(tmp_path), "PYTHONPATH": str(ROOT / "src"), "SERVICE_RESULT": "exit-code"},
+    )
+    assert output == b"stop -- db.service\n"

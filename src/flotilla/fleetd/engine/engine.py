@@ -23,10 +23,10 @@ from typing import Any
 
 from ... import etcd as e
 from ...common.unit.file import requirements
+from ..clock import now as presence_now
 from ..keys import Keys
 from ..model import Target
 from ..presence import Lease, LeaseLost, Presence
-from ..presence import now as presence_now
 from ..state_files import StateFiles
 from .image import Image
 from .scheduler import plan

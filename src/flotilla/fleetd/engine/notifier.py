@@ -21,7 +21,8 @@ from pathlib import Path
 
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
-from ..presence import Presence, now
+from ..clock import now
+from ..presence import Presence
 from . import notices as n
 from .engine import Engine
 

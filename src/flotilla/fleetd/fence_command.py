@@ -1,0 +1,84 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""``fleetd --fence``: stop units with ``OnPartition=stop`` in place of a fleetd that hangs or cannot start.
+
+It imports no library and little else: another machine starts those units within seconds.
+"""
+
+from __future__ import annotations
+
+import logging
+import subprocess
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from .clock import now, trusted_until
+from .model import LAUNCHED, LOADED
+from .state_files import StateFiles
+
+log = logging.getLogger(__name__)
+
+LATER = "later"
+"""Instead of a service's result, when :func:`fence_later` asks."""
+
+
+def run(state_files: StateFiles, service_result: str, grace: float, command: Sequence[str]) -> None:
+    """Fence now, or have systemd run this ``command`` again when the lease is over. ``grace`` is in seconds."""
+    deadline = trusted_until(state_files)
+    if must_fence(service_result, deadline, now()):
+        fence(state_files, grace)
+    elif service_result not in ("", "success", LATER):
+        fence_later(deadline - now(), command)
+
+
+def must_fence(service_result: str, deadline: float, moment: float) -> bool:
+    """Whether a fleetd that ended this way leaves its ``OnPartition=stop`` units to nobody.
+
+    ``deadline`` is until when its lease surely lived and ``moment`` is now, both in seconds since boot. One that ended
+    otherwise than by its watchdog is started again at once and looks after its units itself, unless it cannot start:
+    :func:`fence_later`.
+    """
+    if service_result in ("", "success"):
+        return False
+    return service_result == "watchdog" or deadline <= moment
+
+
+def fence_later(seconds: float, command: Sequence[str]) -> None:
+    """Have systemd decide again when the lease is over: the fleetd that is started now may hang before it is ready."""
+    timer = [f"--on-active={max(seconds, 0.1):.1f}s", "--timer-property=AccuracySec=100ms"]
+    subprocess.run(
+        ["systemd-run", "--quiet", "--collect", *timer, f"--setenv=SERVICE_RESULT={LATER}", "--", *command],
+        check=False,
+        timeout=10,
+    )
+
+
+def _service_of(record: dict[str, Any]) -> str:
+    """What systemd calls the unit of a record."""
+    return str([*record.get("services", ()), record.get("name")][0])
+
+
+def fence(state_files: StateFiles, grace: float) -> None:
+    """Stop what must not run beside a copy elsewhere: fleetd hangs, and nobody else on this machine will do it.
+
+    What does not stop within half of the ``grace`` (seconds) is killed.
+    """
+    records = {name: state_files.read(name) for name in state_files.names("unit-")}
+    fenced = {name: r for name, r in records.items() if r.get("fenced") is True and r.get("job") == LAUNCHED}
+    stops = {}
+    for record_name, record in fenced.items():
+        unit = _service_of(record)
+        log.warning("stopping %s, because fleetd does not look after it", unit)
+        stops[record_name] = subprocess.Popen(["systemctl", "stop", "--", unit])
+    end = time.monotonic() + grace / 2
+    for record_name, process in stops.items():
+        unit = _service_of(fenced[record_name])
+        try:
+            process.wait(max(0.0, end - time.monotonic()))
+        except subprocess.TimeoutExpired:
+            log.warning("%s does not stop, killing it", unit)
+            subprocess.run(["systemctl", "kill", "-s", "KILL", "--", unit], check=False, timeout=grace / 2)
+            process.wait(grace / 2)
+        state_files.write(record_name, {**fenced[record_name], "job": LOADED})
