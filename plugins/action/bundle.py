@@ -85,7 +85,8 @@ class ActionModule(ActionBase):
             if why := refusal(present, archive, manifest, size) * changed:
                 raise ValueError(why)
             if action._task.check_mode and not present.current:
-                raise ValueError("check mode needs its Python on the host: install it once without --check")
+                command = f"ansible -i INVENTORY all -m flotilla.cluster.bundle -a src={shlex.quote(params['src'])}"
+                raise ValueError(f"check mode needs its Python on the host: install only the bundle with {command}")
             if changed and not action._task.check_mode:
                 self._install(archive, manifest, manifest.version not in present.versions)
         except ValueError as error:

@@ -54,6 +54,8 @@ def find(given: str, name: str) -> tuple[str, Manifest]:
     :arg given: the archive, or a folder in which it has this name
     """
     path = os.path.abspath(os.path.expanduser(given))
+    if not os.path.exists(path):
+        raise ValueError(f"{path} does not exist: run 'make bundle' in a clone, and give the path of its folder dist")
     archive = os.path.join(path, name) if os.path.isdir(path) else path
     try:
         with open(manifest_path(archive), encoding="utf-8") as stream:

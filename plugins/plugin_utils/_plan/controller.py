@@ -13,6 +13,7 @@ import os
 import secrets
 import string
 import subprocess
+import sys
 import time
 import typing as t
 import zlib
@@ -217,6 +218,10 @@ class Disk:
         # it fails when the file has no such host
         done = subprocess.run(["ssh-keygen", "-F", host, "-f", path], capture_output=True, text=True, check=False)
         return "".join(f"{line}\n" for line in done.stdout.splitlines() if not line.startswith("#"))
+
+    def arguments(self) -> list[str]:
+        """The command line of this run, without the program."""
+        return sys.argv[1:]
 
     def program(self, name: str) -> str:
         """One of ``PROGRAMS``, as ``host_service`` takes it in ``trees[].packed``."""

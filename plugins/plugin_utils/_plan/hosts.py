@@ -193,6 +193,9 @@ class Controller(t.Protocol):
     def host_keys(self, host: str, path: str) -> str:
         """The lines of a file of known hosts that are about a host."""
 
+    def arguments(self) -> list[str]:
+        """The command line of this run, without the program."""
+
     def program(self, name: str) -> str:
         """What runs on hosts, one of ``controller.PROGRAMS``, as ``host_service`` takes it in ``trees[].packed``."""
 

@@ -23,6 +23,14 @@ from .steps import Step
 
 WIDTH = 110
 MOST_NAMES = 6
+_ACCESS_FLAGS = (
+    *("-J", "--ask-vault-pass", "--ask-vault-password"),
+    *("-k", "--ask-pass", "-b", "--become", "-K", "--ask-become-pass"),
+)
+_ACCESS_WITH_VALUE = (
+    *("--vault-id", "--vault-pass-file", "--vault-password-file"),
+    *("-u", "--user", "--private-key", "--key-file"),
+)
 #: Steps that change every host that takes them, and what they change.
 CHANGES = {
     "apt": "packages installed",
@@ -182,8 +190,19 @@ def _attention(run: Run, host: Host, cluster: Cluster) -> list[str]:
     return found
 
 
-def _next(run: Run, host: Host, cluster: Cluster, inventories: t.Sequence[str], changes: bool) -> list[str]:
-    options = [word for source in inventories for word in ("-i", source)]
+def access_options(arguments: t.Sequence[str]) -> list[str]:
+    """Return the options of a command line by which Ansible logs in and opens the vault. None holds a secret."""
+    words, kept = iter(arguments), []
+    for word in words:
+        if word in _ACCESS_WITH_VALUE:
+            kept += [word, next(words, "")]
+        elif word in _ACCESS_FLAGS or word.partition("=")[0] in _ACCESS_WITH_VALUE:
+            kept.append(word)
+    return kept
+
+
+def _next(run: Run, host: Host, cluster: Cluster, given: t.Sequence[str], changes: bool) -> list[str]:
+    options = list(given)
     for variable in ("etcd_group", "fleet_group"):
         options += ["-e", f"{variable}={host.values[variable]}"] if host.values[variable] != DEFAULTS[variable] else []
     command = shlex.join(["ansible-playbook", *options])
@@ -202,11 +221,11 @@ def _section(title: str, items: t.Sequence[str]) -> list[str]:
     return [f"{title}:", *(line for item in items for line in wrapper.wrap(item))] if items else []
 
 
-def finish(run: Run, host: Host, cluster: Cluster, inventories: t.Sequence[str]) -> SitePlan:
+def finish(run: Run, host: Host, cluster: Cluster, options: t.Sequence[str]) -> SitePlan:
     """Return the remaining steps of a run, and its summary.
 
     :arg host: any host of the play; its variables name the groups
-    :arg inventories: the values of the option -i, for the commands that the summary suggests
+    :arg options: of ansible-playbook, for the commands that the summary suggests
     """
     members, machines = (cluster.group(host.values[name]) for name in ("etcd_group", "fleet_group"))
     remaining = _remaining(run, cluster.check_mode)
@@ -230,7 +249,7 @@ def finish(run: Run, host: Host, cluster: Cluster, inventories: t.Sequence[str])
         *_section("Needs attention", _attention(run, host, cluster)),
         "Next:",
         # not wrapped, so that a command can be copied
-        *(f"  - {line}" for line in _next(run, host, cluster, inventories, bool(changes or uncertain))),
+        *(f"  - {line}" for line in _next(run, host, cluster, options, bool(changes or uncertain))),
     ]
     return SitePlan([], remaining, summary)
 
@@ -238,7 +257,7 @@ def finish(run: Run, host: Host, cluster: Cluster, inventories: t.Sequence[str])
 def plan_site(
     host: Host,
     cluster: Cluster,
-    _controller: Controller,
+    controller: Controller,
     outlines: t.Mapping[str, t.Mapping[str, t.Any]],
     taken: t.Sequence[t.Mapping[str, t.Any]],
     left_out: t.Sequence[str],
@@ -266,4 +285,5 @@ def plan_site(
         left_out=list(left_out),
         warnings=list(warnings),
     )
-    return finish(run, host, cluster, inventories)
+    options = [word for source in inventories for word in ("-i", source)]
+    return finish(run, host, cluster, [*options, *access_options(controller.arguments())])

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import dataclasses
 import typing as t
+from unittest import mock
 
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import site, steps
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Cluster, Host
-from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory
 
 NAMES = ["a", "b", "c"]
 VALUES = {"etcd_group": "etcd", "fleet_group": "machines", "pki_directory": "/srv/.pki/flotilla"}
@@ -27,6 +27,7 @@ def ended(
     check_mode: bool = False,
     left_out: t.Sequence[str] = (),
     members: t.Sequence[str] = (*NAMES,),
+    arguments: str = "",
 ) -> site.SitePlan:
     """End a run in which each playing host took the steps "due", and reported these differences from UNCHANGED."""
     hosts = {name: Host(name, VALUES, {"packages": {"etcd-server": "3.4.23-4+b4"}}) for name in NAMES}
@@ -40,7 +41,7 @@ def ended(
     return site.plan_site(
         hosts["a"],
         cluster,
-        Memory(),
+        mock.Mock(arguments=arguments.split),
         outlines=dict.fromkeys(playing, dataclasses.asdict(outline)),
         taken=[dataclasses.asdict(step) for step in taken],
         left_out=left_out,
@@ -66,6 +67,11 @@ def test_a_run_without_changes_ignores_what_an_earlier_play_has_signed():
         "  - Deploy a compose file: ansible-playbook -i 'my hosts.yml' flotilla.cluster.compose -e compose=compose.yml",
         "  - Show the cluster's state: ansible-playbook -i 'my hosts.yml' flotilla.cluster.status",
     ]
+
+
+def test_suggested_commands_log_in_and_open_the_vault_as_this_run_did():
+    given = "-J -e token=secret -u core --limit a --private-key=id site.yml"
+    assert ended(arguments=given).summary[-1].endswith(".yml' -J -u core --private-key=id flotilla.cluster.status")
 
 
 def test_a_first_run_lists_its_changes_and_the_new_authorities():
