@@ -206,7 +206,9 @@ def test_f9_a_wiped_etcd_freezes_all_until_it_is_accepted(cluster: FaultCluster)
         wait(f"{host} says that it is frozen", 30, lambda h=host: _is_frozen(h))
     time.sleep(3 * TTL)
     assert all(_is_frozen(host) for host in cluster.hosts)
-    assert cluster.keys() == {}, "a frozen machine has written"
+    written = cluster.keys()
+    # by these the containers that run on still find each other
+    assert {key.partition("/")[0] for key in written} == {"peer", "endpoints"}, "a frozen fleetd has written"
     require(
         oracle.check_same(before, cluster.invocations()), oracle.check_lives(cluster.runs(), dict.fromkeys(units, 1))
     )

@@ -928,7 +928,10 @@ def test_global_units_on_all_machines_in_turn_or_on_one(
     assert result.out.splitlines().count("ssh") == 2
     assert "10.78.0.13" in ctl.ok("status", "glob.service@f3")
     assert "10.78.0.13" in ctl.ok("journal", "glob.service@10.78.0.13")
-    assert ctl("status", "glob.service@f9").err == "There is no machine f9: see fleetctl list-machines\n"
+    assert (
+        ctl("status", "glob.service@f9").err
+        == "There is no machine f9: see fleetctl list-machines --fields=machine,host,ip\n"
+    )
     assert ctl("status", "glob.service@f").err.startswith("More than one machine is called f, give the id: ")
     assert ctl("journal", "-f", "glob").err == (
         "Unit glob.service is on 3 machines, follow one: "
@@ -949,7 +952,10 @@ def test_ssh_to_machines_and_units(ctl: Ctl, programs: Path) -> None:
     assert ctl.ok("ssh", "--unit=hello", "uptime").splitlines() == [*base, "--", "10.78.0.11", "uptime"]
     assert ctl.ok("ssh", "--machine=f3", "uptime").splitlines() == [*base, "--", "10.78.0.13", "uptime"]
     assert ctl("ssh", "nope").err == "Unable to proceed: could not find matching unit or machine\n"
-    assert ctl("ssh", "--machine=f9").err == "There is no machine f9: see fleetctl list-machines\n"
+    assert (
+        ctl("ssh", "--machine=f9").err
+        == "There is no machine f9: see fleetctl list-machines --fields=machine,host,ip\n"
+    )
     ctl.server.put("f3.service", options=[{"section": "S", "name": "N", "value": "v"}])
     assert ctl("ssh", "f3").err == "f3 is a machine and a unit, say which with --machine or --unit\n"
 

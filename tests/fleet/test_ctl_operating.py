@@ -86,12 +86,20 @@ def test_drain_without_waiting_and_with_an_end(ctl: Ctl, monkeypatch: pytest.Mon
 def test_undrain_of_a_machine_that_is_switched_off(ctl: Ctl) -> None:
     gone = "a" * 32
     assert ctl.ok("undrain", "--no-block", gone) == "Machine aaaaaaaa... is used again\n"
-    assert ctl("undrain", "aaaa") == (1, "", "There is no machine aaaa: see fleetctl list-machines\n")
+    assert ctl("undrain", "aaaa") == (
+        1,
+        "",
+        "There is no machine aaaa: see fleetctl list-machines --fields=machine,host,ip\n",
+    )
 
 
 @pytest.mark.parametrize("command", ["drain", "undrain", "metadata"])
 def test_machines_that_are_not_there(ctl: Ctl, command: str) -> None:
-    assert ctl(command, "f9") == (1, "", "There is no machine f9: see fleetctl list-machines\n")
+    assert ctl(command, "f9") == (
+        1,
+        "",
+        "There is no machine f9: see fleetctl list-machines --fields=machine,host,ip\n",
+    )
     status, _out, err = ctl(command, "f")
     assert (status, err) == (1, f"More than one machine is called f, give the id: {F1}, {F2}, {F3}\n")
     assert ctl(command)[0] == 2

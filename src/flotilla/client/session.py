@@ -161,7 +161,8 @@ class Session:
         """As :meth:`find_machine`, where none is an error too."""
         machine = self.find_machine(text)
         if machine is None:
-            raise CtlError(f"There is no machine {text}: see fleetctl list-machines")
+            hint = "see fleetctl list-machines --fields=machine,host,ip"
+            raise CtlError(f"There is no machine {text}: {hint}")
         return machine
 
 
