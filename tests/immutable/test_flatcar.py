@@ -32,6 +32,7 @@ CONTAINERS = "docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Application]:
     with Lab(folder := tmp_path_factory.mktemp("flatcar"), "flatcar", "fl-", 3, packages="immutable") as lab:
+        lab.on_all("systemctl enable --now docker.socket")
         assert "need bootstrap_bundle" in words(lab.play("site.yml", fails=True, bootstrap_bundle=""))
         lab.play("site.yml")
         yield deploy(lab, folder / "shop")
@@ -135,9 +136,9 @@ def test_an_update_of_the_system_fails_no_request_and_a_fallback_is_a_notice(sho
     assert shop.flotilla("exec", "-T", "db", "cat", "/data/file").strip() == "before"
 
 
-def test_a_reset_gives_locksmith_back_and_leaves_the_bundle(shop: Application) -> None:
+def test_a_reset_gives_locksmith_and_docker_back_and_leaves_the_bundle(shop: Application) -> None:
     before = shop.lab.on_all(volumes := "docker volume ls --quiet")
     shop.lab.play("reset.yml", reset_confirm="flotilla")
-    assert shop.lab.on_all(f"systemctl start docker; {volumes}") == before
+    assert shop.lab.on_all(f"systemctl is-enabled --quiet docker.socket && {volumes}") == before
     left = shop.lab.on_all("systemctl is-active locksmithd; ls /opt/flotilla; ls /opt/bin")
     assert {*left.values()} == {"active\nbundle\n"}

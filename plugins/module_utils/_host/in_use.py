@@ -110,7 +110,10 @@ def for_this_host(desired: Desired, observed: Observed) -> Desired:
     if desired.state == "restored":
         ran = before.ran if observed.before else {}
         desired = desired._replace(
-            state="started" if desired.name in ran else "stopped", enabled=ran.get(desired.name, False), restart="defer"
+            state="started" if desired.name in ran else "stopped",
+            enabled=ran.get(desired.name, False),
+            restart="defer",
+            kept_sockets={name: ran[name] for name in desired.sockets if name in ran},
         )
     if desired.state == "started" and desired.name in before.ran:
         # who has docker without its socket has a reason

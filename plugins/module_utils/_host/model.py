@@ -101,6 +101,7 @@ class Desired(t.NamedTuple):
     restart: str = "auto"
     reads: tuple[str, ...] = ()  # files that others write and the unit reads only when it starts
     restore: tuple[str, ...] = ()  # paths of ours that get back what stood there before
+    kept_sockets: t.Mapping[str, bool] = {}  # that listen whatever the unit's state, and whether they do at boot
 
 
 class PathState(t.NamedTuple):

@@ -224,7 +224,7 @@ def plan_host(desired: Desired, observed: Observed) -> ChangePlan:
 def _enable_step(unit: str, desired: Desired, observed: Observed, write: t.Sequence[FileSpec]) -> str:
     """What to do about the start of one unit at boot: "", "enable", "reenable", "disable", or "masked": impossible."""
     state = observed.units.get(unit, UnitState()).file_state
-    if not desired.enabled:
+    if not desired.kept_sockets.get(unit, desired.enabled):
         return "disable" if state in ("enabled", "enabled-runtime") else ""
     own = own_unit_file(unit, desired)
     if own is None:
@@ -269,6 +269,8 @@ def _plan_sockets(
         if desired.state == "stopped":
             if unit.running:
                 stop.append(name)
+            if name in desired.kept_sockets:  # anew, without our drop-ins
+                start.append(name)
             continue
         if not unit.running:
             start.append(name)

@@ -139,14 +139,15 @@ class Service:
     def bring_up(self) -> None:
         """Start or restart the unit and wait until it answers."""
         plan, before = self.planned, self.unit
+        try:
+            left = max(1.0, self.deadline - time.monotonic())
+            if self.desired.state != "stopped" or plan.start_sockets:
+                units.start(self.name, plan, before, left, block=self.patient)
+        except units.UnitError as error:
+            raise NotUp(self.name, f"{error}.") from None
         if self.desired.state == "stopped":
             self.unit = units.look([self.name])[self.name] if plan.changed else before
             return
-        try:
-            left = max(1.0, self.deadline - time.monotonic())
-            units.start(self.name, plan, before, left, block=self.patient)
-        except units.UnitError as error:
-            raise NotUp(self.name, f"{error}.") from None
         self.unit = units.look([self.name])[self.name] if plan.action != "none" else before
         if not plan.restart_due:
             stamp = Stamp(plans.restart_digest(self.desired, self.observed), self.unit.invocation)

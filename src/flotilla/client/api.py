@@ -137,7 +137,7 @@ class Endpoint:
             if self.scheme == "https" and not self.files["--cert-file"]:
                 text += " (it may want a certificate: --cert-file and --key-file)"
             elif self.via:
-                text += " (over ssh you have to be root there, or in the group fleet: usermod -aG fleet USER)"
+                text += " (fleet has to run there, and you have to be root or in its group: usermod -aG fleet USER)"
         return UnreachableError(text)
 
 

@@ -380,6 +380,16 @@ def test_a_service_that_runs_a_program_of_the_collection_is_not_somebody_elses(
     assert (CONF in found.written, UNIT in found.ran) == (ours, not ours)
 
 
+@pytest.mark.parametrize("ran", [{"web.socket": True}, {"web.socket": True, UNIT: False}, {"web.socket": False}])
+def test_a_socket_that_started_its_service_on_demand_does_so_again(ran: dict[str, bool]) -> None:
+    desired = describe(files=(), state="restored", sockets=("web.socket",), restore=(CONF,))
+    observed = Observed(units={UNIT: running(), "web.socket": running()}, before=before.Before((CONF,), ran))
+    plan = plans.make_plan(in_use.for_this_host(desired, observed), observed)
+    assert plan.disable == ((UNIT,) if ran["web.socket"] else ("web.socket", UNIT))
+    assert plan.start_sockets == plan.stop_sockets
+    assert plan.action == ("none" if UNIT in ran else "stop")
+
+
 def test_a_static_unit_that_gets_an_install_section_is_enabled() -> None:
     desired = describe(files=(UNIT_FILE,))
     observed = with_path(as_described(desired), UNIT_PATH, on_disk(UNIT_FILE, content=b"[Service]\n"))
