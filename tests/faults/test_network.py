@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 from faults import oracle
@@ -19,6 +20,7 @@ from faults.cluster import CLUSTER, PREFIX, SLACK, TTL, FaultCluster, clock, nam
 from faults.oracle import Violation, Wanted, require
 from localhosts.guest import DISKS
 from support.commands import ROOT
+from support.wait import wait
 
 
 def _undisturbed(cluster: FaultCluster, units: dict[str, str], before: dict[str, str]) -> None:
@@ -39,13 +41,19 @@ def test_f11_a_slow_disk_under_etcds_leader_ends_no_lease(cluster: FaultCluster)
     cluster.submit(units)
     cluster.until_active(units)
     before, leader = cluster.invocations(), cluster.etcd_leader()
+
+    def submit(name: str) -> bool:
+        cluster.submit({name: units[name]}, through=cluster.others(leader)[0])
+        return True
+
     with slow_disk(leader, 2):
         cluster.note(f"the disk of {leader} is slow, whose etcd leads")
         begun = clock()
         for number in range(3):
             name = f"t-new-{number}.service"
             units[name] = witness()
-            cluster.submit({name: units[name]}, through=cluster.others(leader)[0])
+            # while etcd elects another leader, the answer may be 503
+            wait("a good answer", 20 + SLACK, partial(submit, name))
             cluster.until_active([name], 20 + SLACK)
         cluster.note(f"three new units took {clock() - begun:.1f} s")
         time.sleep(max(0.0, begun + 10 * TTL - clock()))

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 import random
 import time
 from collections.abc import Iterable
@@ -90,6 +91,21 @@ def test_f5_a_minority_stops_its_stop_units_before_they_start_elsewhere(cluster:
 
 def test_f5_when_the_leader_is_cut_off(cluster: FaultCluster) -> None:
     cut_off_stop_units(cluster, _victim(cluster, leader=True))
+
+
+def test_f5_a_member_that_comes_back_causes_no_election(cluster: FaultCluster) -> None:
+    """Elections can outlast the leases of the majority, whose stop units would then be stopped."""
+    leader = cluster.etcd_leader()
+
+    def term() -> int:
+        return int(json.loads(leader.etcdctl("endpoint status --write-out json", local=True))[0]["Status"]["raftTerm"])
+
+    before = term()
+    cluster.cut(cluster.others(leader)[0])
+    time.sleep(2 * TTL)
+    cluster.heal()
+    cluster.whole()
+    assert term() == before
 
 
 def cut_off_stop_units(cluster: FaultCluster, victim: Host) -> None:
