@@ -678,17 +678,27 @@ releases:
       bugfixes:
         - cloud_config - a member's documents no longer count on a release of etcd,
           which nothing installed, if the controller can download one.
+        - cloud_config - in an Ignition document, units without ``[Install]`` get
+          a preset, without which Fedora CoreOS does not start them.
+        - etcd - a member of etcd 3.4 that had been cut off forced elections when
+          it came back, which could stop the ``OnPartition=stop`` units of healthy
+          machines. Members now run with ``--pre-vote``; ``site.yml`` restarts them
+          for it, one at a time.
         - firewall - a floating address is no longer taken for an address of the host
           that has it.
         - fleet - a database with a standby could stay read-only after its disk had
           been full for a few seconds.
         - fleet - a restart of fleetd that took more than five seconds restarted ``single``
           replicas and applications with a standby.
+        - fleet - the ``OnPartition=stop`` units of a fleetd that hangs are stopped
+          sooner, and also if fleetd's libraries cannot be loaded.
         - fleet - the move of a large volume by snapshots could fail with "Extra data".
         - fleet - the standby copy of a volume that was just removed could count as
           that of a new volume of the same name.
         - fleet - when a drain fails to move a volume, its services run on. They stayed
           down until ``undrain``.
+        - reset.yml - a ``docker.socket`` that started docker on demand does so again
+          afterwards. It was left disabled.
         - service - a replica whose volume was removed between a crash and its restart
           no longer starts empty.
         - service - an empty ``allow`` or ``basic_auth`` is refused. It left its route
@@ -697,6 +707,8 @@ releases:
           ``tls`` from a variable.
         - service - with podman a missing folder of the machine is created, as with
           docker. The service did not start.
+        - site.yml - the commands that the summary suggests have the run's options
+          for the vault and for logging in.
       major_changes:
         - bootstrap - ``bootstrap_bundle`` installs Python and all other programs
           below ``/opt``; ``make bundle`` builds it. Flatcar and Fedora CoreOS are
@@ -726,6 +738,7 @@ releases:
       - immutable.yml
       - last-copy.yml
       - podman-folders.yml
+      - release-tests.yml
       - removed-volume.yml
       - volumes-and-routes.yml
     modules:

@@ -81,6 +81,8 @@ DRAINED: dict[str, Any] = {"drained": True, "drained_by_reboot": True}
         ({**DUE, **HOLDS, **DRAINED}, "reboot", ""),
         # an operator has drained it
         ({**DUE, **HOLDS, "drained": True}, "reboot", ""),
+        ({**DUE, "drained": True}, "lock", ""),
+        ({**DUE, "drained": True, "units": 1}, "wait", "its drain has left units here"),
         # it is back, or the window has closed before it could go
         ({**HOLDS, **DRAINED, "problems": ("etcd is not healthy",)}, "wait", "etcd is not healthy"),
         ({**HOLDS, **DRAINED}, "release", ""),
