@@ -16,6 +16,7 @@ from support.wait import wait
 
 FILE = """
 name: own
+x-flotilla: {db: {restart_unhealthy: false}}
 services:
   db:
     image: flotilla/busybox:1

@@ -171,6 +171,12 @@ def _check_that_nothing_is_left(cluster: FaultCluster) -> None:
     cluster.lab.play(SHOP, gone=True)
     for key in cluster.keys("unit"):
         assert _ask(cluster[0], "DELETE", key.removeprefix("unit/")) == 204
-    kinds = {"leader", "notices", "presence"}
-    wait("fleet's keys are gone", PATIENCE, lambda: {key.split("/")[0] for key in [*cluster.keys()]} <= kinds, 0.5)
+    # the cluster's, the machines', and that of the shop's volume, which stays
+    kinds = {"leader", "notices", "presence", "peer", "endpoints", "volume"}
+
+    def has_no_others() -> bool:
+        assert [key for key in [*cluster.keys()] if key.split("/")[0] not in kinds] == []
+        return True
+
+    wait("fleet's keys are gone", PATIENCE, has_no_others, 0.5)
     wait("the units' files are gone", PATIENCE, lambda: not any(cluster.each(lambda host: host.files()).values()), 0.5)
