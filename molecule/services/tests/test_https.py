@@ -125,8 +125,9 @@ def test_certificates_outlive_the_machine_that_obtained_them(lab: Lab, pebble: A
     pebble.lead_to(lab.address(left[0]))
     lab.kill(lost)
     try:
+        # a renewal may be on its way to the proxies
+        wait("the same certificate", 15, lambda: serial(lab, left[0]) == serial(lab, left[1]))
         before = serial(lab, left[0])
-        assert before == serial(lab, left[1])
         wait("the unit elsewhere", 60, lambda: set(lab.active("entrance-acme.service", left[0])) & set(left))
         wait("new certificates", LIFE, lambda: before not in [serial(lab, one) for one in left])
         assert is_served(lab, left, pebble.roots)
