@@ -39,6 +39,7 @@
       changed_when: false
       check_mode: false
       when: __volume_host is reachable
+      # without an answer from the replica's machine, the decision below fails
       ignore_unreachable: true
       any_errors_fatal: false
 
