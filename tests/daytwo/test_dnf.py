@@ -14,11 +14,15 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+import yaml
+from support.commands import ROOT
 from support.lab import Lab, unchanged, words
 
-NAMES = {"etcd-server": ["etcd"], "etcd-client": ["etcd"], "docker.io": ["moby-engine"], "iptables": ["iptables-nft"]}
-SAME = ["ca-certificates", "busybox-static", *(f"python3-{name}" for name in ("requests", "aiohttp", "cryptography"))]
-ARCHIVE = {"etcd", "moby-engine", "iptables-nft", "nftables", "python3-dbus-fast", *SAME}
+ARCHIVE = {
+    *("busybox-static", "ca-certificates", "conntrack-tools", "etcd", "iproute", "iptables-nft", "moby-engine"),
+    *("nftables", "wireguard-tools"),
+    *(f"python3-{name}" for name in ("aiohttp", "cryptography", "dbus-fast", "dns", "h2", "pyyaml", "requests")),
+}
 DISGUISE = r"""
 set -eu
 apt-get -qq update
@@ -51,7 +55,8 @@ def test_the_refusal_says_how_to_try_it(lab: Lab) -> None:
 
 
 def test_its_names_are_all_it_takes(lab: Lab) -> None:
-    given: dict[str, Any] = {"bootstrap_systems": {}, "bootstrap_package_names": NAMES, "etcd_source": "distribution"}
+    example = (ROOT / "docs/support.md").read_text().partition("```yaml")[2].partition("```")[0]
+    given: dict[str, Any] = {**yaml.safe_load(example), "etcd_source": "distribution"}
     asked = "rpm --query --all --queryformat '%{NAME} '"
     lab.play("site.yml", more=["--check"], **given)
     assert lab.on(lab.hosts[0], asked).split() == []
