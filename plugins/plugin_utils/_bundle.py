@@ -54,7 +54,7 @@ def find(given: str, name: str) -> tuple[str, Manifest]:
     :arg given: the archive, or a folder in which it has this name
     """
     path = os.path.abspath(os.path.expanduser(given))
-    if not os.path.exists(path):
+    if not os.path.exists(path) and not os.path.exists(manifest_path(path)):
         raise ValueError(f"{path} does not exist: run 'make bundle' in a clone, and give the path of its folder dist")
     archive = os.path.join(path, name) if os.path.isdir(path) else path
     try:
