@@ -168,7 +168,7 @@ def test_nothing_grows_for_ever(cluster: FaultCluster) -> None:
 
 def _check_that_nothing_is_left(cluster: FaultCluster) -> None:
     """Of units that are gone etcd and the hosts keep nothing."""
-    cluster.lab.play(SHOP, gone=True)
+    cluster.lab.play(SHOP, service_state="absent")
     for key in cluster.keys("unit"):
         assert _ask(cluster[0], "DELETE", key.removeprefix("unit/")) == 204
     # the cluster's, the machines', and that of the shop's volume, which stays
