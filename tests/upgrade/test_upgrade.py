@@ -37,8 +37,9 @@ ExecStart=/usr/bin/docker run --name plain flotilla/busybox:1 sleep 100000
 """
 # Each start of a container has a new StartedAt, and each start of a unit a new InvocationID.
 CONTAINERS = "docker ps --quiet | xargs -r docker inspect --format '{{.Name}} {{.Id}} {{.State.StartedAt}}' | sort"
+# Not etcd, whose members restart one at a time for --pre-vote, which is new in 4.0.
 STARTS = (
-    "systemctl show --property Id,InvocationID etcd.service docker.service containerd.service"
+    "systemctl show --property Id,InvocationID docker.service containerd.service"
     f" $(fleetctl list-units --no-legend --fields unit | sort -u); {CONTAINERS}"
 )
 MOVED = ["plain.service", "store@1.service", "web@1.service", "web@2.service"]
@@ -115,7 +116,7 @@ def upgrade_in_use(commit: str, lab: Lab, tmp_path: Path) -> tuple[Path, dict[st
     return installed, starts
 
 
-def test_an_upgrade_restarts_nothing_and_volumes_get_their_records(lab: Lab, tmp_path: Path) -> None:
+def test_an_upgrade_restarts_no_unit_and_volumes_get_their_records(lab: Lab, tmp_path: Path) -> None:
     installed, _starts = upgrade_in_use(os.environ.get("UPGRADE_FROM", PREVIOUS), lab, tmp_path)
     (store,) = lab.active("store@1.service")
     lab.play(SHOP, tree=installed, version="two", password=PASSWORD)
