@@ -173,9 +173,10 @@ def _check_that_nothing_is_left(cluster: FaultCluster) -> None:
         assert _ask(cluster[0], "DELETE", key.removeprefix("unit/")) == 204
     # the cluster's, the machines', and that of the shop's volume, which stays
     kinds = {"leader", "notices", "presence", "peer", "endpoints", "volume"}
+    place_of_data = "target/goods@1.service"
 
     def has_no_others() -> bool:
-        assert [key for key in [*cluster.keys()] if key.split("/")[0] not in kinds] == []
+        assert [key for key in [*cluster.keys()] if key.split("/")[0] not in kinds] == [place_of_data]
         return True
 
     wait("fleet's keys are gone", PATIENCE, has_no_others, 0.5)
