@@ -42,3 +42,10 @@ def test_a_member_does_not_wait_for_others_that_are_made_after_it(box: Lab, tmp_
     box.play(play)
     assert box.on("core-01", "systemctl is-active docker etcd", check=False).split() == ["active", "activating"]
     assert box.on("core-01", "ls /usr/sbin/policy-rc.d 2>&1", check=False).endswith("No such file or directory\n")
+
+    # the installation leaves no kernel, no idle HAProxy and no options of apt
+    box.on("core-01", "while systemctl list-jobs | grep -q flotilla-packages; do sleep 1; done")
+    assert "linux-image" not in box.on("core-01", "dpkg-query --show")
+    states = box.on("core-01", "systemctl is-active haproxy; systemctl is-enabled haproxy", check=False)
+    assert states.split() == ["inactive", "disabled"]
+    assert "flotilla-first-boot" not in box.on("core-01", "ls /etc/apt/apt.conf.d")

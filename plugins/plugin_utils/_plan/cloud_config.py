@@ -188,6 +188,34 @@ def of_services(services: t.Sequence[Item]) -> dict[str, t.Any]:
     return {**{key: value for key, value in entries.items() if value}, "coreos": {"units": units}}
 
 
+_APT_OPTIONS = "/etc/apt/apt.conf.d/90flotilla-first-boot"
+#: wireguard-tools recommends a kernel. docker.io, of the section admin, only recommends its command since Debian 13,
+#: and a document does not know which release will read it.
+_RECOMMENDATIONS = """\
+APT::Install-Recommends "false";
+APT::Install-Recommends-Sections { "admin"; "universe/admin"; };
+"""
+
+
+def _installation(disable_haproxy: bool) -> dict[str, t.Any]:
+    """Return a service that gives apt options for the first boot, and removes them once the packages are installed.
+
+    :arg disable_haproxy: whether nobody wants the service that the package haproxy starts; fleet has its own units
+    """
+    name = "flotilla-packages.service"
+    lines = [
+        "[Unit]",
+        "Description=Clean up after the first boot's installation of packages",
+        f"ConditionPathExists={_APT_OPTIONS}",
+        "[Service]",
+        "Type=oneshot",
+        f"ExecStart=rm {_APT_OPTIONS}",
+        *["ExecStart=systemctl disable --now haproxy.service"] * disable_haproxy,
+    ]
+    files = {_APT_OPTIONS: _RECOMMENDATIONS, f"/etc/systemd/system/{name}": "\n".join(lines) + "\n"}
+    return {"name": name, "enabled": False, "files": [{"path": path, "content": text} for path, text in files.items()]}
+
+
 def combined(needed: Values, description: Values) -> tuple[dict[str, t.Any], list[str]]:
     """The description with what services need, and what in it would keep them from running.
 
@@ -305,7 +333,10 @@ def plan_cloud_config(
     problems, files = list(problems_of(settings, host, cluster, reached)), []
     joins = _member(host, cluster, controller, member, user or "root") if member else None
     if member and joins:
-        needed = of_services(member["services"])
+        # a description that mentions HAProxy, as a package, a unit or a file, has a use for its service
+        is_idle = "haproxy" in packages and "haproxy" not in str(settings.description)
+        installs = packages and settings.packages is None
+        needed = of_services([*member["services"], *([_installation(is_idle)] if installs else [])])
         files = secret_files(member["pki"]["options"], joins.pki_directory, controller)
         if host.layout.has_bundle:
             installer = controller.render("bootstrap", "install-bundle.sh", {})

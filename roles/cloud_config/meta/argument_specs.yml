@@ -32,7 +32,7 @@ argument_specs:
         default: ""
       cloud_config_packages:
         description: Packages that the machine installs at its first boot. For a member that reads cloud-init's documents, the
-          default is what etcd, docker and fleet need.
+          default is what etcd, docker and fleet need; apt then follows only the recommendations of packages in the section admin.
         type: list
         elements: str
       cloud_config_bundle_url:

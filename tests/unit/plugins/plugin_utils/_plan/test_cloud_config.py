@@ -151,6 +151,16 @@ def test_keys_come_with_their_certificates_and_authorities():
     assert planned(member).secret_files == []
 
 
+@pytest.mark.parametrize(
+    ("given", "is_disabled"),
+    [({}, True), ({"description": {"packages": ["haproxy"]}}, False), ({"packages": ["haproxy"]}, False)],
+)
+def test_the_service_of_the_package_haproxy_runs_only_for_who_asks_for_it(given, is_disabled):
+    member = {"services": SERVICES, "packages": ["haproxy"], "fleet": None, "etcd_access": {"login": {}}}
+    member["pki"] = {"options": {"directory": "/pki", "certificates": []}}
+    assert ("disable --now haproxy" in str(planned(member, **given).config)) == is_disabled
+
+
 def joining(**given):
     """What the controller does for one of three members."""
     return member_plan(**given).member
