@@ -102,7 +102,7 @@ async def test_machines_whose_leases_end_one_after_the_other_are_lost_together(
 ) -> None:
     """When the second is lost, the first one's units have left it, and it counts all the same."""
     server, keys = Server(), Keys("/t/")
-    monkeypatch.setattr(engines, "presence_now", lambda: server.clock)
+    monkeypatch.setattr(engines, "now", lambda: server.clock)
     for machine in (A, B, C):
         server.txn([], [op_put(keys.presence(machine), encode_machine(Machine(machine)), server.grant(1000))], [])
     registry = Registry(MemoryEtcd(server), keys)  # type: ignore[arg-type]

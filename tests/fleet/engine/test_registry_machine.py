@@ -150,13 +150,13 @@ class Cluster(RuleBasedStateMachine):
         self.apart: set[str] = set()
         """Units that exclude others from their machine."""
         self.apart_until = 0
-        self._clock = engines.presence_now
-        engines.presence_now = lambda: self.server.clock
+        self._clock = engines.now
+        engines.now = lambda: self.server.clock
         for node in self.nodes:
             self._register(node)
 
     def teardown(self) -> None:
-        engines.presence_now = self._clock
+        engines.now = self._clock
         self.runner.close()
 
     def _leader(self, number: int) -> Leader:

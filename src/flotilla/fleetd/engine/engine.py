@@ -23,7 +23,7 @@ from typing import Any
 
 from ... import etcd as e
 from ...common.unit.file import requirements
-from ..clock import now as presence_now
+from ..clock import now
 from ..keys import Keys
 from ..model import Target
 from ..presence import Lease, LeaseLost, Presence
@@ -314,7 +314,7 @@ class Engine:
                 self._changed.set()
 
     def _plan(self) -> tuple[Change, ...]:
-        moment = presence_now()
+        moment = now()
         self._note_lost(moment)
         self.plans += 1
         self._refused = {
@@ -368,7 +368,7 @@ class Engine:
 
     def fenced_in(self, machine: str) -> float:
         """Seconds until a missing machine counts as dead and has stopped its ``OnPartition=stop`` units; 0: it has."""
-        moment = presence_now()
+        moment = now()
         missing = moment - self._lost.setdefault(machine, moment)
         booted = [one.booted for one in self.image.presence.values()]
         waits = boot_wait(booted, time.time(), missing), return_wait(self._steady(moment), missing)
@@ -434,7 +434,7 @@ class Engine:
         if known.reason != reason:
             log.warning("unit %s: %s", name, reason)
             await self._write(writes_of(Change(name, replace(known, reason=reason)), self.image, self._epoch))
-        self._refused[name] = self.image.mod(self.keys.unit(name)), presence_now() + REFUSED_SECONDS
+        self._refused[name] = self.image.mod(self.keys.unit(name)), now() + REFUSED_SECONDS
         self._wake_in(REFUSED_SECONDS)
 
     async def _write(self, batch: Sequence[Write]) -> bool:
