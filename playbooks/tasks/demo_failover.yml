@@ -8,7 +8,7 @@
 - name: demo_failover | Switch off {{ __demo.host }}
   # twice forced: nothing is stopped, nothing is synced
   ansible.builtin.command:
-    argv: [systemd-run, --on-active=1, systemctl, --force, --force, poweroff]
+    argv: [systemd-run, --on-active=1, --timer-property=AccuracySec=100ms, systemctl, --force, --force, poweroff]
   changed_when: true
   delegate_to: "{{ __demo.host }}"
   when: __demo_local == ''

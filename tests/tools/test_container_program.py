@@ -500,7 +500,7 @@ def test_a_new_version_is_healthy_before_the_old_one_stops(engine: Engine) -> No
     old = aside.removeprefix("rename web-1 ")
     assert old.startswith("web-1.old-")
     later = (engine.root / "systemd-run").read_text()
-    assert later.startswith("--quiet --collect --on-active=5 --setenv=PATH=")
+    assert later.startswith("--quiet --collect --timer-property=AccuracySec=100ms --on-active=5 --setenv=PATH=")
     assert "docker-images" in later, "a unit that is only ever updated would fill the disk"
     assert f"docker stop --time=7 {old}; docker rm --force --volumes {old}" in later
 

@@ -177,6 +177,7 @@ def update(way: str, grace: str) -> int:
     # by a unit of its own, as nobody has to wait for that
     remove = f"docker stop --time={grace} {old}; docker rm --force --volumes {old}"
     later = [f"--on-active={TOLD if way == 'beside' else 0}", f"--setenv=PATH={os.environ['PATH']}", "sh", "-c", remove]
-    os.waitpid(spawn(["systemd-run", "--quiet", "--collect", *later], []), 0)
+    punctual = "--timer-property=AccuracySec=100ms"  # by default, a timer may be a minute late
+    os.waitpid(spawn(["systemd-run", "--quiet", "--collect", punctual, *later], []), 0)
     remove_old_images()
     return 0
