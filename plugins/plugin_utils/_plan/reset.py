@@ -35,23 +35,23 @@ class ResetPlan:
     services: list[dict[str, t.Any]]
 
 
-def _paths(host: Host, present: Values) -> list[str]:
-    """What is not in the descriptions of services: data, certificates, releases, and what fleetd keeps."""
-    values, layout = host.values, host.layout
-    # the bundle stays, as packages do
-    releases = etcd_programs.ROOT if layout.has_bundle else "/opt/flotilla"
-    pki = values["pki_host_directory"]
+def _data(host: Host, present: Values, unit: str) -> list[str]:
+    """Return the data and certificates of a service. They stay if it was never ours, as they may be somebody else's."""
+    pki = host.values["pki_host_directory"]
     # by name, as others may have keys in a folder of the user's choice
     names = [*present["pki"]["authorities"], *(one["name"] for one in present["pki"]["options"]["certificates"])]
-    return [
-        *([values["etcd_data_dir"]] if present["etcd"] else []),
-        f"{pki}/.seal",
-        *(f"{pki}/{name}{suffix}" for name in names for suffix in (".crt", ".key")),
-        *("/etc/flotilla", releases, layout.library, "/var/lib/flotilla/images", "/var/lib/flotilla/updates"),
-        *("/var/cache/flotilla/restic", "/var/lib/flotilla/volumes", ETCD_WAITS),
-        *("/var/lib/flotilla/network", "/run/flotilla-network"),
-        *(("/etc/fleet", "/run/fleet") if present["fleet"] else ()),
-    ]
+    certificates = [f"{pki}/.seal", *(f"{pki}/{name}{suffix}" for name in names for suffix in (".crt", ".key"))]
+    data = {"etcd.service": [host.values["etcd_data_dir"]], "fleet.service": ["/etc/fleet", "/run/fleet"]}
+    return [*data[unit], *certificates] if unit in data else []
+
+
+def _shared_folders(host: Host) -> dict[str, t.Any]:
+    """Return the folders that only this collection uses, as a service without a unit: they go whatever the host ran."""
+    # the bundle stays, as packages do
+    releases = etcd_programs.ROOT if host.layout.has_bundle else "/opt/flotilla"
+    state = [f"/var/lib/flotilla/{name}" for name in ("images", "updates", "volumes", "network")]
+    others = ["/etc/flotilla", "/var/cache/flotilla/restic", "/run/flotilla-network", ETCD_WAITS]
+    return removed({"name": "flotilla-reset.service"}, [releases, host.layout.library, *state, *others])
 
 
 def _keys(host: Host) -> list[dict[str, t.Any]]:
@@ -96,7 +96,6 @@ def plan_reset(
     if host.path("network_role")["kind"] != "absent" and all(one["name"] != network.UNIT for one in services):
         services.insert(0, network.installed(host))
     zincati = [{"name": one["name"], "state": "stopped"} for one in services if one["name"] == os_updates.ZINCATI]
-    paths = _paths(host, present)
     stays = {*cluster.group(host.values["etcd_group"])} - {*cluster.playing}
     return ResetPlan(
         problems=[],
@@ -110,8 +109,9 @@ def plan_reset(
         first=[*map(stopped, fleet), *zincati],
         etcd_keys=_keys(host) if fleet and stays else [],
         services=[
-            *(removed(service, paths if number == 0 else ()) for number, service in enumerate(services)),
+            *(removed(service, _data(host, present, service["name"])) for service in services),
             *_beside(discovery_data),
             firewall.taken_away(host),
+            _shared_folders(host),
         ],
     )

@@ -53,7 +53,7 @@ def test_fleet_stops_first_and_all_goes_with_its_data():
     assert [one["name"] for one in plan.first] == ["fleet.service"]
     names = ["etcd.service", "docker.service", "flotilla-certificates.timer", "fleet.service"]
     names += [f"flotilla-{name}.service" for name in ("discovery", "discovery-store", "netboot-dhcp", "netboot-http")]
-    names += ["flotilla-firewall.service"]
+    names += ["flotilla-firewall.service", "flotilla-reset.service"]
     assert [one["name"] for one in plan.services] == names
     absent = {path for one in plan.services for path in one["absent"]}
     keys = {"/etc/ssl/private/etcd-client.key", "/etc/ssl/private/etcd-client-ca.crt", "/etc/ssl/private/.seal"}
@@ -85,7 +85,17 @@ def test_a_member_whose_cluster_stays_is_told_of():
 def test_a_member_without_fleet():
     plan = planned({"etcd": ["core-01"]})
     assert plan.first == []
-    assert "/etc/fleet" not in plan.services[0]["absent"]
+    assert not any("/etc/fleet" in one["absent"] for one in plan.services)
+
+
+def test_data_go_with_their_own_service_whichever_comes_first():
+    """host_service skips a service that was never ours, and stops each before it removes its paths."""
+    plan = planned({"etcd": ["core-01"], "machines": ["core-01"]}, "network_role")
+    by_path = {path: one for one in plan.services for path in one["absent"]}
+    assert plan.services[0]["name"] == "flotilla-network.service"
+    assert by_path["/var/lib/etcd"]["name"] == "etcd.service"
+    assert by_path["/etc/fleet"]["name"] == "fleet.service"
+    assert by_path["/etc/flotilla"]["restore"] == []  # never skipped
 
 
 def test_a_host_loses_what_it_has_of_groups_that_it_has_left():
