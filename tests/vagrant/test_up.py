@@ -189,7 +189,7 @@ def test_three_machines_are_one_cluster(up: Up, record_property: pytest.RecordPr
 
 def test_the_network_connects_them(up: Up, provider: Lxc | Libvirt) -> None:
     """A virtual machine has Debian's kernel, and so its WireGuard. Other local hosts have wireguard-go."""
-    links = "for try in $(seq 60); do flotilla network >/tmp/links && break; sleep 3; done; cat /tmp/links"
+    links = "until flotilla network >/tmp/links || [ $SECONDS -gt 180 ]; do sleep 3; done; cat /tmp/links"
     seen = up.ssh("core-01", f"{links}; ip -details link show flotilla-mesh")
     assert seen.split().count("encrypted") == 6, seen
     assert provider.name != "libvirt" or "wireguard" in seen.split(), seen
@@ -258,7 +258,7 @@ def test_documents_that_a_machine_does_not_read_are_refused(up: Up) -> None:
     assert "has the section 'coreos', which only Flatcar reads" in said
     assert "ended with 1" in said
     said = handed_over(up, "flatcar", {"user-data": "#cloud-config\\n", "meta-data": "instance-id: i-1\\n"})
-    assert "Take $update_channel out of config.rb" in said
+    assert "take $update_channel out of config.rb" in said
     assert "ended with 1" in said
 
 
