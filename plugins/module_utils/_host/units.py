@@ -70,8 +70,9 @@ def _changed_on_disk(names: t.Sequence[str]) -> set[str]:
 
     systemd 257 says that of all units as soon as any is linked or enabled, which fleet does with each of its own.
     """
-    manager = dict(line.split("=", 1) for line in _show("UnitsLoadTimestampMonotonic", ()).splitlines() if line)
-    ago = time.monotonic() - int(manager.get("UnitsLoadTimestampMonotonic") or 0) / 1e6
+    # the first is 0 until the first reload, and the second is the boot's
+    times = _show("UnitsLoadTimestampMonotonic,UnitsLoadStartTimestampMonotonic", ()).split()
+    ago = time.monotonic() - max((int(line.partition("=")[2]) for line in times), default=0) / 1e6
     loaded = time.time() - ago
     blocks = _show("FragmentPath,DropInPaths", names).strip("\n").split("\n\n")
     changed = set()

@@ -18,6 +18,7 @@ class Systemd:
         for path in self.files.values():
             path.touch()
         self.says, self.loaded, self.questions = "yes", 0.0, 0
+        self.has_reloaded = True
 
     def must(self, argv, _what):
         self.questions += 1
@@ -27,7 +28,10 @@ class Systemd:
         elif names:
             blocks = [f"LoadState=loaded\nNeedDaemonReload={self.says}\n" for _name in names]
         else:
-            blocks = [f"UnitsLoadTimestampMonotonic={int((time.monotonic() + self.loaded) * 1e6)}\n"]
+            loaded = int((time.monotonic() + self.loaded) * 1e6)
+            boot, reload = (1, loaded) if self.has_reloaded else (loaded, 0)
+            times = {"UnitsLoadStartTimestampMonotonic": boot, "UnitsLoadTimestampMonotonic": reload}
+            blocks = [f"{name}={value}" for name, value in times.items() if name in " ".join(argv)]
         return command.CommandResult(0, "\n".join(blocks), "")
 
     def outdated(self):
@@ -41,8 +45,10 @@ def systemd(monkeypatch, tmp_path):
     return made
 
 
-def test_a_unit_is_outdated_when_its_own_file_has_changed(systemd):
+@pytest.mark.parametrize("has_reloaded", [True, False])
+def test_a_unit_is_outdated_when_its_own_file_has_changed(systemd, has_reloaded):
     """systemd 257 says it of all units as soon as any is linked, and nothing has to restart for that."""
+    systemd.has_reloaded = has_reloaded
     systemd.loaded = 5  # seconds from now: after the files were written
     assert systemd.outdated() == []
     systemd.files["docker.service"].unlink()
