@@ -678,6 +678,9 @@ releases:
       bugfixes:
         - cloud_config - a member's documents no longer count on a release of etcd,
           which nothing installed, if the controller can download one.
+        - cloud_config - a member's first boot installs no kernel as a recommendation
+          of ``wireguard-tools``, and disables the service of the package ``haproxy``,
+          as ``site.yml`` does.
         - cloud_config - in an Ignition document, units without ``[Install]`` get
           a preset, without which Fedora CoreOS does not start them.
         - etcd - a member of etcd 3.4 that had been cut off forced elections when
@@ -697,8 +700,15 @@ releases:
           that of a new volume of the same name.
         - fleet - when a drain fails to move a volume, its services run on. They stayed
           down until ``undrain``.
+        - host_service - with systemd 257, a play restarted all services of a machine
+          whose systemd had not been reloaded since the boot, once fleet had started
+          a unit there.
         - reset.yml - a ``docker.socket`` that started docker on demand does so again
           afterwards. It was left disabled.
+        - reset.yml - the data of etcd and the cluster's keys are removed whichever
+          of the roles a host has had.
+        - service - a container that an update has replaced is stopped on time. It
+          could run for a minute longer.
         - service - a replica whose volume was removed between a crash and its restart
           no longer starts empty.
         - service - an empty ``allow`` or ``basic_auth`` is refused. It left its route
@@ -737,6 +747,7 @@ releases:
     fragments:
       - immutable.yml
       - last-copy.yml
+      - last.yml
       - podman-folders.yml
       - release-tests.yml
       - removed-volume.yml
