@@ -98,18 +98,21 @@ chromium:
 	@command -v chromium-headless-shell chromium >/dev/null || DEBIAN_FRONTEND=noninteractive \
 		apt-get -qq -y --no-install-recommends install chromium-headless-shell fonts-inter >/dev/null
 
-.PHONY: test-integration test-pythons
-test-integration: venv apt-lists base ## modules on etcd 3.5 to 3.7 and upstream's fleet, built with Go; tools/hosts.py; the Vagrantfile
-	$(BIN)/pytest tests/integration -m slow
+.PHONY: test-upstream test-integration test-pythons
+UPSTREAM := $(wildcard tests/integration/test_upstream*.py)
+test-upstream: venv apt-lists base ## upstream's fleetctl with our fleet, and our modules with upstream's fleet, built with Go
+	$(BIN)/pytest $(UPSTREAM) -m slow
+
+test-integration: venv apt-lists base ## modules on etcd 3.5 to 3.7, built with Go; tools/hosts.py; the Vagrantfile
+	$(BIN)/pytest tests/integration -m slow $(addprefix --ignore=,$(UPSTREAM))
 
 test-pythons: venv ## ansible-test sanity and units on every Python here
 	@$(BIN)/python tools/run_ansible_test.py --every-python sanity
 	@$(BIN)/python tools/run_ansible_test.py --every-python units -- tests/unit/plugins/modules/ tests/unit/plugins/module_utils/
 
 .PHONY: test-faults test-faults-quick
-# what the quick part measures is not how fast a busy machine is: it waits for long
 test-faults-quick: venv base ## some faults on three local hosts, about three minutes (part of make test)
-	FAULTS_SLACK=$${FAULTS_SLACK:-15} $(BIN)/pytest tests/faults -m quick --durations=0
+	$(BIN)/pytest tests/faults -m quick --durations=0
 
 test-faults: venv base ## every fault on three local hosts, and broken variants that must be found: about an hour
 	$(BIN)/pytest tests/faults -v --durations=0
@@ -120,7 +123,7 @@ soak: venv base ## thousands of changes and crashes of units, then 29 years with
 
 .PHONY: chaos
 chaos: export FAULTS_HOSTS = $(HOSTS)
-chaos: venv base ## random faults on local hosts (HOSTS=3, CHAOS_SECONDS=60, CHAOS_RUNS=1, FAULTS_SEED=...), judged by a witness
+chaos: venv base ## random faults on local hosts (HOSTS=3, CHAOS_SECONDS=60, CHAOS_RUNS=1, TEST_SEED=...), judged by a witness
 	$(BIN)/pytest tests/faults/test_chaos.py -v -rP --durations=0
 	$(BIN)/pytest tests/healing/test_chaos.py -v -rP
 
@@ -174,7 +177,7 @@ test-volumes: venv base ## volumes that move, are lost, copied and taken over; s
 
 .PHONY: test-healing
 test-healing: venv apt-lists base ## sick machines, replicas that fail, routes' keys, DNS challenges and floating addresses: about half an hour
-	$(BIN)/pytest -v -rP tests/healing --ignore=tests/healing/test_chaos.py
+	$(BIN)/pytest -v -rP tests/healing
 
 .PHONY: bench-healing
 bench-healing: venv base ## idle processor time beside 051072ef, Swarm with a sick docker, and faults at load 30 (LOAD_MINUTES=60)
@@ -192,9 +195,12 @@ test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets,
 test-git: venv apt-lists base ## a repository that three machines deploy, with a broken version and a lost machine: about six minutes
 	$(BIN)/pytest -v -rP tests/git
 
-.PHONY: test-project
-test-project: venv apt-lists base ## examples/project outside the clone: its scenario on local hosts, with docker and with podman
-	$(BIN)/pytest -v tests/project
+.PHONY: test-project test-project-drivers
+test-project: venv apt-lists base ## examples/project outside the clone: its scenario on local hosts, its vault and its workflow
+	$(BIN)/pytest -v tests/project -k 'not container_driver'
+
+test-project-drivers: venv apt-lists base ## that scenario with Molecule's drivers docker and podman
+	$(BIN)/pytest -v tests/project -k container_driver
 
 .PHONY: test-laptop
 test-laptop: venv base ## exec, top, journal and drain from outside, by ssh, and a machine that dies: about three minutes
@@ -242,15 +248,25 @@ test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on 
 	$(BIN)/pytest tests/daytwo
 
 test-etcd-%: venv base
-	$(BIN)/pytest tests/daytwo/test_$*.py
+	$(BIN)/pytest -v tests/daytwo/test_$*.py
 
-# Every target test-* that is not a stage of make test. Each file of test-etcd has hosts of its own, and so a result of its own.
-SLOW_SUITES = $(filter-out $(STAGES) test-all test-etcd,$(shell sed -n 's/^\(test-[a-z-]*\):.*\#\#.*/\1/p' Makefile)) \
-	$(patsubst tests/daytwo/test_%.py,test-etcd-%,$(wildcard tests/daytwo/test_*.py)) soak chaos site
+# Versions, systems and drivers beyond one of each kind, and machines that are emulated in software.
+MATRICES := test-pythons test-releases test-integration test-trixie test-etcd-dnf test-project-drivers test-cloud \
+	test-bundle test-netboot test-vagrant-libvirt
+# Every other target test-* is in the gate. Each file of test-etcd has hosts of its own, and so a result of its own.
+GATE = $(filter-out $(MATRICES) test-all test-etcd test-faults-quick,$(STAGES) sanity soak site \
+	$(filter-out $(STAGES),$(shell sed -n 's/^\(test-[a-z-]*\):.*\#\#.*/\1/p' Makefile)) \
+	$(patsubst tests/daytwo/test_%.py,test-etcd-%,$(wildcard tests/daytwo/test_*.py)))
+LANES ?= 3
+RUN_SUITES = $(BIN)/python tools/run_suites.py --lanes $(LANES) $(if $(AGAIN),--again) --only $(SUITES) \
+	--prepare venv apt-lists base chromium --alone lint pytest test-page units integration --
 
-.PHONY: test-all
-test-all: venv ## every slow suite that has not passed on this code, for hours (SUITES='test-git ...', AGAIN=1); see tests/results.csv
-	@$(BIN)/python tools/run_suites.py $(SLOW_SUITES) $(if $(AGAIN),--again) --only $(SUITES)
+.PHONY: gate test-all
+gate: venv ## all suites but matrices and emulations, on the last commit; resumes (SUITES='test-git ...', AGAIN=1, LANES=3)
+	@$(RUN_SUITES) $(GATE)
+
+test-all: venv ## the gate, and the matrices and emulations: for hours
+	@$(RUN_SUITES) $(GATE) $(MATRICES)
 
 ##@ Measurements
 .PHONY: bench-up bench-again bench-failover bench-fleet bench-loop bench-deploy bench-services bench-etcd bench-scale bench-page bench-power bench-quadlets bench-network

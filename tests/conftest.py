@@ -5,11 +5,16 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 from hypothesis import HealthCheck, settings
 
 # How long an example takes says more about the machine than about the code: none fails for being slow.
-settings.register_profile("flotilla", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+# The same code gets the same examples, unless TEST_SEED asks for others.
+settings.register_profile(
+    "flotilla", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize="TEST_SEED" not in os.environ
+)
 settings.load_profile("flotilla")
 
 

@@ -6,13 +6,13 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 from support import go_programs
 from support.lab import Lab
+from support.restored import restore
 
 PORT = 8000
 
@@ -25,11 +25,10 @@ def url(lab: Lab) -> str:
 def cluster_with_server(folder: Path) -> Iterator[Lab]:
     """Three machines as site.yml makes them. The server runs here, and keeps its data in ``folder``/repositories."""
     program = go_programs.build("github.com/restic/rest-server", "0.14.0", ["rest-server"]) / "rest-server"
-    with Lab(folder, os.environ.get("BACKUP_CLUSTER", "backup"), "b-", packages="installed") as lab:
+    with restore(folder) as lab:
         command = [str(program), "--no-auth", f"--path={folder}/repositories", f"--listen={lab.gateway}:{PORT}"]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
             try:
-                lab.play("site.yml")
                 yield lab
             finally:
                 server.terminate()

@@ -43,7 +43,7 @@ PAUSE_GOAL = 1.0  # seconds
 RESTORE_GOAL = 30.0  # seconds
 PERF_SECONDS = 60  # how long etcdctl check perf writes
 
-DAYTWO = ROOT / "tests/output/etcd-daytwo.json"
+DAYTWO = ROOT / "tests/output/etcd-daytwo"
 #: What the module of community.general needs, from PyPI. It works with today's protobuf only without its C part.
 ETCD3 = ("etcd3==0.12.0",)
 PURE = {"PROTOCOL_BUFFERS_PYTHON_IMPLEMENTATION": "python"}
@@ -295,11 +295,8 @@ def report_writes(found: list[dict[str, Any]]) -> list[str]:
 
 
 def report_daytwo(path: Path) -> list[str]:
-    """Lines for what ``make test-etcd`` measured."""
-    try:
-        found = json.loads(path.read_text())
-    except FileNotFoundError:
-        found = {}
+    """Lines for what ``make test-etcd`` measured, which has a file for each figure in this folder."""
+    found = {file.stem: json.loads(file.read_text()) for file in sorted(path.glob("*.json"))}
     if not found:
         return [f"day two: nothing in {path}; make test-etcd measures it"]
     rows = [["day two, last make test-etcd", "seconds", "writes", "lost", "longest pause", "goal", ""]]

@@ -10,7 +10,6 @@ get it back, and are removed.
 from __future__ import annotations
 
 import json
-import os
 import re
 import shutil
 from collections.abc import Iterator
@@ -22,10 +21,10 @@ from compose import images
 from support import docker_compose
 from support.http_client import Client
 from support.lab import Lab, changes, words
+from support.restored import restore
 from support.wait import wait
 
 HERE = Path(__file__).resolve().parent
-CLUSTER = os.environ.get("COMPOSE_CLUSTER", "compose")
 
 
 @dataclass(frozen=True)
@@ -144,9 +143,8 @@ def _is_data(mount: dict[str, str]) -> bool:
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """The cluster of site.yml, with all images."""
     archive = images.archive()
-    with Lab(tmp_path_factory.mktemp("compose"), CLUSTER, "c-", packages="installed") as made:
+    with restore(tmp_path_factory.mktemp("compose")) as made:
         made.environment = {"PATH": docker_compose.path(), "COUNTER_PASSWORD": "of-the-example"}
-        made.play("site.yml")
         made.play(HERE / "images.yml", archive=str(archive))
         yield made
 
@@ -217,7 +215,7 @@ def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) ->
     assert f"service refused-web needs port 22, which is taken on {lab.hosts[0]} by sshd" in said
     # the preflight leaves a port at one address to docker
     said = deploy(", ports: [{target: 80, published: 22, mode: host, host_ip: 127.0.0.1}]", fails=True)
-    assert re.search("refused-web@1.service was not started on machine c-0.: docker: .* address already in use", said)
+    assert re.search(r"refused-web@1.service was not started on machine \S+: docker: .* address already in use", said)
     assert "refused" not in lab.on(lab.hosts[0], "fleetctl list-unit-files")
     deploy()
     before = apps.containers(*lab.hosts)

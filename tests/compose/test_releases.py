@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from support import docker_compose, project_folder
 from support.lab import Lab, get
-from support.podman import PODMAN
+from support.restored import restore, set_up_with_podman_on_the_third
 from support.shared import shared
 from support.wait import wait
 
@@ -27,11 +27,7 @@ HTTPD = "httpd -f -p 80 -h /www"
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, "release", "rl-", 3, packages="installed") as made:
-        made.on(made.hosts[2], "apt-get purge --yes --quiet docker.io")
-        (folder / "host_vars").mkdir()
-        (folder / f"host_vars/{made.hosts[2]}.yml").write_text(json.dumps(PODMAN))
-        made.play("site.yml")
+    with restore(folder, set_up_with_podman_on_the_third) as made:
         yield made
 
 

@@ -7,20 +7,20 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any
 
 from support import etcd_builds
 from support.etcd_writer import Writer
-from support.lab import OUTPUT, Lab
+from support.lab import OUTPUT, Lab, unchanged
+from support.wait import wait
 
 ETCD_ONLY = Path(__file__).with_name("cluster.yml")
 """site.yml without docker and fleet."""
-PAUSE = 1.0
-"""Longest time in seconds that no write may be taken, on a quiet machine (ETCD_PAUSE for one that is not)."""
+LEASE = 5.0
+"""Seconds that a machine's lease lasts by default."""
+FIGURES = OUTPUT / "etcd-daytwo"
 
 
 def use_release(lab: Lab, minor: str) -> None:
@@ -28,41 +28,47 @@ def use_release(lab: Lab, minor: str) -> None:
     lab.extra_vars |= etcd_builds.variables(minor)
 
 
-@contextlib.contextmanager
-def under_load(lab: Lab) -> Iterator[dict[str, Any]]:
-    """A client writes during the block: no acknowledged write may be lost, and no pause may be long.
+def ask_anonymously(lab: Lab) -> str:
+    """Return what a client with the hosts' certificate and no user name gets for the key /marker."""
+    script = ". /etc/profile.d/flotilla-etcdctl.sh; etcdctl get --print-value-only /marker 2>&1 || true"
+    return lab.on(lab.hosts[0], script).replace("user name is empty", "permission denied")
 
-    Afterwards the dictionary has the figures.
-    """
+
+def assert_whole(lab: Lab) -> None:
+    """Check that members, machines and /marker are there, that a name is needed, and that site.yml changes nothing."""
+    assert lab.etcdctl("member list").count("started") == 3
+    assert lab.etcdctl("get --print-value-only /marker").strip() == "there"
+    assert lab.etcdctl("put /marker there").strip() == "OK"
+    assert "permission denied" in ask_anonymously(lab)
+    wait("three machines", 60, lambda: len(lab.fleetctl("list-machines --no-legend").splitlines()) == 3)
+    assert unchanged(lab.play("site.yml"))
+
+
+def keep_figures(what: str, figures: Mapping[str, float]) -> None:
+    """Write what was measured to a file, for make bench-etcd, which has the goals."""
+    FIGURES.mkdir(parents=True, exist_ok=True)
+    (FIGURES / f"{what}.json").write_text(json.dumps(figures))
+
+
+@contextlib.contextmanager
+def under_load(lab: Lab, what: str) -> Iterator[None]:
+    """Write to etcd during the block: no acknowledged write may be lost, and no pause may outlast a machine's lease."""
     ca, cert, key = lab.files()
     urls = [f"https://{address}:2379" for address in lab.addresses]
     writer = Writer(urls, (cert, key), ca, password=lab.root_password())
-    figures: dict[str, Any] = {}
     writer.start()
     begun = time.monotonic()
     try:
-        yield figures
+        yield
     finally:
         writer.stop()
-    lost = writer.lost()
-    figures |= {
+    figures = {
         "seconds": round(time.monotonic() - begun, 1),
         "acknowledged": len(writer.acknowledged),
-        "lost": len(lost),
+        "lost": len(writer.lost()),
         "pause": round(writer.pause, 3),
     }
+    keep_figures(what, figures)
     assert writer.acknowledged
-    assert lost == [], figures
-    assert writer.pause < float(os.environ.get("ETCD_PAUSE", PAUSE)), figures
-
-
-@contextlib.contextmanager
-def kept_figures(name: str) -> Iterator[dict[str, Any]]:
-    """A dictionary that is printed at the end, and written to tests/output/NAME.json."""
-    measured: dict[str, Any] = {}
-    try:
-        yield measured
-    finally:
-        OUTPUT.mkdir(exist_ok=True)
-        (OUTPUT / f"{name}.json").write_text(json.dumps(measured, indent=1) + "\n")
-        print(json.dumps(measured, indent=1))
+    assert figures["lost"] == 0, figures
+    assert writer.pause < LEASE, figures

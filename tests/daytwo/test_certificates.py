@@ -9,24 +9,22 @@ Part of make test-etcd, as root: three hosts with etcd, docker and fleet, as sit
 from __future__ import annotations
 
 import http.client
-import os
 import re
 import socket
 import ssl
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._pki import certificates as pki
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
-from daytwo.etcd import kept_figures, under_load
+from daytwo.etcd import under_load
 from support.lab import Lab, unchanged, words
+from support.restored import HOSTS, restore
 from support.shared import shared
 
-HOSTS = ["dc-01", "dc-02", "dc-03"]
 YEAR = timedelta(days=365)
 UNIT = """[Unit]
 Description=Waits
@@ -88,16 +86,9 @@ def trusted(lab: Lab, name: str) -> list[int]:
     return [int(lab.on(host, f"grep -c BEGIN /etc/flotilla/pki/{name}.crt")) for host in HOSTS]
 
 
-@pytest.fixture(scope="module")
-def measured() -> Iterator[dict[str, Any]]:
-    with kept_figures("certificates") as figures:
-        yield figures
-
-
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcdcert"), "dc-") as made:
-        made.play("site.yml")
+    with restore(folder) as made:
         made.on(
             HOSTS[0],
             f"cat >/root/wait.service <<'END'\n{UNIT}END\nfleetctl start --block-attempts 60 /root/wait.service",
@@ -105,9 +96,9 @@ def lab(folder: Path) -> Iterator[Lab]:
         yield made
 
 
-def test_new_certificates_restart_nothing(lab: Lab, measured: dict[str, Any]) -> None:
+def test_new_certificates_restart_nothing(lab: Lab) -> None:
     units, clients, peers = invocations(lab), shown_serials(lab, 2379), shown_serials(lab, 2380)
-    with under_load(lab) as measured["new certificates"]:
+    with under_load(lab, "new certificates"):
         lab.play("rotate_certs.yml")
     assert not set(shown_serials(lab, 2379)) & set(clients)
     assert not set(shown_serials(lab, 2380)) & set(peers)
@@ -140,7 +131,7 @@ def test_certificates_that_end_soon_are_told(lab: Lab) -> None:
 def test_a_rotation_needs_all_hosts_and_a_healthy_cluster(lab: Lab) -> None:
     serials = shown_serials(lab, 2379)
     said = lab.play("rotate_certs.yml", fails=True, more=("--limit", HOSTS[0]))
-    assert "dc-02, dc-03 of the groups etcd and machines are not in this play" in words(said)
+    assert f"{HOSTS[1]}, {HOSTS[2]} of the groups etcd and machines are not in this play" in words(said)
     lab.on(HOSTS[2], "systemctl stop etcd")
     try:
         said = lab.play("rotate_certs.yml", fails=True, etcd_ready_timeout=5)
@@ -150,13 +141,13 @@ def test_a_rotation_needs_all_hosts_and_a_healthy_cluster(lab: Lab) -> None:
     assert shown_serials(lab, 2379) == serials
 
 
-def test_new_authorities_come_in_three_passes(lab: Lab, measured: dict[str, Any]) -> None:
+def test_new_authorities_come_in_three_passes(lab: Lab) -> None:
     old = [str(Path(path).rename(f"{path}.old")) for path in lab.files()]
     units = invocations(lab)
-    with under_load(lab) as measured["new authorities, up to the last pass"]:
+    with under_load(lab, "new authorities, up to the last pass"):
         lab.play("rotate_certs.yml", rotate_certs_authorities=True, rotate_certs_keep_old=True)
     assert trusted(lab, "etcd-peer-ca") == trusted(lab, "etcd-client-ca") == [2, 2, 2]
-    with under_load(lab) as measured["the old authorities dropped"]:
+    with under_load(lab, "the old authorities dropped"):
         lab.play("rotate_certs.yml", rotate_certs_authorities=True)
     assert trusted(lab, "etcd-peer-ca") == trusted(lab, "etcd-client-ca") == [1, 1, 1]
     # fleet's units went on running while members restarted
@@ -167,12 +158,12 @@ def test_new_authorities_come_in_three_passes(lab: Lab, measured: dict[str, Any]
     assert answers == {"old": "", "new": '{"health":"true"'}
 
 
-def an_authority_that_changed_restarts_members_one_at_a_time(lab: Lab, measured: dict[str, Any]) -> None:
+def an_authority_that_changed_restarts_members_one_at_a_time(lab: Lab) -> None:
     """Whoever changed it: what a member was started with decides."""
     peers, clients = (lab.folder / f"pki/etcd-{name}-ca.crt" for name in ("peer", "client"))
     peers.write_text(peers.read_text() + clients.read_text())
     leader = re.search(r"https://(\S+):2379(, [^,]+){3}, true", lab.etcdctl("endpoint status --cluster"))
-    with under_load(lab) as measured["a changed authority"]:
+    with under_load(lab, "a changed authority"):
         said = lab.play("site.yml")
     restarted = re.findall(r"roll_member \| Restart] \**\nchanged: \[(\S+)]", said)
     assert sorted(restarted) == lab.hosts
@@ -181,13 +172,13 @@ def an_authority_that_changed_restarts_members_one_at_a_time(lab: Lab, measured:
     assert unchanged(lab.play("site.yml"))
 
 
-def authorities_are_renewed_in_the_last_third_of_their_lives(lab: Lab, measured: dict[str, Any]) -> None:
+def authorities_are_renewed_in_the_last_third_of_their_lives(lab: Lab) -> None:
     """Their keys and names stay, so that one pass is enough, in which each member restarts once."""
     files, units = lab.files(), invocations(lab)
     old = [str(Path(path).rename(f"{path}.old")) for path in files]
     for name in ("peer", "client"):
         age(lab.folder / f"pki/etcd-{name}-ca.crt")
-    with under_load(lab) as measured["renewed authorities"]:
+    with under_load(lab, "renewed authorities"):
         said = lab.play("site.yml")
     assert said.count("roll_member | Restart]") == len(HOSTS)
     assert [shown.split()[1:] for shown in invocations(lab)] == [shown.split()[1:] for shown in units]
@@ -200,10 +191,10 @@ def authorities_are_renewed_in_the_last_third_of_their_lives(lab: Lab, measured:
     assert unchanged(lab.play("site.yml"))
 
 
-def test_authorities_that_were_changed_and_then_grew_old(lab: Lab, measured: dict[str, Any]) -> None:
+def test_authorities_that_were_changed_and_then_grew_old(lab: Lab) -> None:
     """The renewal also takes the second certificate out of the peers' file again."""
-    an_authority_that_changed_restarts_members_one_at_a_time(lab, measured)
-    authorities_are_renewed_in_the_last_third_of_their_lives(lab, measured)
+    an_authority_that_changed_restarts_members_one_at_a_time(lab)
+    authorities_are_renewed_in_the_last_third_of_their_lives(lab)
 
 
 def age(path: Path) -> None:

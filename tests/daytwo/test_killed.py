@@ -3,15 +3,14 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Playbooks of day two whose controller is killed, most at random tasks: run again, each finishes what it began.
 
-Part of make test-etcd, as root: three hosts with Debian's etcd. DAYTWO_SEED and DAYTWO_KILLS (kills of each playbook)
-repeat a run or make a longer one.
+Part of make test-etcd, as root: three hosts with Debian's etcd. TEST_SEED and DAYTWO_KILLS (kills of each playbook)
+give other moments, or more.
 """
 
 from __future__ import annotations
 
 import os
 import random
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -19,10 +18,10 @@ from typing import Any
 import pytest
 from daytwo.etcd import ETCD_ONLY
 from support.lab import Lab, unchanged, words
+from support.seed import SEED
 from support.shared import shared
 
 HOSTS = ["dx-01", "dx-02", "dx-03"]
-SEED = int(os.environ.get("DAYTWO_SEED", time.time()))
 KILLS = int(os.environ.get("DAYTWO_KILLS", "2"))
 WIPE = "systemctl kill --signal KILL etcd; systemctl stop etcd; rm -rf /var/lib/etcd/member"
 

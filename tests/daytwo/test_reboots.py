@@ -80,7 +80,7 @@ def test_updates_stop_no_unit_and_take_turns(lab: Lab) -> None:
     # a systemd that was upgraded lists them in another order
     running = "systemctl show -P InvocationID 'stays@*' 'counter@*' docker.service fleet.service | sort; docker ps -q"
     before = {host: lab.on(host, running) for host in HOSTS}
-    with under_load(lab):
+    with under_load(lab, "updates of packages"):
         spans = upgrades(lab, UPGRADE)
     assert {host: lab.on(host, running) for host in HOSTS} == before
     assert in_turn(spans)
@@ -89,7 +89,7 @@ def test_updates_stop_no_unit_and_take_turns(lab: Lab) -> None:
 
 def test_machines_reboot_one_after_the_other(lab: Lab) -> None:
     begun = time.time()
-    with under_load(lab):
+    with under_load(lab, "reboots"):
         for host in HOSTS:
             lab.on(host, "touch /run/reboot-required")
         wait("the reboots", REBOOT_SECONDS, lambda: have_rebooted(lab), 2)

@@ -10,7 +10,6 @@ Part of make test-etcd, as root. Each test begins and ends with a controller tha
 from __future__ import annotations
 
 import json
-import os
 import shutil
 import subprocess
 import sys
@@ -19,6 +18,7 @@ from pathlib import Path
 
 import pytest
 from support.lab import Lab, unchanged, words
+from support.restored import restore
 
 PASSWORD = "a password of the shop"
 UNIT = (
@@ -41,8 +41,7 @@ def deploy(lab: Lab, unit: str, *more: str) -> str:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "secrets"), "ds-") as made:
-        made.play("site.yml")
+    with restore(tmp_path_factory.mktemp("lab")) as made:
         deploy(made, "shop.service")
         yield made
 

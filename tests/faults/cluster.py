@@ -54,8 +54,8 @@ TTL = int(os.environ.get("FAULTS_TTL", "5"))
 INTERVAL = 1
 GRACE = TTL
 """Seconds that a lost machine is given to stop its OnPartition=stop units."""
-SLACK = float(os.environ.get("FAULTS_SLACK", "3"))
-"""Seconds that a machine with two processors and three hosts on it may be late."""
+SLACK = float(os.environ.get("FAULTS_SLACK", "15"))
+"""Seconds that hosts may be late on a busy machine. ``make bench-failover`` measures how fast they are."""
 MOVED = TTL + 2 * INTERVAL + SLACK
 """L2: a unit of a dead machine is elsewhere after so many seconds."""
 

@@ -9,12 +9,12 @@ One cluster of three hosts is deployed for the session; before each test everyth
 
 from __future__ import annotations
 
-import os
 import random
 from collections.abc import Iterator
 
 import pytest
 from faults.cluster import FaultCluster, deployed
+from support.seed import SEED
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -51,7 +51,5 @@ def cluster(hosts: FaultCluster) -> Iterator[FaultCluster]:
 
 @pytest.fixture
 def seed() -> random.Random:
-    """Chance that can be had again: FAULTS_SEED=… repeats a run."""
-    number = int(os.environ.get("FAULTS_SEED", "0")) or random.SystemRandom().randrange(1, 2**31)
-    print(f"FAULTS_SEED={number}", flush=True)
-    return random.Random(number)
+    """A generator that draws the same numbers in every run."""
+    return random.Random(SEED)

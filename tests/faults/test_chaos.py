@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """F32: chance decides what breaks, where and for how long, and every invariant holds all the while.
 
-``make chaos``: CHAOS_RUNS seeds (1), each with CHAOS_SECONDS of faults (60). FAULTS_SEED is the first seed.
+``make chaos``: CHAOS_RUNS seeds (1), each with CHAOS_SECONDS of faults (60). TEST_SEED is the first seed.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from faults.chaos import broken, plan
 from faults.cluster import GRACE, MOVED, PREFIX, SLACK, TTL, FaultCluster, clock, witness
 from faults.oracle import Wanted, require
 from faults.test_etcd import Writer
+from support.seed import SEED
 
 RUNS = int(os.environ.get("CHAOS_RUNS", "1"))
 SECONDS = float(os.environ.get("CHAOS_SECONDS", "60"))
@@ -29,10 +30,8 @@ WELL = 2 * HEALED + GRACE + SLACK
 
 @pytest.mark.parametrize("number", range(RUNS))
 def test_f32_random_faults_break_no_invariant(cluster: FaultCluster, number: int) -> None:
-    first = int(os.environ.get("FAULTS_SEED", "0"))
-    seed = first + number if first else random.SystemRandom().randrange(1, 2**31)
-    print(f"FAULTS_SEED={seed}", flush=True)
-    random_faults(cluster, seed, SECONDS)
+    print(f"TEST_SEED={SEED + number}", flush=True)
+    random_faults(cluster, SEED + number, SECONDS)
 
 
 def random_faults(cluster: FaultCluster, seed: int, seconds: float) -> None:

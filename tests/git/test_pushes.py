@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import time
 from collections.abc import Iterator
@@ -15,11 +14,11 @@ from pathlib import Path
 import pytest
 from support import docker_compose
 from support.lab import MONITOR, Lab, unchanged, words
+from support.restored import restore
 from support.shared import shared
 from support.wait import wait
 
 HERE = Path(__file__).resolve().parent
-CLUSTER = os.environ.get("GIT_CLUSTER", "git")
 PORT = 8070
 COMPOSE = """
 services:
@@ -80,11 +79,10 @@ def lab(folder: Path) -> Iterator[Lab]:
     served = folder / "served/shop.git"
     subprocess.run(["git", "init", "--quiet", "--bare", "--initial-branch=main", served], check=True)
     subprocess.run(["git", "clone", "--quiet", served, folder / "clone"], check=True)
-    with Lab(folder, CLUSTER, "g-", packages="installed") as made:
+    with restore(folder) as made:
         options = ["--export-all", "--reuseaddr", f"--listen={made.gateway}", f"--base-path={served.parent}"]
         with subprocess.Popen(["git", "daemon", *options], stderr=subprocess.DEVNULL) as server:
             try:
-                made.play("site.yml")
                 made.play(HERE / "docker_compose.yml", program=str(docker_compose.folder() / "docker-compose"))
                 push(made, "one")
                 set_up(made)
@@ -177,7 +175,7 @@ def test_secrets_are_in_no_unit_or_log(lab: Lab) -> None:
 
 @pytest.mark.destructive
 def test_it_ends(lab: Lab, page: str) -> None:
-    assert "changed=0" not in words(set_up(lab, git_state="absent")).rpartition("g-01 :")[2].partition("g-02")[0]
+    assert "changed=0" not in words(set_up(lab, git_state="absent")).rpartition("node-01 :")[2].partition("node-02")[0]
     assert not job_of(lab)
     assert "deploy-shop" not in lab.on(lab.hosts[0], "fleetctl list-files")
     assert lab.get(PORT) == page

@@ -4,7 +4,7 @@
 
 """Random faults under an application with a database and HTTPS, whose client checks every acknowledged write.
 
-``make chaos``: CHAOS_RUNS seeds (1), each with CHAOS_SECONDS of faults (60). FAULTS_SEED is the first seed.
+``make chaos``: CHAOS_RUNS seeds (1), each with CHAOS_SECONDS of faults (60). TEST_SEED is the first seed.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from typing import Any, NamedTuple
 import pytest
 from support.lab import Lab
 from support.peers import Application
+from support.seed import SEED
 from support.sick_machines import FAULTS, app, fault, faults, free_address, requesting
 from support.wait import wait
 
@@ -89,9 +90,8 @@ def deploy(shop: Application, folder: Path) -> ssl.SSLContext:
 
 @pytest.mark.parametrize("number", range(RUNS))
 def test_no_write_is_lost_beyond_what_was_stated(shop: Application, lab: Lab, tmp_path: Path, number: int) -> None:
-    first = int(os.environ.get("FAULTS_SEED", "0"))
-    print(f"FAULTS_SEED={(seed := first + number if first else random.SystemRandom().randrange(1, 2**31))}", flush=True)
-    chance, context, address = random.Random(seed), deploy(shop, tmp_path), free_address(lab)
+    print(f"TEST_SEED={SEED + number}", flush=True)
+    chance, context, address = random.Random(SEED + number), deploy(shop, tmp_path), free_address(lab)
     rows, numbers, end = list[Row](), itertools.count(1), time.monotonic() + SECONDS
 
     def write() -> bool:

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -17,6 +16,7 @@ from typing import Any
 import pytest
 from support.commands import ROOT
 from support.lab import Lab
+from support.restored import restore
 from support.wait import wait
 
 TALK = "trap 'exit 0' TERM; while :; do echo replica %i on %H; sleep 0.5 & wait $!; done"
@@ -71,11 +71,10 @@ def following(lab: Lab, *words: str) -> Iterator[Path]:
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with Lab(tmp_path_factory.mktemp("laptop"), os.environ.get("LAPTOP_CLUSTER", "laptop"), "l-") as made:
+    with restore(tmp_path_factory.mktemp("laptop")) as made:
         role = {"role": "flotilla.cluster.service", "vars": {"service_group": "shop", "service_list": SERVICES}}
         playbook = made.folder / "shop.yml"
         playbook.write_text(json.dumps([{"hosts": "machines", "gather_facts": False, "roles": [role]}]))
-        made.play("site.yml")
         made.play(playbook)
         yield made
 

@@ -19,7 +19,7 @@ from support import peers
 from support.commands import ROOT
 from support.lab import Lab, get, unchanged, words
 from support.peers import PEER, Application, meanwhile, peer
-from support.podman import PODMAN
+from support.restored import restore, set_up_with_podman_on_the_third
 from support.shared import shared
 from support.stranger import HOST4, HOST6, beside
 from support.wait import wait
@@ -31,11 +31,7 @@ TUNNELS = "udp dport 51871"
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, "network", "nw-", 3, packages="installed") as made:
-        made.on(made.hosts[2], "apt-get purge --yes --quiet docker.io '?name(^docker-cli$)'")
-        (folder / "host_vars").mkdir()
-        (folder / f"host_vars/{made.hosts[2]}.yml").write_text(json.dumps(PODMAN))
-        made.play("site.yml")
+    with restore(folder, set_up_with_podman_on_the_third) as made:
         peers.prepare(made)
         yield made
 
@@ -212,7 +208,7 @@ def test_a_capture_has_no_marker_unless_encryption_is_left_out(make: Make, lab: 
         lab.play("site.yml")
     assert markers() == 0
     assert unchanged(lab.play("site.yml"))
-    assert "nw-02 (encrypted," in words(lab.play("status.yml"))
+    assert "node-02 (encrypted," in words(lab.play("status.yml"))
 
 
 NGINX = """error_log stderr; pid /tmp/pid; events {}
@@ -282,7 +278,7 @@ def test_applications_share_a_port_and_a_bad_route_stops_no_other(make: Make, la
         f"systemctl stop flotilla-network flotilla-proxy; {takes}; sleep 2; systemctl start flotilla-network",
     )
     try:
-        assert "nw-01 cannot listen at port 8081" in shop.flotilla("network", fails=True)
+        assert "node-01 cannot listen at port 8081" in shop.flotilla("network", fails=True)
         assert pages() == {("shop", "blog", "404")}
     finally:
         lab.on(lab.hosts[0], "systemctl stop taker")
@@ -380,8 +376,8 @@ def test_the_mtu_is_found_and_machines_may_be_far_apart(make: Make, lab: Lab) ->
 
     with rule(lab, first, f"ip saddr {lab.address(lab.hosts[1])} {TUNNELS} drop"):
         wait("a link that is down", 60, lambda: not any(link["mtu"] for link in links()))
-        assert "nw-01 does not reach nw-02" in shop.flotilla("network", "web", "db", fails=True)
-        assert "nw-01 does not reach nw-02" in words(lab.play("status.yml", fails=True))
+        assert "node-01 does not reach node-02" in shop.flotilla("network", "web", "db", fails=True)
+        assert "node-01 does not reach node-02" in words(lab.play("status.yml", fails=True))
     wait("the link", 60, lambda: all(link["mtu"] for link in links()))
 
 

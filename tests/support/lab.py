@@ -28,6 +28,7 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._molecule.scenari
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._molecule.steps import AS_CORE
 from localhosts import cluster as clusters
 from localhosts import guest
+from localhosts.plan import Cluster
 from localhosts.system import Progress
 
 from support.commands import ROOT
@@ -132,7 +133,15 @@ class Lab:
 
     def up(self) -> None:
         """Make those of ``hosts`` that do not exist yet."""
-        order = clusters.Order(
+        clusters.up(self._make_order(), _Quiet())
+        self._read_hosts()
+
+    def prepare(self) -> Cluster:
+        """Settle addresses, keys and inventory as ``up`` does, and return them, but switch no host on."""
+        return clusters.prepare(self._make_order(), _Quiet())
+
+    def _make_order(self) -> clusters.Order:
+        return clusters.Order(
             cluster=self.cluster,
             hosts=len(self.hosts),
             prefix=self.prefix,
@@ -142,8 +151,6 @@ class Lab:
             variables=self.variables,
             files=self.first_boot,
         )
-        clusters.up(order, _Quiet())
-        self._read_hosts()
 
     def _read_hosts(self) -> None:
         known = clusters.load(self.cluster)

@@ -20,8 +20,8 @@ import pytest
 
 from support import peers
 from support.lab import Lab
-from support.podman import PODMAN
 from support.project_folder import Project
+from support.restored import restore, set_up_with_podman_on_the_third
 from support.shared import shared
 from support.wait import wait
 
@@ -42,11 +42,7 @@ python3 -c 'import os; print(os.getxattr("odd/a", "user.note"))'"""
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, "volumes", "vo-", 3, packages="installed") as made:
-        made.on(made.hosts[2], "apt-get purge --yes --quiet docker.io '?name(^docker-cli$)'")
-        (folder / "host_vars").mkdir()
-        (folder / f"host_vars/{made.hosts[2]}.yml").write_text(json.dumps(PODMAN))
-        made.play("site.yml")
+    with restore(folder, set_up_with_podman_on_the_third) as made:
         peers.prepare(made)
         made.on_all("cat >/usr/local/lib/ledger.py", stdin=(HERE / "ledger.py").read_text())
         yield made

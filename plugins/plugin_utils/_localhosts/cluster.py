@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
 import subprocess
 import time
@@ -23,6 +24,8 @@ from .system import Progress, check_disk, locked, remove_tree, run, write_file
 _LOCK_TIMEOUT = 300.0
 _STOP_TIMEOUT = 30.0
 _DOWN_TIMEOUT = 3.0  # nothing of the disks is kept, so a unit that is slow to end is not waited for
+#: Names a file to which ``down`` appends the processor seconds that the cluster's hosts have used.
+USAGE_VARIABLE = "FLOTILLA_HOSTS_USAGE"
 
 
 def directory(cluster: str) -> Path:
@@ -392,6 +395,9 @@ def down(name: str, inventories: bool, progress: Progress) -> None:
             guest.send_signal(guest.inspect(pid), signal.SIGTERM)
         for place in places:
             guest.clear(place)
+        if places and os.environ.get(USAGE_VARIABLE):
+            with open(os.environ[USAGE_VARIABLE], "a") as usage:
+                print(guest.read_processor_seconds(name), file=usage)
         for path in guest.cgroups_of(name):
             guest.remove_cgroup(path)
             with contextlib.suppress(OSError):

@@ -109,6 +109,15 @@ def cgroups_of(cluster: str) -> list[Path]:
     return [path / "flotilla" / cluster for path in hierarchies()]
 
 
+def read_processor_seconds(cluster: str) -> float:
+    """Return the processor time of all processes that ever ran on a cluster's hosts; 0 if none was started."""
+    try:
+        lines = (cgroups_of(cluster)[0] / "cpu.stat").read_text().splitlines()
+    except FileNotFoundError:
+        return 0.0
+    return int(dict(line.split() for line in lines)["usage_usec"]) / 1e6
+
+
 def processes(place: Place) -> list[int]:
     """Every process of a host, those of its containers included."""
     return _processes_below(place.cgroups[0])

@@ -73,6 +73,8 @@ def ssh_config(cluster: Cluster, directory: Path) -> str:
         f"    User root\n    IdentityFile {directory}/id_ed25519\n    IdentitiesOnly yes\n"
         f"    UserKnownHostsFile {directory}/known_hosts\n    GlobalKnownHostsFile /dev/null\n"
         "    StrictHostKeyChecking yes\n    LogLevel ERROR\n"
+        # OpenSSH 9's default takes most of the processor time of a short command, and this traffic stays on the machine
+        "    KexAlgorithms curve25519-sha256\n"
     )
     entries = [
         f"Host {host.name} {cluster.address(host)}\n    HostName {cluster.address(host)}\n{common}"
