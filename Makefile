@@ -235,10 +235,6 @@ test-trixie: export HOSTS_SUITE = trixie
 test-trixie: venv base ## all Molecule scenarios on hosts with Debian 13: about twenty minutes
 	$(BIN)/molecule test --all
 
-.PHONY: test-upgrade
-test-upgrade: venv base ## three hosts with the previous release and a service are upgraded, and no container restarts; the same from 2.1: about ten minutes
-	$(BIN)/pytest -rP tests/upgrade
-
 .PHONY: test-in-use
 test-in-use: venv base ## a host with docker, containers, a proxy and a firewall joins, and is what it was after reset.yml
 	$(BIN)/molecule test --scenario-name in_use

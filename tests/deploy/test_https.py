@@ -139,9 +139,6 @@ def test_certificates_of_hosts_that_come_stay_and_go() -> None:
     assert [file["name"] for file in later.files] == ["shop-tls/comes.pem", "shop-tls/stays.pem"], (
         "a replacement is last"
     )
-    # nobody knows which hosts it serves
-    own_template = service_plan([], proxies=[{"name": "front", "template": "global"}], **after(before))
-    assert own_template.plan.release.remove_files == ()
 
 
 @pytest.mark.parametrize(

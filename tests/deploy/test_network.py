@@ -41,7 +41,7 @@ def proxy(name: str = "front", **entry: t.Any) -> list[dict[str, t.Any]]:
 
 def test_applications_see_each_other_only_by_uses_or_a_shared_network() -> None:
     shop = service_plan([WEB, DB])
-    blog = service_plan([{**WEB, "name": "blog", "uses": ["store=db:5432"]}], name="blog", **after(shop))
+    blog = service_plan([{**WEB, "name": "blog", "uses": ["store=db"]}], name="blog", **after(shop))
     guest = service_plan([{**WEB, "name": "guest", "networks": {"shop_default": ["alias"]}}], name="guest")
     assert blog.warnings == []
     assert resolved("web", shop, blog) == {"web", "db"}
@@ -103,7 +103,7 @@ def test_a_used_service_that_is_not_in_the_network_is_told() -> None:
 
 def test_nothing_is_deployed_without_the_network() -> None:
     reports = [report("a"), report("b")]
-    for outside, sentence in ((("a", "b"), "playbook flotilla.cluster.network"), (("b",), "b has not joined")):
+    for outside, sentence in ((("a", "b"), "the cluster has no network"), (("b",), "b has not joined")):
         plan = service_plan([WEB], reports=reports, outside=outside)
         assert sentence in plan.errors[0]
         assert (plan.units, plan.files, plan.cluster.requests) == ([], [], [])

@@ -9,7 +9,7 @@ import re
 import typing as t
 
 import pytest
-from support.planning import release_of_version_2, service_plan
+from support.planning import service_plan
 
 from flotilla.deploy import claims
 from flotilla.deploy.stored import claims_of
@@ -56,12 +56,3 @@ def test_claims_are_read_from_their_record_and_not_from_the_command() -> None:
         volumes=("da-%i",),
         read_volumes=("page",),
     )
-
-
-def test_units_of_release_2_0_have_the_same_claims() -> None:
-    services = [{**WEB, "announce": 80, "uses": ["db:5432"], "ports": ["81:80"], "volumes": ["data:/my data"]}]
-    listen = [{"service": "web", "port": 82}, {"service": "web", "host": "shop.example", "tls": True}]
-    units = service_plan(services, [], "shop", [{"name": "front", "listen": listen, "acme": {"email": "a@b.c"}}]).units
-    for content in [*(unit["content"] for unit in units), *(one.content for one in release_of_version_2("shop").units)]:
-        now, before = (vars(claims_of(text)) for text in (content, content.partition("Claims=1")[0]))
-        assert {**before, "ports": {*before["ports"]}} == {**now, "image": "", "ports": {*now["ports"]}}, content

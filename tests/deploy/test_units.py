@@ -28,7 +28,11 @@ from flotilla.deploy.spec.service import Service
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
 FRONT: dict[str, t.Any] = {"name": "front", "listen": [{"service": "web", "port": 80}]}
-TEMPLATE = {"name": "front", "template": "listen x\n  bind :80\n\n  @each web server $name $endpoint\n"}
+SECURE = {
+    "name": "front",
+    "listen": [{"service": "web", "host": "shop.example", "tls": True}],
+    "acme": {"email": "a@shop.example"},
+}
 SILENT = report("silent", unreachable="no answer")
 
 
@@ -142,7 +146,7 @@ def test_a_global_service_is_one_unit() -> None:
 
 
 def test_nothing_gives_up_on_what_shall_always_run() -> None:
-    for unit in service_plan([{**WEB, "ports": ["80"], "announce": 80}], [], "g", [TEMPLATE]).units:
+    for unit in service_plan([{**WEB, "ports": ["80"], "announce": 80}], [], "g", [SECURE]).units:
         found = options(unit["content"])
         assert found["Service", "Restart"] == ["always"]
         assert found["Unit", "StartLimitIntervalSec"] == ["0"], unit["name"]
@@ -501,12 +505,6 @@ def test_a_new_name_is_up_before_the_old_one_goes_unless_both_cannot_be(
     assert turns(plan.undo) == ([*goes, *comes] if apart else [*comes, *goes])
 
 
-def test_a_proxy_gets_the_port_of_a_service_that_goes() -> None:
-    there = stored(units_of({**WEB, "global": True, "ports": ["80:8080"]}, "g"))
-    plan = service_plan([], there, "g", [TEMPLATE])
-    assert turns(plan.units) == ["-web.service", "front.service", "front-follow.service"]
-
-
 def test_a_text_in_place_of_a_list_is_refused() -> None:
     service = {**WEB, "command": "httpd -f", "uses": "db", "volumes": "notes:/data"}
     assert service_plan([service], [], "g").errors == [
@@ -516,17 +514,14 @@ def test_a_text_in_place_of_a_list_is_refused() -> None:
     ]
 
 
-@pytest.mark.parametrize(("theirs", "who"), [(FRONT, "till"), (TEMPLATE, "till.service")])
-@pytest.mark.parametrize("ours", [FRONT, TEMPLATE])
-def test_ports_of_other_proxies_are_refused(ours: dict[str, t.Any], theirs: dict[str, t.Any], who: str) -> None:
-    """Each connection would get to either of both."""
-    there = after(service_plan([], [], "shop", [{**theirs, "name": "till", "metadata": ["zone=a"]}]))
-    assert service_plan([], name="shop", proxies=[ours], **there).errors == []
-    assert service_plan([], name="g", proxies=[{**ours, "metadata": ["zone=b"]}], **there).errors == []
-    (problem,) = service_plan([], name="g", proxies=[ours], **there).errors
-    assert problem.startswith(f"port 80 of the machines is wanted by proxy front and by {who} of the deployment shop")
+def test_ports_of_other_proxies_are_refused() -> None:
+    there = after(service_plan([], [], "shop", [{**FRONT, "name": "till", "metadata": ["zone=a"]}]))
+    assert service_plan([], name="shop", proxies=[FRONT], **there).errors == []
+    assert service_plan([], name="g", proxies=[{**FRONT, "metadata": ["zone=b"]}], **there).errors == []
+    (problem,) = service_plan([], name="g", proxies=[FRONT], **there).errors
+    assert problem.startswith("port 80 of the machines is wanted by proxy front and by till of the deployment shop")
     (problem,) = service_plan([{**WEB, "ports": ["80:80"]}], name="g", **there).errors
-    assert problem.startswith(f"port 80 of the machines is wanted by service web and by {who} ")
+    assert problem.startswith("port 80 of the machines is wanted by service web and by till ")
 
 
 @pytest.mark.parametrize(
@@ -654,23 +649,7 @@ def test_a_service_on_the_network_of_its_machine_may_be_announced() -> None:
     assert service_plan([service], [], "g").errors == []
 
 
-def test_a_proxy_with_a_template_is_two_units_and_carries_it() -> None:
-    plan = service_plan([], [], "g", [{**TEMPLATE, "metadata": ["edge=yes"]}])
-    assert [unit["name"] for unit in plan.units] == ["front.service", "front-follow.service"]
-    front, follow = (options(unit["content"]) for unit in plan.units)
-    assert front["X-Template", "Line"] == ["listen x", "bind :80", "@each web server $name $endpoint"]
-    assert front["X-Fleet", "MachineMetadata"] == ["edge=yes"]
-    assert plan.network.routes == ()
-    assert front["X-Fleet", "Global"] == follow["X-Fleet", "Global"] == ["true"]
-    assert "front-follow.service" in front["Unit", "Wants"][0]
-    assert follow["Unit", "PartOf"] == ["front.service"]
-    assert " /run/fleet/units/front.service " in follow["Service", "ExecStart"][0]
-    assert front["X-Flotilla", "Group"] == ["g"]
-    for unit in plan.units:
-        _unit_file.requirements(unit["name"], _unit_file.parse_unit(unit["content"]))
-
-
-def test_a_proxy_without_a_template_is_routes_and_no_unit() -> None:
+def test_a_proxy_is_routes_and_no_unit() -> None:
     entry = {"service": "db", "port": 5432, "address": "2001:db8::1", "mode": "tcp"}
     plan = service_plan([], [], "g", [{"name": "front", "listen": [entry], "metadata": ["edge=yes"]}])
     assert plan.units == []
@@ -680,19 +659,15 @@ def test_a_proxy_without_a_template_is_routes_and_no_unit() -> None:
 
 
 def test_a_proxy_that_is_described_no_more_goes() -> None:
-    units = service_plan([], [], "g", [TEMPLATE]).units
+    units = service_plan([], [], "g", [SECURE]).units
     plan = service_plan([], stored(units), "g", [])
-    assert {unit["name"]: unit["state"] for unit in plan.units} == {
-        "front.service": "absent",
-        "front-follow.service": "absent",
-    }
+    assert {unit["name"]: unit["state"] for unit in plan.units} == {"front-acme.service": "absent"}
 
 
 @pytest.mark.parametrize(
     ("change", "sentence"),
     [
-        ({"listen": []}, "proxy front: give either listen"),
-        ({"template": "global"}, "proxy front: give either listen"),
+        ({"listen": []}, "proxy front: listen is empty"),
         ({"listen": [{"service": "web", "port": 0}]}, "proxy front: listen holds port 0"),
         (
             {"listen": [{"service": "web", "port": 80}, {"service": "b", "port": 80, "address": "192.0.2.1"}]},
@@ -700,10 +675,7 @@ def test_a_proxy_that_is_described_no_more_goes() -> None:
         ),
         ({"listen": [{"service": "web", "port": 80, "address": "x"}]}, 'proxy front: listen holds address "x"'),
         ({"listen": [{"service": "web\nx", "port": 80}]}, "proxy front: listen holds service"),
-        ({"listen": None, "template": "a\nb \\"}, "proxy front: line 2 of template ends with a backslash"),
-        ({"listen": None, "template": "x" * 2001}, "proxy front: line 1 of template has 2001 bytes"),
         ({"name": "Front!"}, 'proxy "Front!": use up to 48'),
-        ({"program": "nginx"}, 'proxy front: program is "nginx", but only HAProxy is supported: leave program out'),
     ],
 )
 def test_what_is_wrong_with_a_proxy(change: dict[str, t.Any], sentence: str) -> None:
@@ -712,8 +684,8 @@ def test_what_is_wrong_with_a_proxy(change: dict[str, t.Any], sentence: str) -> 
 
 
 def test_two_descriptions_cannot_want_one_unit_or_name() -> None:
-    assert service_plan([{**WEB, "name": "front-follow", "global": True}], [], "g", [TEMPLATE]).errors == [
-        "unit front-follow.service is wanted by two descriptions: give one of them another name"
+    assert service_plan([{**WEB, "name": "front-acme", "global": True}], [], "g", [SECURE]).errors == [
+        "unit front-acme.service is wanted by two descriptions: give one of them another name"
     ]
     for services, proxies in (([{**WEB, "name": "front"}], [FRONT]), ([], [FRONT, FRONT])):
         (problem,) = service_plan(services, [], "g", proxies).errors

@@ -8,7 +8,6 @@ from __future__ import annotations
 import argparse
 import io
 import json
-import re
 import signal
 import subprocess
 import sys
@@ -19,20 +18,14 @@ from dataclasses import replace
 import pytest
 from release_cluster import SECONDS
 from shop import WEB, Shop
-from support.planning import VERSION_2, release_of_version_2
 from support.wait import wait
 
 from flotilla.cli.flotilla import releases
 from flotilla.cli.flotilla.context import Context
 from flotilla.client.applications import Cluster
 from flotilla.common.machine_requests import Image
-from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link, names_for
-from flotilla.common.releases import ReleaseStatus, Submission
+from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link
 from flotilla.common.unit import actions
-from flotilla.common.unit.file import parse_unit
-from flotilla.deploy import move_over
-from flotilla.deploy.errors import ReleaseFailedError
-from flotilla.deploy.follow import Observer
 from flotilla.fleetd.releases import rollout
 
 MIGRATION = "migrate: {image: 'migrate:%s', deploy: {mode: replicated-job}}"
@@ -397,88 +390,6 @@ def test_network_tells_why_a_name_does_not_answer(shop: Shop) -> None:
     assert "no service has this name" in shop.refused("network", "web", "nope")
     listed = json.loads(shop.ok("network", "web", "--format=json"))
     assert [one["name"] for one in listed] == ["db", "shop-db", "shop-web", "web"]
-
-
-def deploy_as_version_2(shop: Shop, *names: str) -> None:
-    """Have these releases deployed, and the compose file of shop in the folder."""
-    (shop.folder / "compose.yaml").write_text((VERSION_2 / "compose.yaml").read_text())
-    for name in names:
-        release = replace(release_of_version_2(name), monitor=0)
-        submission = Submission(release, ReleaseStatus(token=name), shop.cluster.history(name).base)
-        shop.cluster.run(shop.cluster.store.submit(name, submission))
-        wait(name, SECONDS, lambda name=name: shop.cluster.states(name) == ["deployed"], pause=0.05)
-
-
-def test_applications_of_version_2_move_over_and_no_migration_runs_again(shop: Shop, client: Cluster) -> None:
-    deploy_as_version_2(shop, "shop", "blog")
-    assert "db is not in the cluster's network" in shop.refused("network", "db")
-    first, second = move_over.moves(client)
-    assert (first.application, second.application) == ("shop", "blog"), "what is used goes first"
-    assert first.lines[:2] == [
-        "service shop-app restarts: the new container is up first",
-        "service shop-db restarts: it is down until it is up again",
-    ]
-    assert second.lines[-1] == "service blog no longer reaches mail, which is no service of an application"
-    for move in (first, second):
-        move_over.move(client, move.application, Observer())
-    assert move_over.moves(client) == []
-    assert sorted(name for name in shop.cluster.units() if "@." not in name) == [
-        "blog@1.service",
-        "shop-app@1.service",
-        "shop-app@2.service",
-        "shop-db@1.service",
-        "shop-migrate.service",
-    ]
-    assert "--add-host" not in shop.content("shop-app@1.service")
-    assert shop.routes() == [(8080, "shop-app")]
-    networks = shop.cluster.networks()
-    assert {"app", "db"} <= names_for("shop-app", networks).keys()
-    assert [one.name for one in names_for("blog", networks)["db"]] == ["shop-db"]
-    shop.ok("up")
-    assert "up to date" in shop.ok("up")
-    assert shop.starts("shop-migrate.service") == 1
-
-
-def test_a_move_that_fails_leaves_the_units_of_version_2(shop: Shop, client: Cluster) -> None:
-    deploy_as_version_2(shop, "shop")
-    before = {name: shop.content(name) for name in shop.cluster.units()}
-    for machine in shop.cluster.machines:
-        machine.systemd.failing.add("--join=shop-app ")
-    with pytest.raises(ReleaseFailedError, match="was rolled back"):
-        move_over.move(client, "shop", Observer())
-    assert ({name: shop.content(name) for name in shop.cluster.units()}, shop.cluster.networks()) == (before, {})
-    assert [move.application for move in move_over.moves(client)] == ["shop"]
-
-
-def test_a_migration_of_version_2_runs_again_only_if_it_has_changed(shop: Shop) -> None:
-    deploy_as_version_2(shop, "shop")
-    shop.ok("up")
-    assert (shop.starts("shop-migrate.service"), shop.routes()) == (1, [(8080, "shop-app")])
-    file = shop.folder / "compose.yaml"
-    file.write_text(file.read_text().replace("[migrate,", "[migrate, --more,"))
-    shop.ok("up")
-    assert shop.starts("shop-migrate.service") == 2
-
-
-def test_units_from_before_are_release_1_and_move_over_by_a_deployment(shop: Shop, client: Cluster) -> None:
-    deploy_as_version_2(shop)
-    for unit in release_of_version_2("shop").units:
-        # until version 2.1, units had no claims, and the name of their image
-        text = re.sub(r"--label=flotilla.image=(\S+) (.*)sha256:\w+", r"\2\1", unit.content.partition("Claims=1")[0])
-        shop.cluster.run(shop.cluster.api.put_unit(unit.name, parse_unit(text), unit.state, None))
-    wait(
-        "the old units",
-        SECONDS,
-        lambda: all(one.up for one in shop.cluster.run(shop.cluster.store.state("shop")).units),
-    )
-    assert shop.ok("history").splitlines()[1].split() == ["1", "*", "deployed", "-", "-", "-", "adopted"]
-    assert [move.is_possible for move in move_over.moves(client)] == [False]
-    shop.ok("up")
-    assert "up to date at release 2" in shop.ok("up")
-    assert (shop.starts("shop-migrate.service"), move_over.moves(client)) == (1, [])
-    shop.ok("rollback", "1")
-    assert "Claims=1" not in shop.content("shop-app@1.service")
-    assert (shop.cluster.networks(), shop.starts("shop-migrate.service")) == ({}, 1)
 
 
 def test_completion_offers_verbs_flags_and_services(shop: Shop) -> None:

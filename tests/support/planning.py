@@ -6,13 +6,11 @@
 from __future__ import annotations
 
 import dataclasses
-import json
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
 from flotilla.client.applications import Cluster, FileContent, StoredFile
-from flotilla.common import codec, releases
+from flotilla.common import releases
 from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
 from flotilla.common.network import ApplicationNetwork
 from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit, Submission
@@ -27,19 +25,12 @@ from flotilla.deploy.stored import options_of
 #: A real version is a hash with the cluster's key.
 VERSION = "0" * 16
 SUBNET = "198.18.1.0/24"
-#: Releases as version 2.1 has stored them: shop of the compose file there, and blog, which uses its database.
-VERSION_2 = Path(__file__).with_name("version_2")
 Unit = Mapping[str, Any]
 
 
 def report(name: str, **fields: Any) -> MachineReport:
     """What the machine of this name says; its id is its name."""
     return MachineReport(**{"machine": name, "name": name, **fields})
-
-
-def release_of_version_2(name: str) -> Release:
-    """One of those in VERSION_2."""
-    return codec.decode(Release, json.loads((VERSION_2 / f"{name}.json").read_text()))
 
 
 def stored_unit(unit: Unit) -> StoredUnit:

@@ -272,7 +272,6 @@ class MachineReport:
     :ivar volumes: names of all that it has, and those of the folders asked for that hold anything
     :ivar blocks_containers: whether a firewall drops what containers send to the machine
     :ivar refusals: for each of the addresses and DNS providers that will not do, why not
-    :ivar has_route_options: whether its proxy knows paths, wildcards and options; told with its resources
     :ivar outdated: units that were started before one of their environment files changed
     """
 
@@ -293,7 +292,6 @@ class MachineReport:
     network: NetworkReport = NO_REPORT
     volume_reports: tuple[VolumeReport, ...] = ()
     refusals: Mapping[str, str] = field(default_factory=dict)
-    has_route_options: bool = False
 
     @property
     def failure(self) -> str:

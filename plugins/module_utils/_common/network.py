@@ -32,7 +32,6 @@ APPLICATION_KEYS = "/flotilla/applications/"
 #: The numbers that services can have. A service's address is the beginning of the services' range plus its number.
 SERVICE_NUMBERS = range(256, 65535)
 _ACCESS_LOG = "flotilla-proxy@"
-MOVE_OVER = "run the playbook flotilla.cluster.network"
 
 JOINING, STARTING, READY, UNHEALTHY, STOPPING = "joining", "starting", "ready", "unhealthy", "stopping"
 
@@ -182,11 +181,6 @@ class Route:
     trusted_proxies: tuple[str, ...] = ()
     path: str = ""
     options: RouteOptions = NO_OPTIONS
-
-    @property
-    def is_plain(self) -> bool:
-        """Whether version 3.0 would serve it as it is meant."""
-        return not self.path and self.options == NO_OPTIONS and "*" not in self.host
 
     @property
     def key(self) -> tuple[str, int, str, str]:

@@ -66,12 +66,9 @@ def _address(host: Host) -> str:
     return address(host, "network_address" if host.values.get("network_address") else "fleet_public_ip")
 
 
-def _is_wanted(host: Host, machines: t.Sequence[Host]) -> bool:
-    """Whether site.yml gives a machine the network. A cluster from before it needs an explicit step."""
-    if (enabled := Network.of(host.values).enabled) is not None:
-        return enabled
-    is_new = all(one.path("fleet_role")["kind"] == "absent" for one in machines)
-    return not host.values["docker_rootless_user"] and (is_new or any(map(_has_network, machines)))
+def _is_wanted(settings: Network, host: Host) -> bool:
+    """Whether site.yml gives a machine the network."""
+    return not host.values["docker_rootless_user"] if settings.enabled is None else settings.enabled
 
 
 def _range(text: str) -> IPv4Network | None:
@@ -238,7 +235,6 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
         "users": [{"name": "haproxy"}] * host.layout.has_bundle,
         "reads": programs.reads(host.layout),
         "files": [
-            # first: by it the next run knows a cluster that was to get the network, if this one is killed
             {"path": SETTINGS_FILE, "content": json.dumps(codec.encode(own), indent=2, sort_keys=True) + "\n"},
             {"path": _program(host), "content": controller.render("network", "network.j2", values), "mode": "0755"},
             unit(SOCKET),
@@ -249,15 +245,10 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
     }
 
 
-def _without(host: Host, settings: Network) -> NetworkPlan:
+def _without(host: Host) -> NetworkPlan:
     if _has_network(host):
         return NetworkPlan(
             ["network_enabled is false, but applications need the network that it has: remove the variable"]
-        )
-    if settings.enabled is None and not host.values["docker_rootless_user"]:
-        hint = "run the playbook flotilla.cluster.network, which first lists what restarts"
-        return NetworkPlan(
-            [], warnings=[f"The cluster has no network yet. Its units run on; before the next deployment, {hint}."]
         )
     return NetworkPlan([])
 
@@ -269,8 +260,8 @@ def plan_network(host: Host, cluster: Cluster, controller: Controller, by_group:
     """
     settings, names = Network.of(host.values), cluster.group(host.values["fleet_group"]) or cluster.playing
     machines = [cluster.hosts[name] for name in names if name in cluster.hosts]
-    if by_group and not _is_wanted(host, [one for one in machines if one.facts]):
-        return _without(host, settings)
+    if by_group and not _is_wanted(settings, host):
+        return _without(host)
     if of_ranges := list(_range_problems(settings, host, machines)):
         return NetworkPlan(of_ranges)
     probe = _probe(host, machines, cluster)

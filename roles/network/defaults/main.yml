@@ -1,6 +1,6 @@
 ---
-# Whether site.yml sets up the network, without which no application can be deployed. The default is true for a new cluster and
-# for one that has it; the playbook network.yml moves a cluster of version 2 over.
+# Whether site.yml sets up the network, without which no application can be deployed. The default is true, unless docker is
+# rootless.
 network_enabled:
 
 # IPv4 range of containers' addresses. It must overlap no route of any machine, and cannot be changed later.

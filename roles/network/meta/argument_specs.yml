@@ -10,8 +10,8 @@ argument_specs:
     options:
       network_enabled:
         description: >-
-          Whether site.yml sets up the network, without which no application can be deployed. The default is true for a new
-          cluster and for one that has it; the playbook network.yml moves a cluster of version 2 over.
+          Whether site.yml sets up the network, without which no application can be deployed. The default is true, unless
+          docker is rootless.
         type: bool
       network_container_range:
         description: >-

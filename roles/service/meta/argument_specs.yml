@@ -448,15 +448,9 @@ argument_specs:
     options:
       name:
         description: >-
-          Name of these routes in plans. With C(template) its units are called C(NAME.service) and
-          C(NAME-follow.service).
+          Name of these routes in plans.
         type: str
         required: true
-      program:
-        description: >-
-          V(haproxy), which is the only program that is supported.
-        type: str
-        default: "haproxy"
       listen:
         description: >-
           Where it listens, and for which service.
@@ -571,12 +565,6 @@ argument_specs:
             description: >-
               The SHA-256 checksum of that archive.
             type: str
-      template:
-        description: >-
-          Configuration of an HAProxy of its own, in place of C(listen) and the machines' shared one. In it a line
-          C(@each SERVICE TEXT) becomes C(TEXT) for each replica, with its C($name) and C($endpoint), and C(@none
-          SERVICE TEXT) when there is none. C(@ipv6 TEXT) is for machines with IPv6.
-        type: str
       metadata:
         description: >-
           C(KEY=VALUE) of the metadata of machines that run the proxy. The default is all machines.

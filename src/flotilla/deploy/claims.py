@@ -12,15 +12,13 @@ from __future__ import annotations
 import csv
 import dataclasses
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from ..common.unit.claim import Claim, collision
 from ..common.unit.records import REMOTE_TYPES
 
-#: The option of the section that says that it has claims.
-MARK = ("Claims", "1")
 # often mounted without ":ro", and nobody's data
 _SOCKETS = frozenset({"/run/docker.sock", "/var/run/docker.sock", "/run/podman/podman.sock"})
 _SHARED_PATHS = _SOCKETS | {"/etc/localtime", "/etc/timezone"}
@@ -61,9 +59,6 @@ class Claims:
     :ivar read_volumes: those that it only reads
     :ivar volumes_from: containers to whose volumes it writes
     :ivar host_network: whether it may listen at any port of its machine
-    :ivar announces: of a sidekick of version 2, the names under which proxies find its replica
-    :ivar backends: of a proxy of version 2, the service behind each port that has only one
-    :ivar https_hosts: of a proxy of version 2, the host names that it serves with a certificate
     """
 
     container: str = ""
@@ -73,9 +68,6 @@ class Claims:
     read_volumes: tuple[str, ...] = ()
     volumes_from: tuple[str, ...] = ()
     host_network: bool = False
-    announces: tuple[str, ...] = ()
-    backends: Mapping[int, str] = dataclasses.field(default_factory=dict)
-    https_hosts: tuple[str, ...] = ()
 
     @property
     def has_data(self) -> bool:
@@ -214,28 +206,19 @@ def of_container(arguments: Iterable[str]) -> Claims:
     )
 
 
-def of_template(lines: Iterable[str]) -> tuple[Claim, ...]:
-    """Return the ports at which a user's own HAProxy configuration listens, by its ``bind`` lines."""
-    matches = (re.match(r"\s*(?:@ipv6 )?bind\s+\[?(\S*?)\]?:([0-9]+)\b", line) for line in lines)
-    return tuple(dict.fromkeys(host_port(match[1], int(match[2])) for match in matches if match))
-
-
 _TEXTS = {"Container": "container", "Image": "image"}
 _LISTS = {
     "Volume": "volumes",
     "ReadVolume": "read_volumes",
     "VolumesFrom": "volumes_from",
-    "Announce": "announces",
-    "HttpsHost": "https_hosts",
 }
 
 
 def to_options(claims: Claims) -> list[tuple[str, str]]:
     """Return the options that store claims in a unit file, as names and values."""
-    options = [MARK, *((name, value) for name, field in _TEXTS.items() if (value := getattr(claims, field)))]
+    options = [(name, value) for name, field in _TEXTS.items() if (value := getattr(claims, field))]
     options += [("Port", f"{port.kind} {port.value or '*'} {port.first} {port.last}") for port in claims.ports]
     options += [(name, value) for name, field in _LISTS.items() for value in getattr(claims, field)]
-    options += [("Backend", f"{port} {service}") for port, service in claims.backends.items()]
     options += [("HostNetwork", "true")] if claims.host_network else []
     # a path may have characters that a line of a unit file cannot
     return [
@@ -255,7 +238,6 @@ def from_options(options: Sequence[tuple[str, str]]) -> Claims:
     ports = values("Port", r"(\w+) (\S+) ([0-9]+) ([0-9]+)")
     claims = Claims(
         ports=tuple(host_port(address, int(first), int(last), protocol) for protocol, address, first, last in ports),
-        backends={int(port): service for port, service in values("Backend", r"([0-9]+) (\S+)")},
         host_network=bool(values("HostNetwork")),
     )
     fields: dict[str, Any] = {field: tuple(one[0] for one in values(name)) for name, field in _LISTS.items()}

@@ -11,18 +11,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from ipaddress import ip_address
 
-from ..common.network import MOVE_OVER, SERVICE_NUMBERS, ApplicationNetwork, NetworkService, title
+from ..common.network import SERVICE_NUMBERS, ApplicationNetwork, NetworkService, title
 from ..common.releases import ClusterState
 from .claims import docker_options, network_mode, reads_socket
 from .render import proxy
 from .spec.deployment import Deployment
 from .spec.service import Service
-from .stored import all_claims
 
-# The port was needed for a service of another deployment until version 2.
-_USE = re.compile(
-    r"(?:(?P<name>[A-Za-z0-9][\w.-]{0,252})=)?(?P<service>[a-z0-9][a-z0-9_.-]{0,47})(?::[0-9]{1,5})?", re.ASCII
-)
+_USE = re.compile(r"(?:(?P<name>[A-Za-z0-9][\w.-]{0,252})=)?(?P<service>[a-z0-9][a-z0-9_.-]{0,47})", re.ASCII)
 _NAME = re.compile(r"\w[\w.-]{0,252}", re.ASCII)
 _DNS_OPTIONS = ("--dns", "--dns-search", "--dns-option")
 
@@ -133,19 +129,18 @@ def missing_network(state: ClusterState) -> list[str]:
     """Return the error for machines that are not in the network, if there are any."""
     names = [machine.name for machine in state.machines if not machine.subnet]
     if names and len(names) == len(state.machines):
-        return [f"the cluster has no network yet, which deployments need: {MOVE_OVER}, which first lists what restarts"]
+        return ["the cluster has no network, which deployments need: run site.yml without network_enabled: false"]
     hint = "run site.yml for all machines, or see 'journalctl -u flotilla-network' there"
     return [f"{', '.join(names)} has not joined the cluster's network: {hint}"] if names else []
 
 
 def _announced_by_others(state: ClusterState) -> set[str]:
-    of_services = {
+    return {
         title(service.name, service.announce, port)
         for network in state.other_networks.values()
         for service in network.services
         for port in service.announce
     }
-    return of_services | {name for held in all_claims(state.other_units) for name in held.announces}
 
 
 def unreachable_uses(deployment: Deployment, state: ClusterState) -> tuple[list[str], list[str]]:
@@ -157,7 +152,7 @@ def unreachable_uses(deployment: Deployment, state: ClusterState) -> tuple[list[
     for service in deployment.services:
         for used in sorted({*uses_of(service).values()} - known):
             if used in outside:
-                hint = f"deploy it as a service, or if version 2 has done so, {MOVE_OVER}"
+                hint = "deploy it as a service"
                 refused.append(f"service {service.name} uses {used}, which is not in the cluster's network: {hint}")
             else:
                 warnings.append(
@@ -171,7 +166,6 @@ def unresolved_backends(deployment: Deployment, state: ClusterState) -> tuple[li
     here = {one.name: [title(one.name, one.announce, port) for port in one.announce] for one in deployment.services}
     before: Iterable[NetworkService] = state.own_network.services
     going = {title(one.name, one.announce, port) for one in before for port in one.announce}
-    going.update(name for held in all_claims(state.own_units) for name in held.announces)
     known = ({*state.announced} - going).union(_announced_by_others(state), *here.values())
     asked = {(one.name, entry.service) for one in deployment.proxies for entry in one.listen if entry.service}
     refused, warnings = [], []

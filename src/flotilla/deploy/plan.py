@@ -13,17 +13,16 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from ..common.machine_requests import MachineReport
-from ..common.network import MOVE_OVER, ApplicationNetwork, Route
+from ..common.network import ApplicationNetwork, Route
 from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
-from ..common.unit.file import runs_once, serialize
-from ..common.unit.option import UnitOption
+from ..common.unit.file import runs_once
 from ..common.volumes import Volume
 from . import network, ordering, ports, standby
 from .data import own_data
 from .render import files, proxy, replica, units
 from .spec.deployment import Deployment
 from .spec.service import Service
-from .stored import claims_of, command_of, does_the_same, has_joined, options_of, placement_of
+from .stored import claims_of, command_of, options_of, placement_of
 from .volumes import VolumePlanner
 
 # Fields of a service whose change is told by another word, or not at all.
@@ -36,7 +35,6 @@ _SHOWN_AS = {
     "placed_files": "files",
     "namespace_owner": "namespaces",
     "joined_by": "namespaces",
-    "adopted": "",
     "data": "",
     "separate_data": "",
     "may_leave_data": "",
@@ -152,13 +150,6 @@ def _foreign(wanted: Iterable[ReleaseUnit], state: ClusterState) -> list[str]:
     ]
 
 
-def _softly_stopped(unit: ReleaseUnit) -> list[ReleaseUnit]:
-    """Return a proxy of version 2 with a stop that finishes its requests; nothing for any other unit."""
-    options, stop = options_of(unit.content), UnitOption("Service", *proxy.SOFT_STOP)
-    is_proxy = any(option.section == proxy.TEMPLATE_SECTION for option in options)
-    return [replace(unit, content=serialize([*options, stop]))] if is_proxy and stop not in options else []
-
-
 def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePlan:
     """Plan the way from the stored units of an application to those of ``base``, and back.
 
@@ -177,14 +168,10 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
     ]
     running = {name: unit for name, unit in stored.items() if unit.state == "launched"}
     ordered = ordering.in_order(base.units, gone, {name: unit.content for name, unit in stored.items()})
-    # The machines' proxy takes over from these while they run, and they go last.
-    end = max((number for number, unit in enumerate(ordered, 1) if unit.state != "absent"), default=0)
-    last = {unit.name for unit in ordered[end:]} if base.network.services or base.network.routes else set()
-    softened = [one for unit in gone if unit.name in last for one in _softly_stopped(unit)]
     had = state.own_network
     release = replace(
         base,
-        units=(*ordered[:end], *softened, *ordered[end:]),
+        units=ordered,
         undo_network=had,
         undoes_network=rollback and had != base.network,
         undo=ordering.in_order(back, new, {name: unit.content for name, unit in wanted.items()}) if rollback else (),
@@ -202,34 +189,15 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
     return ReleasePlan(release, _changes(release, state), tuple(_foreign(base.units, state)))
 
 
-def _with_image(service: Service, known: Known, application: str) -> Service:
-    """Return the service with its pinned image. A migration that version 2 has run as it is now is adopted."""
+def _with_image(service: Service, known: Known) -> Service:
+    """Return the service with its pinned image."""
     pin = known.pins.get(service.image) or ImagePin(service.image)
-    pinned = replace(service, pinned_image="" if "@" in service.image else pin.pinned)
-    before = next((unit.content for unit in known.state.own_units if unit.name == service.unit("1")), "")
-    if not (service.once and before) or has_joined(before):
-        return pinned
-    previous = next((one for one in known.state.release.images if one.reference == service.image), None)
-    has_moved = pin.pinned != previous.pinned if previous else bool(pin.stale)
-    # until version 2.1, units had the image's name
-    forms = [pinned] if has_moved else [pinned, service]
-    return replace(pinned, adopted=any(does_the_same(before, replica.render(one, application)) for one in forms))
-
-
-def keep_finished(
-    wanted: Iterable[ReleaseUnit], deployment: Deployment, state: ClusterState
-) -> tuple[ReleaseUnit, ...]:
-    """Leave the unit of an adopted migration as it is stored: with any other text it would run again."""
-    kept = {service.unit("") for service in deployment.services if service.adopted and service.once}
-    stored = {unit.name: unit.content for unit in state.own_units if unit.name in kept}
-    return tuple(replace(unit, content=stored.get(unit.name, unit.content)) for unit in wanted)
+    return replace(service, pinned_image="" if "@" in service.image else pin.pinned)
 
 
 def https_hosts(state: ClusterState) -> set[str]:
     """Return the host names that the application serves with a certificate now."""
-    routes = state.own_network.routes
-    of_units = (host for unit in state.own_units for host in claims_of(unit.content).https_hosts)
-    return {*of_units, *(route.host for route in routes if route.tls and route.host)}
+    return {route.host for route in state.own_network.routes if route.tls and route.host}
 
 
 def _with_certificates(release: Release, deployment: Deployment, state: ClusterState) -> Release:
@@ -241,23 +209,22 @@ def _with_certificates(release: Release, deployment: Deployment, state: ClusterS
     before, after = (
         {files.certificate_name(deployment.name, host) for host in some} for some in (https_hosts(state), wanted)
     )
-    has_template = any(one.template for one in deployment.proxies)  # which may serve any host
     return replace(
         release,
-        remove_files=() if has_template else tuple(sorted(before - after)),
+        remove_files=tuple(sorted(before - after)),
         remove_files_on_undo=tuple(sorted((after - before).intersection(release.files))),
     )
 
 
 def plan_release(deployment: Deployment, known: Known, policy: Policy) -> ReleasePlan:
     """Plan the release of a deployment that :func:`.validation.validate` has accepted."""
-    state, name = known.state, deployment.name
+    state = known.state
     services = network.with_affinities(deployment, state)
     resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), known.versions)
-    resolved = replace(resolved, services=[_with_image(service, known, name) for service in resolved.services])
+    resolved = replace(resolved, services=[_with_image(service, known) for service in resolved.services])
     machine = next((one.address for one in state.machines if one.address and not one.draining), "")
     base = Release(
-        units=keep_finished(units.units_of(resolved), resolved, state),
+        units=tuple(units.units_of(resolved)),
         network=network.network_of(resolved, state),
         description=resolved.to_json(),
         images=tuple(known.pins[image] for image in sorted({one.image for one in services}.intersection(known.pins))),
@@ -349,16 +316,10 @@ def _data_errors(target: Deployment | None, state: ClusterState) -> list[str]:
     return [f"{moved[0]} has moved, and that release is too old to follow it: {hint}"] if has_data and moved else []
 
 
-def is_in_network(state: ClusterState) -> bool:
-    """Whether an application's units are those of version 3."""
-    return state.application.name in state.networks
-
-
 def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: ClusterState) -> ReleasePlan:
     """Plan other numbers of replicas for services of the current release, whose description is ``deployment``."""
     scaled = [replace(one, replicas=counts[one.name]) for one in deployment.services if one.name in counts]
-    errors = [] if is_in_network(state) else [f"{deployment.name} is not in the cluster's network yet: {MOVE_OVER}"]
-    errors += [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
+    errors = [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
     errors += [
         f"service {one.name} writes to {', '.join(held.volumes)}, which replicas on one machine would share and those"
         " on others would not: set its replicas in its description, if that is meant"

@@ -7,20 +7,19 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
-import re
 import typing as t
 from collections.abc import Iterable, Sequence
 
 from ..common.machine_requests import Listener, MachineReport
 from ..common.network import Route, allowed_values
-from ..common.releases import ClusterState, StoredUnit
+from ..common.releases import ClusterState
 from ..common.unit.claim import Claim, collision
 from .claims import host_port
 from .render import proxy as proxies
 from .spec.deployment import Deployment
 from .spec.proxy import Proxy
 from .spec.service import Service
-from .stored import all_claims, claims_of, placement_of
+from .stored import all_claims
 
 
 class PortUser(t.NamedTuple):
@@ -67,16 +66,11 @@ def _of_route(route: Route, who: str) -> PortUser:
 
 
 def _of_proxy(proxy: Proxy) -> list[PortUser]:
-    own = PortUser(f"proxy {proxy.name}", proxies.claims_of(proxy).ports, allowed_values(proxy.metadata))
-    return [own, *(_of_route(route, own.who) for route in proxies.routes(proxy, ()))]
+    return [_of_route(route, f"proxy {proxy.name}") for route in proxies.routes(proxy, ())]
 
 
 def _of_deployment(deployment: Deployment) -> list[PortUser]:
     return [*map(_of_service, deployment.services), *(user for one in deployment.proxies for user in _of_proxy(one))]
-
-
-def _other_proxies(state: ClusterState) -> list[StoredUnit]:
-    return [unit for unit in state.other_units if (held := claims_of(unit.content)).ports and not held.container]
 
 
 def _clashes(pairs: Iterable[tuple[PortUser, PortUser]]) -> list[str]:
@@ -102,19 +96,8 @@ def clashes_within(deployment: Deployment) -> list[str]:
 
 
 def clashes_with_others(deployment: Deployment, state: ClusterState) -> list[str]:
-    """Return errors for ports and host names that proxies of other applications have.
-
-    Nothing else would show it: two HAProxy take one port without an error, and each connection gets to either.
-    """
+    """Return errors for ports and host names that proxies of other applications have."""
     others = [
-        PortUser(
-            f"{unit.name} of the deployment {unit.application}",
-            claims_of(unit.content).ports,
-            {key: set(values) for key, values in placement_of(unit.name, unit.content).metadata},
-        )
-        for unit in _other_proxies(state)
-    ]
-    others += [
         _of_route(route, f"{route.proxy} of the deployment {application}")
         for application, network in state.other_networks.items()
         for route in network.routes
@@ -125,12 +108,6 @@ def clashes_with_others(deployment: Deployment, state: ClusterState) -> list[str
 def published_by_others(state: ClusterState) -> dict[int, str]:
     """Map each port that a proxy of another application has to words such as "on all machines by service ..."."""
     owners = {}
-    for unit in _other_proxies(state):
-        held = claims_of(unit.content)
-        for port in held.ports:
-            backend = held.backends.get(port.first)
-            who = f"service {re.sub(r'[.][0-9]+$', '', backend)}" if backend else unit.name
-            owners[port.first] = f"on all machines by {who} of the deployment {unit.application}"
     for application, network in state.other_networks.items():
         for route in network.routes:
             who = f"service {route.service}" if route.service else route.proxy

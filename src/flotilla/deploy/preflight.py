@@ -41,12 +41,6 @@ def _new_settings(deployment: Deployment, state: ClusterState) -> tuple[tuple[st
     return tuple(sorted(wanted[0] - had[0])), tuple(sorted(wanted[1] - had[1]))
 
 
-def _has_new_options(release: Release) -> bool:
-    """Version 3.0 ignores what it does not know, and would serve a route without its password."""
-    routes = (one for one in release.network.routes if one not in release.undo_network.routes)
-    return any(not one.is_plain for one in routes)
-
-
 def _of_proxies(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport]) -> Iterator[str]:
     metadata = {machine.id: machine.metadata for machine in state.machines}
     for one in deployment.proxies:
@@ -77,7 +71,7 @@ def request_for(
     )
     new_ports = {route.port for route in release.network.routes} - {route.port for route in release.undo_network.routes}
     addresses, providers = _new_settings(deployment, state)
-    of_proxies = sites or new_ports or addresses or providers or _has_new_options(release)
+    of_proxies = sites or new_ports or addresses or providers
     if not (of_proxies or any(grown) or (plan.unknown_data and plan.changes)):
         return None
     folders = tuple(filter(is_folder, plan.unknown_data))
@@ -139,11 +133,6 @@ def errors(
         *(error for report in answers for error in _of_machine(report, packages, needed)),
         *ports.in_use(deployment, state, reports),
         *_of_proxies(deployment, state, answers),
-        *(
-            f"{report.name} runs a fleet whose proxy knows no paths, wildcards and options of routes: run site.yml"
-            for report in answers
-            if not report.has_route_options and _has_new_options(release)
-        ),
         *(
             f"{site} has no address in DNS: point its DNS records at the machines of the proxy"
             for site in _new_sites(deployment, state)

@@ -42,7 +42,7 @@ async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCK
     """Tell the machine's health at each change, for ever. A machine without the service has no faults."""
     heard = time.monotonic()
     while True:
-        # it restarts, hangs, or is of version 3.0 and knows no such request
+        # it restarts or hangs
         with suppress(OSError, ValueError):
             reader, writer = await asyncio.open_unix_connection(path, limit=_LINE_MAX)
             with closing(writer):

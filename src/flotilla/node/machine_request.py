@@ -94,7 +94,6 @@ def _with_resources(report: MachineReport, folders: Sequence[str]) -> MachineRep
             *(path for path in folders if not Storage(path).is_empty()),
         ),
         listeners=_listeners(containers),
-        has_route_options=True,
         containers=tuple(_foreign(containers)),
     )
 

@@ -304,7 +304,7 @@ def test_a_port_that_somebody_has_already_is_refused() -> None:
 
 
 def test_the_file_has_words_of_this_collection() -> None:
-    ours = {"a": {"schedule": "daily", "constraints": {"metadata": ["disk=ssd"]}, "uses": ["mail:25"]}}
+    ours = {"a": {"schedule": "daily", "constraints": {"metadata": ["disk=ssd"]}, "uses": ["mail"]}}
     imported = read({"a": {"deploy": {"placement": {"max_replicas_per_node": 1}}}}, **{services.OURS: ours})
     assert without_defaults(imported.services[0]) == {
         "name": "shop-a",
@@ -312,7 +312,7 @@ def test_the_file_has_words_of_this_collection() -> None:
         "restart": "on-failure",
         "schedule": "daily",
         "constraints": {"metadata": ["disk=ssd"], "max_per_machine": 1},
-        "uses": ["mail:25"],
+        "uses": ["mail"],
     }
     assert "x-flotilla.b: must be the name of a service" in read({"a": {}}, **{services.OURS: {"b": {}}}).errors[0]
 

@@ -12,7 +12,7 @@ from ipaddress import IPv4Network
 
 from ...client.session import err
 from ...common.machine_requests import MachineReport, MachineRequest
-from ...common.network import MOVE_OVER, READY, STARTING, NetworkService, names_for
+from ...common.network import READY, STARTING, NetworkService, names_for
 from ...common.releases import ClusterState
 from ..fleetctl.table import render, to_json
 from .context import Context, short_name
@@ -136,7 +136,7 @@ def network_command(context: Context) -> int:
     state, reports = context.cluster.network(context.name)
     client = state.own_network.service(service)
     if client is None:
-        err(f"{short_name(context.name, service)} is not in the cluster's network: {MOVE_OVER}")
+        err(f"{short_name(context.name, service)} is not in the cluster's network: deploy it again")
         return 1
     found = names(client, (given.name or "").lower(), state, reports)
     rows = [

@@ -2,11 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""From the description of a proxy to routes of the machines' shared HAProxy, and to the units that it needs. Pure.
-
-A proxy with a template has two units: an HAProxy of its own, and what keeps its configuration in step. The template is
-in the first one's file, in a section that systemd passes over, so that a change of it is rolled out like any other.
-"""
+"""From the description of a proxy to routes of the machines' shared HAProxy, and to the units that it needs. Pure."""
 
 from __future__ import annotations
 
@@ -17,31 +13,12 @@ from dataclasses import replace
 
 from ...common.network import CERTIFICATES, Route, RouteOptions, title
 from ...common.releases import certificates_group
-from .. import claims
-from ..claims import Claims
 from ..spec import proxy as _https
 from ..spec.proxy import Listen, Proxy
 from ..spec.service import Service
 from .unit_file import FLEETCTL, NO_START_LIMIT, Sections
 
-TEMPLATE_SECTION = "X-Template"
-UNITS = "/run/fleet/units"
-LINE_MAX = 2000
-# judges the file whose path comes behind it
-CHECK = "/usr/sbin/haproxy -q -c -f"
-#: Lets HAProxy finish the requests that it has, for up to 15 s, before systemd ends it.
-SOFT_STOP = (
-    "ExecStop",
-    # "-": lasting connections are closed
-    "-/usr/bin/timeout 15 /bin/sh -c 'kill -USR1 $$MAINPID; while kill -0 $$MAINPID 2>/dev/null; do sleep 0.1; done'",
-)
-
 _IN_BACKENDS = re.compile(r"[a-z0-9][a-z0-9_.-]{0,63}")
-
-
-def directory(name: str) -> str:
-    """Return the folder of a proxy's configuration on machines."""
-    return f"/run/flotilla-proxy-{name}"
 
 
 def acme_of(proxy: Proxy) -> str:
@@ -70,7 +47,7 @@ def _options(entry: Listen) -> RouteOptions:
 
 
 def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
-    """Return the routes of a valid proxy; none for one with a template. ``services`` are those of its deployment."""
+    """Return the routes of a valid proxy. ``services`` are those of its deployment."""
     own = {title(one.name, one.announce, port): (one.name, port) for one in services for port in one.announce}
     shared = Route(proxy.name, 0, metadata=tuple(proxy.metadata), trusted_proxies=tuple(proxy.trusted_proxies))
     found = {}
@@ -93,22 +70,13 @@ def routes(proxy: Proxy, services: t.Sequence[Service]) -> list[Route]:
 
 def errors_of(proxy: Proxy, now: float) -> list[str]:
     """Return the errors in the description of a proxy, without its name."""
-    errors = []
-    if bool(proxy.template) == bool(proxy.listen):
-        errors.append("give either listen, for a configuration made of it, or a template of one")
-    if proxy.template and proxy.floating:
-        errors.append("floating follows the machines' shared proxy, and no template: give it to a proxy with listen")
-    if (proxy.program or "haproxy") != "haproxy":
-        errors.append(
-            f'program is "{proxy.program}", but only HAProxy is supported: leave program out, and write a template,'
-            " if you have one, as a configuration of HAProxy"
-        )
+    errors = [] if proxy.listen else ["listen is empty: give an entry, such as {service: web, port: 8000}"]
     for text in proxy.trusted_proxies:
         try:
             ipaddress.ip_network(text)
         except ValueError:
             errors.append(f'trusted_proxies holds "{text}": give addresses and networks, such as 192.0.2.0/24')
-    return [*errors, *_listen_errors(proxy), *_https.errors(proxy, now), *_template_errors(proxy)]
+    return [*errors, *_listen_errors(proxy), *_https.errors(proxy, now)]
 
 
 def _listen_errors(proxy: Proxy) -> list[str]:
@@ -130,19 +98,6 @@ def _listen_errors(proxy: Proxy) -> list[str]:
             errors.append(f"listen holds port {port} more than once: keep one, or give each a host")
         elif len({*map(_mode, entries)} | ({"http"} if port == _https.HTTP and is_secure else set())) > 1:
             errors.append(f"listen holds port {port} with mode http and tcp: give them ports of their own")
-    return errors
-
-
-def _template_errors(proxy: Proxy) -> list[str]:
-    errors = []
-    for number, line in enumerate(proxy.template.splitlines(), 1):
-        if len(line.encode()) > LINE_MAX:
-            errors.append(f"line {number} of template has {len(line.encode())} bytes, more than {LINE_MAX}")
-        elif line.rstrip().endswith("\\") or not line.replace("\t", "").isprintable():
-            errors.append(
-                f"line {number} of template ends with a backslash or holds a control character, which a unit file"
-                " cannot hold: write it otherwise"
-            )
     return errors
 
 
@@ -173,73 +128,9 @@ def _place(entry: Listen, machine: str, is_floating: bool) -> str:
     return f"{scheme}{_bind(address)}:{port}{entry.path}{alone}"
 
 
-def claims_of(proxy: Proxy) -> Claims:
-    """Return the ports that the HAProxy of a proxy with a template takes on each of its machines."""
-    return Claims(ports=claims.of_template(proxy.template.splitlines()))
-
-
-def _placement(proxy: Proxy) -> list[tuple[str, str]]:
-    return [("Global", "true"), *(("MachineMetadata", text) for text in proxy.metadata)]
-
-
 def sections(proxy: Proxy, group: str) -> dict[str, Sections]:
     """Return the sections of a proxy's units, by unit name."""
-    if not proxy.template:
-        return {f"{acme_of(proxy)}.service": _acme(proxy, group)} if _https.obtained(proxy) else {}
-    name = proxy.name
-    unit, follower = f"{name}.service", f"{name}-follow.service"
-    file = f"{directory(name)}/haproxy.cfg"
-    follow = f"{FLEETCTL} follow --unit"
-    render = f'{follow} --once "--check={CHECK} {{}}" {UNITS}/{unit} {file}'
-    # The follower has read the template of before, and is told of no service that is new in this one.
-    renew = f"{render} && touch {file} && systemctl restart --no-block {follower}"
-    main: Sections = {
-        "Unit": [
-            ("Description", f"Proxy {name}"),
-            ("Wants", f"network-online.target {follower}"),
-            ("After", "network-online.target fleet.service"),
-            NO_START_LIMIT,
-        ],
-        "Service": [
-            ("Type", "notify"),
-            ("ExecStart", f"/usr/sbin/haproxy -Ws -f {file}"),
-            ("RuntimeDirectory", f"flotilla-proxy-{name}"),
-            ("RuntimeDirectoryMode", "0750"),
-            # its last configuration outlives a restart that etcd is not there for
-            ("RuntimeDirectoryPreserve", "yes"),
-            # "-": without etcd it starts with its last configuration
-            ("ExecStartPre", f"-{render}"),
-            ("ExecReload", f"/bin/sh -c '[ {file} -nt {UNITS}/{unit} ] || {{ {renew}; }}'"),
-            ("ExecReload", f"{CHECK} {file}"),
-            ("ExecReload", "/bin/kill -USR2 $MAINPID"),
-            SOFT_STOP,
-            ("KillMode", "mixed"),
-            ("SuccessExitStatus", "143"),
-            ("Restart", "always"),
-            ("RestartSec", "1"),
-        ],
-        "X-Fleet": [*_placement(proxy), ("RollingUpdate", "1"), ("UpdateBy", "reload")],
-        TEMPLATE_SECTION: [("Line", line.rstrip()) for line in proxy.template.splitlines() if line.strip()],
-    }
-    side: Sections = {
-        "Unit": [
-            ("Description", f"Configuration of proxy {name}"),
-            ("PartOf", unit),
-            ("After", f"{unit} fleet.service"),
-            NO_START_LIMIT,
-        ],
-        "Service": [
-            (
-                "ExecStart",
-                f'{follow} "--check={CHECK} {{}}" "--reload=/bin/systemctl try-reload-or-restart {unit}"'
-                f" {UNITS}/{unit} {file}",
-            ),
-            ("Restart", "always"),
-            ("RestartSec", "1"),
-        ],
-        "X-Fleet": _placement(proxy),
-    }
-    return {unit: main, follower: side}
+    return {f"{acme_of(proxy)}.service": _acme(proxy, group)} if _https.obtained(proxy) else {}
 
 
 def _acme(proxy: Proxy, group: str) -> Sections:
@@ -273,5 +164,5 @@ def _acme(proxy: Proxy, group: str) -> Sections:
             # authorities allow few failed tries an hour
             ("RestartSec", "15min"),
         ],
-        "X-Fleet": [*_placement(proxy)[1:], ("OnPartition", "stop")],
+        "X-Fleet": [*(("MachineMetadata", text) for text in proxy.metadata), ("OnPartition", "stop")],
     }

@@ -82,19 +82,6 @@ def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
     return dataclasses.replace(deployment, services=services, proxies=proxies)
 
 
-def _proxy_units(application: str, owner: str, units: Mapping[str, Sections], held: Claims) -> list[ReleaseUnit]:
-    """The first of a proxy's units has the claims."""
-    return [
-        ReleaseUnit(
-            name,
-            "launched",
-            serialize({**sections, **own_section(application, owner, Claims() if number else held)}),
-            service=owner,
-        )
-        for number, (name, sections) in enumerate(units.items())
-    ]
-
-
 def units_of(deployment: Deployment) -> list[ReleaseUnit]:
     """Return all units of a deployment that :func:`resolve` has completed, in the order in which they are stored."""
     application, services = deployment.name, deployment.services
@@ -105,8 +92,10 @@ def units_of(deployment: Deployment) -> list[ReleaseUnit]:
         own = service_units(service, application)
         units += [dataclasses.replace(unit, after=after) for unit in own]
         launched[service.name] = [unit.name for unit in own if unit.state == "launched"]
-    # last, as a service may have had the port until now
     for one in deployment.proxies:
-        units += _proxy_units(application, one.name, proxy.sections(one, application), proxy.claims_of(one))
-        units += _proxy_units(application, one.name, floating.sections(one), Claims())
+        own_part = own_section(application, one.name, Claims())
+        units += [
+            ReleaseUnit(name, "launched", serialize({**sections, **own_part}), service=one.name)
+            for name, sections in {**proxy.sections(one, application), **floating.sections(one)}.items()
+        ]
     return units

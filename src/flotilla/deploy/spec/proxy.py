@@ -135,23 +135,12 @@ class Floating:
 class Proxy:
     """An entry of ``service_proxies``."""
 
-    name: str = key(
-        "Name of these routes in plans. With C(template) its units are called C(NAME.service) and"
-        " C(NAME-follow.service)."
-    )
-    program: str = key("V(haproxy), which is the only program that is supported.", default="", shown_default="haproxy")
+    name: str = key("Name of these routes in plans.")
     listen: Sequence[Listen] = key("Where it listens, and for which service.", default=())
     acme: Acme = key(
         "The ACME certificate authority (CA) that issues certificates for hosts with C(tls=true). By using it you"
         " agree to its terms.",
         default=Acme(),
-    )
-    template: str = key(
-        "Configuration of an HAProxy of its own, in place of C(listen) and the machines' shared one. In it a"
-        " line C(@each SERVICE TEXT)"
-        " becomes C(TEXT) for each replica, with its C($name) and C($endpoint), and C(@none SERVICE TEXT) when there"
-        " is none. C(@ipv6 TEXT) is for machines with IPv6.",
-        default="",
     )
     metadata: Sequence[str] = key(
         "C(KEY=VALUE) of the metadata of machines that run the proxy. The default is all machines.", default=()

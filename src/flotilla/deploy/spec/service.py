@@ -327,8 +327,6 @@ class Service:
     """The shortest ``standby`` of its deployment, if it has ``data``."""
     pinned_image: str = ""
     """The digest or id that its containers run; "" if they run ``image`` by its name."""
-    adopted: bool = False
-    """Whether it has run once under version 2 and not changed since. Its unit stays, so that it does not run again."""
 
     @property
     def joins(self) -> str:

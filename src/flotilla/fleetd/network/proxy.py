@@ -31,7 +31,6 @@ FILE = Path(f"{haproxy.DIRECTORY}/haproxy.cfg")
 RELOAD_SECONDS = 10.0
 _HAS_IPV6 = "/proc/net/if_inet6"  # there unless the kernel was started without
 #: With it, connections that wait at a listener which closes go to another one of the same port (Linux 5.14).
-_MIGRATE = Path("/proc/sys/net/ipv4/tcp_migrate_req")
 
 
 def certificate_groups(view: View) -> set[str]:
@@ -188,9 +187,6 @@ class Proxy:
                 return False
             raise
         new.replace(FILE)
-        # an older kernel drops those few connections when an application's own proxy of version 2 ends
-        with suppress(OSError):
-            _MIGRATE.write_text("1", "ascii")
         await run("systemctl", "reload-or-restart", UNIT)
         try:
             async with asyncio.timeout(RELOAD_SECONDS):

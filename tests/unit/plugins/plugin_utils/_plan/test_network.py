@@ -41,7 +41,7 @@ def having(**texts: str) -> dict[str, t.Any]:
     return {"paths": {name: {"kind": "file", "text": text, "target": ""} for name, text in texts.items()}}
 
 
-OLD = having(fleet_role="")
+HAS_FLEET = having(fleet_role="")
 JOINED = having(fleet_role="", network_role=written(planned(three())))
 
 
@@ -59,13 +59,9 @@ def test_a_new_cluster_gets_it():
     assert "private_ports" not in written(planned(three(fleet_coreos_compat=True)))
 
 
-def test_an_older_cluster_is_told_the_step_and_gets_it_only_when_asked():
-    plan = planned(three(OLD))
-    assert (plan.problems, plan.services, plan.packages, plan.probes) == ([], [], [], False)
-    assert "flotilla.cluster.network" in plan.warnings[0]
-    assert planned(cluster(host(1), host(2, OLD))).services == []
-    assert planned(three(OLD, network_enabled=True)).services
-    assert planned(three(OLD), by_group=False).services
+def test_a_cluster_that_went_without_gets_it_once_the_variable_is_gone():
+    assert planned(three(HAS_FLEET)).services
+    assert planned(three(HAS_FLEET, network_enabled=False), by_group=False).services
 
 
 @pytest.mark.parametrize("variables", [{"network_enabled": False}, {"docker_rootless_user": "core"}], ids=str)
@@ -76,13 +72,6 @@ def test_a_cluster_can_go_without(variables):
 def test_it_cannot_be_switched_off_again():
     (problem,) = planned(three(JOINED, network_enabled=False)).problems
     assert problem.startswith("network_enabled is false, but")
-
-
-def test_a_first_run_that_was_killed_goes_on():
-    first = plans.plan_cluster(three(), DISK, ROLES).hosts["core-01"].services[0]
-    assert first["files"][0]["path"] == SETTINGS_FILE  # before anything of fleet
-    killed = cluster(host(1, OLD), host(2, having(network_role="")))
-    assert all(written(planned(killed, name)) for name in killed.playing)
 
 
 def route(text: str, interface: str = "eth1") -> dict[str, t.Any]:
