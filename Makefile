@@ -34,6 +34,8 @@ check: venv ## linters and the tests of what has changed, without root (BASE=COM
 
 STAGES := lint pytest test-page units integration molecule releases test-faults-quick
 # sanity only computes, on a copy of the checkout, while most others wait for hosts. units has time-outs that a low priority breaks.
+# Building the pinned etcd would take a fresh machine minutes.
+test: export HOSTS_ETCD = distribution
 test: venv ## all of the stages below, up to the first that fails (KEEP_GOING=1: to the last)
 	@BESIDE=sanity tools/stages.sh $(STAGES)
 
@@ -90,6 +92,11 @@ releases: venv base ## plays with the oldest ansible-core and the pinned one, an
 base:
 	@python3 tools/hosts.py base
 
+# for the slow Molecule scenarios
+.PHONY: pinned-etcd
+pinned-etcd: venv apt-lists
+	@PYTHONPATH=.collections:src:tools:tests $(BIN)/python -m support.etcd_builds
+
 # tests run the distribution's etcd, which apt knows only once it has a list of packages
 apt-lists:
 	@ls /var/lib/apt/lists/*Packages* >/dev/null 2>&1 || apt-get -qq update
@@ -141,7 +148,7 @@ test-cloud: venv apt-lists base ## documents on running hosts, judged by Ignitio
 test-netboot: venv apt-lists ## a bare virtual machine installs itself from the network and joins: ten to forty minutes
 	$(BIN)/pytest -rP tests/netboot
 
-test-firstboot: venv base ## three hosts that get user-data and nothing else become a cluster, about two minutes
+test-firstboot: venv base pinned-etcd ## three hosts that get user-data and nothing else become a cluster, about two minutes
 	$(BIN)/molecule test --scenario-name firstboot
 
 .PHONY: test-immutable test-ignition test-bundle
@@ -160,7 +167,7 @@ bench-bundle: venv base bundle ## site.yml with the bundle, beside packages from
 	@$(BIN)/python tests/bench/bench_bundle.py
 
 .PHONY: test-services
-test-services: venv base ## every example of a service deployed, updated, hurt and removed, on three hosts: about half an hour
+test-services: venv base pinned-etcd ## every example of a service deployed, updated, hurt and removed, on three hosts: about half an hour
 	$(BIN)/molecule test --scenario-name services
 
 .PHONY: test-compose
@@ -223,7 +230,7 @@ test-old-units: venv base ## 58 units of CoreOS's days, without and with what th
 	$(BIN)/pytest -rP tests/oldunits
 
 .PHONY: test-docker
-test-docker: venv base ## role docker with all it can, the firewall, images, a registry, podman, on four local hosts: some minutes
+test-docker: venv base pinned-etcd ## role docker with all it can, the firewall, images, a registry, podman, on four local hosts: some minutes
 	$(BIN)/molecule test --scenario-name docker
 	$(BIN)/pytest tests/engine
 
@@ -232,11 +239,11 @@ test-releases: venv base ## the stage releases with the newest ansible-core as w
 	$(BIN)/pytest tests/releases -v
 
 test-trixie: export HOSTS_SUITE = trixie
-test-trixie: venv base ## all Molecule scenarios on hosts with Debian 13: about twenty minutes
+test-trixie: venv base pinned-etcd ## all Molecule scenarios on hosts with Debian 13: about twenty minutes
 	$(BIN)/molecule test --all
 
 .PHONY: test-in-use
-test-in-use: venv base ## a host with docker, containers, a proxy and a firewall joins, and is what it was after reset.yml
+test-in-use: venv base pinned-etcd ## a host with docker, containers, a proxy and a firewall joins, and is what it was after reset.yml
 	$(BIN)/molecule test --scenario-name in_use
 
 .PHONY: test-etcd

@@ -10,6 +10,10 @@ provisioner:
   inventory:
     group_vars:
       all:
+        # built by make pinned-etcd
+        etcd_source: release
+        etcd_release_url: ${MOLECULE_PROJECT_DIRECTORY}/tests/output/etcd.tar.gz
+        etcd_release_sha256: "{{ lookup('ansible.builtin.file', '${MOLECULE_PROJECT_DIRECTORY}/tests/output/etcd.tar.gz.sha256') }}"
         etcd_group: cluster
         fleet_group: cluster
         firewall_ports: [2376, 2379, 2380, 2382]

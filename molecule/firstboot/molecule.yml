@@ -9,6 +9,10 @@ provisioner:
   inventory:
     group_vars:
       all:
+        # built by make pinned-etcd; prepare.yml puts it on the disks
+        etcd_source: release
+        etcd_release_url: /var/cache/etcd.tar.gz
+        etcd_release_sha256: "{{ lookup('ansible.builtin.file', '${MOLECULE_PROJECT_DIRECTORY}/tests/output/etcd.tar.gz.sha256') }}"
         fleet_group: firstboot
         cloud_config_member: true
         cloud_config_directory: "${MOLECULE_EPHEMERAL_DIRECTORY}/seeds"

@@ -7,6 +7,10 @@ provisioner:
   inventory:
     group_vars:
       all:
+        # built by make pinned-etcd
+        etcd_source: release
+        etcd_release_url: ${MOLECULE_PROJECT_DIRECTORY}/tests/output/etcd.tar.gz
+        etcd_release_sha256: "{{ lookup('ansible.builtin.file', '${MOLECULE_PROJECT_DIRECTORY}/tests/output/etcd.tar.gz.sha256') }}"
         # the lists of packages are too old, so that the dead repository is asked
         bootstrap_apt_cache_valid: 0
         # reset.yml wants to be sure

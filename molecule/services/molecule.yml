@@ -8,6 +8,10 @@ provisioner:
   inventory:
     group_vars:
       all:
+        # built by make pinned-etcd
+        etcd_source: release
+        etcd_release_url: ${MOLECULE_PROJECT_DIRECTORY}/tests/output/etcd.tar.gz
+        etcd_release_sha256: "{{ lookup('ansible.builtin.file', '${MOLECULE_PROJECT_DIRECTORY}/tests/output/etcd.tar.gz.sha256') }}"
         service_monitor: 1
         # The key is of no worth, but it is encrypted like one that is.
         pki_ca_passphrase: not a secret

@@ -17,7 +17,7 @@ from ansible.plugins.action import ActionBase
 from ..plugin_utils import _cache
 from ..plugin_utils._output import hidden
 from ..plugin_utils._plan import cluster, controller, etcd, fleetctl, preflight, tags
-from ..plugin_utils._plan.etcd_programs import Release
+from ..plugin_utils._plan.etcd_programs import describe_unobtainable
 from ..plugin_utils._plan.hosts import Cluster, Host
 
 # What a host that takes no part in the play has to say is in the inventory.
@@ -25,6 +25,7 @@ OF_OTHERS = (
     *("ansible_host", "etcd_address", "etcd_name", "fleet_public_ip", "fleet_listen", "docker_listen"),
     "network_address",
 )
+DOWNLOAD_ATTEMPTS = 3
 
 
 def signed_for(name: str, answer: t.Any) -> dict[str, t.Any] | None:
@@ -74,22 +75,35 @@ def ssh_settings(known: t.Mapping[str, t.Any]) -> list[str] | None:
         return None
 
 
-def unobtainable(wanted: Release) -> list[str]:
-    """A warning if the release of etcd that a new cluster would run cannot be downloaded."""
-    if os.path.exists(wanted.archive):
-        return []
+def try_download(url: str) -> str:
+    """Return why a file cannot be had from a URL or an absolute path; "" if it can. Nothing of it is read."""
     # Not _http: this has to ask as get_url will, with its redirects, proxies and authorities.
     # Only a new cluster gets here, and it takes as long to load as all decisions together.
     from ansible.module_utils.urls import open_url
 
-    try:
-        with open_url(wanted.url, method="HEAD", timeout=5):
-            return []
-    except Exception as error:  # whatever is wrong with the place or the way to it
-        return [
-            f"etcd comes from packages of the distribution, because {wanted.url} cannot be downloaded ({error})."
-            f" This is kept; for etcd {wanted.version} set etcd_release_mirror, or etcd_release_url to its archive."
-        ]
+    reason = ""
+    for _attempt in range(DOWNLOAD_ATTEMPTS):
+        try:
+            with open_url(f"file://{url}" if url.startswith("/") else url, timeout=10):
+                return ""
+        except Exception as error:  # whatever is wrong with the place or the way to it
+            reason = str(error) or type(error).__name__
+    return reason
+
+
+def check_releases(plan: cluster.ClusterPlan, first_boot: bool) -> list[str]:
+    """Return a sentence for each archive of etcd that a new cluster needs and cannot get.
+
+    :arg first_boot: whether machines download it themselves, so that the controller's cache is of no use
+    """
+    wanted = {
+        host.etcd.wanted.url: host.etcd.wanted for host in plan.hosts.values() if host.etcd and host.etcd.needs_archive
+    }
+    return [
+        describe_unobtainable(one, reason)
+        for one in wanted.values()
+        if (first_boot or not os.path.exists(one.archive)) and (reason := try_download(one.url))
+    ]
 
 
 class ActionModule(ActionBase):
@@ -144,24 +158,16 @@ class ActionModule(ActionBase):
         current = "" if asked["by_group"] else variables["inventory_hostname"]
         # ansible-core 2.18 makes "" of a template that gives none
         only = [name for name in asked["only"] or () if name] or None
-        options = etcd.Options(None, asked["upgrade"], only, asked["first_boot"], not asked["refuse"])
+        options = etcd.Options(asked["upgrade"], only, asked["first_boot"], not asked["refuse"])
         left_out: list[str] = []
         if variables.get("__flotilla_by_tags"):
             given = (variables["ansible_run_tags"], variables["ansible_skip_tags"], action._task.get_play().tags)
             left_out = tags.left_out(asked["roles"], *given)
-        warnings: list[str] = []
-        # A mirror is asked once: a later plan that got another answer would count on packages that nobody installed.
-        mirrors = dict((variables.get("__flotilla_plan") or {}).get("mirrors") or {})
         try:
             plan = cluster.plan_cluster(hosts, disk, asked["roles"], current, options, left_out)
-            if asked["refuse"] and any(host.etcd and host.etcd.undecided for host in plan.hosts.values()):
-                wanted = next(host.etcd.wanted for host in plan.hosts.values() if host.etcd)
-                if wanted.url not in mirrors:
-                    warnings = unobtainable(wanted)
-                    mirrors[wanted.url] = not warnings
-                options = dataclasses.replace(options, obtainable=mirrors[wanted.url])
-                plan = cluster.plan_cluster(hosts, disk, asked["roles"], current, options, left_out)
             problems = plan.problems or disk.unkept([*plan.creates, *disk.new_passwords])
+            if asked["refuse"] and not problems:
+                problems = check_releases(plan, asked["first_boot"])
             # A play that only reports has not checked that no host has other secrets.
             if asked["refuse"] and not problems:
                 disk.refresh()
@@ -178,7 +184,7 @@ class ActionModule(ActionBase):
         return hidden(
             {
                 "changed": False,
-                "warnings": warnings + plan.warnings if asked["refuse"] else [],
+                "warnings": plan.warnings if asked["refuse"] else [],
                 "advice": plan.warnings,
                 "hosts": {name: dataclasses.asdict(host) for name, host in plan.hosts.items()},
                 "users": dataclasses.asdict(plan.users) if plan.users else None,
@@ -186,6 +192,5 @@ class ActionModule(ActionBase):
                 "steps": [dataclasses.asdict(step) for step in plan.steps],
                 "outlines": {name: dataclasses.asdict(outline) for name, outline in plan.outlines.items()},
                 "left_out": left_out,
-                "mirrors": mirrors,
             }
         )

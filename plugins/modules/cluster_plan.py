@@ -91,10 +91,6 @@ users_later:
   description: Whether those users are made after the services, as no member of etcd makes them with its own.
   returned: success
   type: bool
-mirrors:
-  description: Whether an etcd release could be downloaded, by its URL. Later plans of the same run go by it.
-  returned: success
-  type: dict
 steps:
   description: The steps of C(site.yml) up to the start of the services that any host needs, each with its hosts.
   returned: success

@@ -28,7 +28,7 @@ sys.path[:0] = [str(ROOT / "tests"), str(ROOT / "tools")]
 from localhosts import guest  # noqa: E402
 from localhosts.plan import HostsError  # noqa: E402
 from localhosts.system import Progress, locked, remove_tree  # noqa: E402
-from support.lab import PROGRAMS, Lab  # noqa: E402
+from support.lab import DISTRIBUTION_ETCD, PROGRAMS, Lab  # noqa: E402
 from support.wait import wait  # noqa: E402
 
 # Benchmarks are run as scripts, and take these from here, where their folders are on the path.
@@ -67,6 +67,8 @@ def _clean_up(lab: Lab) -> None:
 @contextlib.contextmanager
 def metered_lab(cluster: str, prefix: str, count: int = 3, **options: Any) -> Iterator[Lab]:
     """Hosts that have finished booting, for :func:`measured` and :func:`measured_play`; ``options`` as for ``Lab``."""
+    # what is compared with, by hand or at an earlier commit, has Debian's etcd
+    options["variables"] = {**DISTRIBUTION_ETCD, **(options.get("variables") or {})}
     lab = Lab(Path("/run") / f"flotilla-{cluster}", cluster, prefix, count, **options)
     lock = guest.RUNTIME / ".locks" / f"{cluster}.bench"
     with locked(lock, Progress(), f"the benchmarks' cluster {cluster}", _LOCK_TIMEOUT):

@@ -35,7 +35,7 @@ from localhosts import image
 from localhosts.system import Progress, mounts_below
 from support import debian
 from support.commands import ROOT
-from support.lab import Lab
+from support.lab import DISTRIBUTION_ETCD, Lab
 
 IGNITABLE = {key: value for key, value in EVERYTHING.items() if key != "packages"}
 HOST = "ign-01"
@@ -217,7 +217,7 @@ def test_a_system_filled_by_ignition_boots_as_described(root: Path, tmp_path: Pa
     # only at a first boot are units enabled by presets, and that is one without a machine-id
     (files / "etc/machine-id").unlink(missing_ok=True)
     (files / "etc/machine-id").write_text("uninitialized\n")
-    with Lab(tmp_path, "ignited", "ign-", 1, first_boot=files.parent) as lab:
+    with Lab(tmp_path, "ignited", "ign-", 1, first_boot=files.parent, variables=DISTRIBUTION_ETCD) as lab:
         assert lab.on(HOST, "systemctl is-active plain etcd2").split() == ["active", "active"]
         assert lab.on(HOST, "systemctl is-enabled fstrim.timer", check=False).strip() == "masked"
         environment = lab.on(HOST, "tr '\\0' '\\n' < /proc/$(systemctl show -P MainPID etcd2)/environ")

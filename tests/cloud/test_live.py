@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from support.lab import Lab, changes
+from support.lab import DISTRIBUTION_ETCD, Lab, changes
 
 HOST = "live-01"
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGuVkSl8 you@example.org"
@@ -57,7 +57,7 @@ def apply(lab: Lab, config: dict[str, Any], **options: Any) -> str:
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """The host after the first call."""
-    with Lab(tmp_path_factory.mktemp("live"), "cloudtest", "live-", 1) as made:
+    with Lab(tmp_path_factory.mktemp("live"), "cloudtest", "live-", 1, variables=DISTRIBUTION_ETCD) as made:
         seen = apply(made, CONFIG, more=["--check", "--diff"])
         assert changes(seen) == 1
         assert "+on " + made.addresses[0] in seen

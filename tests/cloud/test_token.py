@@ -48,6 +48,7 @@ class Documents:
         self.token = folder / "out/.discovery-token"
         self.variables = {
             "cloud_config_member": True,
+            "etcd_source": "distribution",
             "cloud_config_allow_secrets": True,
             "cloud_config_discovery_url": url,
             "cloud_config_directory": str(folder / "out"),

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 from support.commands import ROOT, ansible_playbook
-from support.lab import Lab
+from support.lab import DISTRIBUTION_ETCD, Lab
 
 
 @pytest.fixture
 def box(tmp_path: Path) -> Iterator[Lab]:
-    with Lab(tmp_path, "vagrantbox", "core-", 1) as made:
+    with Lab(tmp_path, "vagrantbox", "core-", 1, variables=DISTRIBUTION_ETCD) as made:
         yield made
 
 
@@ -28,7 +28,7 @@ def test_a_member_does_not_wait_for_others_that_are_made_after_it(box: Lab, tmp_
     inventory, play = tmp_path / "machines.json", tmp_path / "documents.yml"
     inventory.write_text(json.dumps({"machines": {"hosts": hosts}, "etcd": {"hosts": dict.fromkeys(hosts)}}))
     play.write_text((ROOT / "vagrant/documents.yml").read_text())
-    ansible_playbook("-i", str(inventory), str(play))
+    ansible_playbook("-i", str(inventory), str(play), "-e", "etcd_source=distribution")
 
     hand_over = {
         "hosts": "core-01",

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 from daytwo.etcd import ETCD_ONLY, use_release
-from support.lab import Lab, unchanged, words
+from support.lab import DISTRIBUTION_ETCD, Lab, unchanged, words
 from support.shared import shared
 
 MEMBERS = ["dd-01", "dd-02", "dd-03"]
@@ -75,7 +75,7 @@ def wipe(lab: Lab) -> None:
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcddisc"), "dd-", 4) as made:
+    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcddisc"), "dd-", 4, variables=DISTRIBUTION_ETCD) as made:
         (folder / "groups.yml").write_text(GROUPS)
         serve(made, "v2")
         yield made

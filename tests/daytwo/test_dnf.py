@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 import yaml
 from support.commands import ROOT
-from support.lab import Lab, unchanged, words
+from support.lab import DISTRIBUTION_ETCD, Lab, unchanged, words
 
 ARCHIVE = {
     *("busybox-static", "ca-certificates", "conntrack-tools", "etcd", "iproute", "iptables-nft", "moby-engine"),
@@ -45,7 +45,9 @@ rm /usr/bin/apt-get /usr/bin/dpkg-query
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with Lab(tmp_path_factory.mktemp("dnf"), "dnf", "dnf-", 1, packages="installed") as made:
+    with Lab(
+        tmp_path_factory.mktemp("dnf"), "dnf", "dnf-", 1, packages="installed", variables=DISTRIBUTION_ETCD
+    ) as made:
         made.on(made.hosts[0], f"names='{' '.join(ARCHIVE)}'{DISGUISE}")
         yield made
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 from daytwo.test_reboots import REBOOT_SECONDS, have_rebooted, in_turn, upgrades
-from support.lab import Lab, unchanged
+from support.lab import DISTRIBUTION_ETCD, Lab, unchanged
 from support.shared import shared
 from support.wait import wait
 
@@ -32,7 +32,7 @@ HAS = "find /etc /usr/lib/flotilla -name 'flotilla-member*' -o -name member.conf
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, os.environ.get("ETCD_CLUSTER", "members"), "dm-") as made:
+    with Lab(folder, os.environ.get("ETCD_CLUSTER", "members"), "dm-", variables=DISTRIBUTION_ETCD) as made:
         opens = made.on(MACHINE, "date +%H:%M").strip()
         made.extra_vars = {"fleet_reboot_window": f"{opens}-{opens}"}
         made.play("site.yml", inventory=made.of_members(MACHINE, group="machines"))

@@ -16,7 +16,7 @@ from itertools import pairwise
 import pytest
 from daytwo.etcd import under_load
 from support.commands import ROOT
-from support.lab import Lab
+from support.lab import DISTRIBUTION_ETCD, Lab
 from support.wait import wait
 
 HOSTS = ["dr-01", "dr-02", "dr-03"]
@@ -37,7 +37,9 @@ systemctl start --no-block apt-daily-upgrade.service"""
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "reboots"), "dr-") as made:
+    with Lab(
+        tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "reboots"), "dr-", variables=DISTRIBUTION_ETCD
+    ) as made:
         # one that has booted within the window waits for the next, and hosts have booted when this machine has
         opens = made.on(HOSTS[0], "date +%H:%M").strip()
         made.play("site.yml", fleet_reboot_window=f"{opens}-{opens}")

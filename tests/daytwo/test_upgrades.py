@@ -11,6 +11,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from daytwo.etcd import assert_whole, under_load, use_release
+from support.etcd_builds import VERSIONS
 from support.lab import Lab, unchanged, words
 
 # an inventory that never heard of the version that -e named
@@ -30,7 +31,7 @@ def two_minor_versions_at_once_are_refused(lab: Lab) -> None:
 def an_upgrade_that_was_killed_is_left_to_itself(lab: Lab) -> None:
     """The version is on all hosts by then, and one member runs it."""
     lab.killed("roll_member | Wait for the whole cluster", "etcd_upgrade.yml")
-    mixed = ["3.5.35", "3.5.35", "3.6.16"]
+    mixed = ["3.5.35", "3.5.35", VERSIONS["3.6"]]
     assert "use the playbook etcd_upgrade.yml" in words(lab.play("site.yml", fails=True))
     assert lab.versions() == mixed
     assert unchanged(lab.play("site.yml", **UNNAMED))
@@ -55,7 +56,7 @@ def no_way_back(lab: Lab) -> None:
 
 
 def test_upgrades_from_35_to_37(tmp_path: Path) -> None:
-    with Lab(tmp_path, "upgrades", "eu-", packages="installed") as lab:
+    with Lab(tmp_path, "upgrades", "eu-", packages="installed", variables={"etcd_source": "release"}) as lab:
         use_release(lab, "3.5")
         lab.play("site.yml")
         lab.etcdctl("put /marker there")

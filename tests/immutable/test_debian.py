@@ -10,7 +10,7 @@ import json
 from pathlib import Path
 
 from support.immutable_hosts import WEB
-from support.lab import BUNDLES, Lab, unchanged, words
+from support.lab import BUNDLES, DISTRIBUTION_ETCD, Lab, unchanged, words
 from support.peers import Application
 
 from flotilla.common.layout import BUNDLE_PYTHON
@@ -23,7 +23,7 @@ NO_SOURCE = (
 
 
 def test_all_three_kinds_make_one_cluster(tmp_path: Path) -> None:
-    with Lab(tmp_path, "readonly", "ro-", 3, packages="installed") as lab:
+    with Lab(tmp_path, "readonly", "ro-", 3, packages="installed", variables=DISTRIBUTION_ETCD) as lab:
         _usual, merged, offline = lab.hosts
         lab.on(merged, MERGE)
         lab.on(offline, NO_SOURCE)

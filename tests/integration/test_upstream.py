@@ -15,7 +15,7 @@ import pytest
 from ansible_collections.flotilla.cluster.tests.unit.plugins.conftest import run_module as run_module
 from support import upstream
 from support.fleet_modules import Run, life_of_a_unit, template_and_global
-from support.lab import Lab
+from support.lab import DISTRIBUTION_ETCD, Lab
 from support.shared import shared
 from support.wait import wait
 
@@ -46,7 +46,7 @@ def running(lab: Lab, unit: str) -> list[str]:
 def lab(folder: Path) -> Iterator[Lab]:
     """Two machines with upstream's fleet."""
     archive = upstream.archive()
-    with Lab(folder, f"up-{os.getpid()}", "core-", 2) as made:
+    with Lab(folder, f"up-{os.getpid()}", "core-", 2, variables=DISTRIBUTION_ETCD) as made:
         play(made, **upstream.VARIABLES)
         play(made, upstream.PLAYBOOK, upstream_archive=str(archive.path))
         yield made

@@ -23,7 +23,7 @@ import pytest
 from localhosts import cluster, plan
 from support import debian
 from support.commands import ROOT, done
-from support.lab import Lab, words
+from support.lab import DISTRIBUTION_ETCD, Lab, words
 from support.shared import shared
 from support.wait import wait
 
@@ -101,6 +101,7 @@ def write_inventory(folder: Path, machines: tuple[Machine, ...], subnet: str, ga
         "cloud_config_member": True,
         "cloud_config_allow_secrets": True,
         "cloud_config_packages": [],  # the image has them
+        "etcd_source": "distribution",
     }
     server: dict[str, object] = {"netboot_subnet": subnet, "netboot_kernel_arguments": ["console=ttyS0"]}
     for name, file in (("kernel", "vmlinuz"), ("initrd", "initrd.img"), ("image", "disk.img.gz")):
@@ -120,7 +121,7 @@ def server(folder: Path) -> Iterator[BootServer]:
     debian.install(*PACKAGES)
     run(sys.executable, "tools/netboot_image.py", str(FILES))
     taps = ("nb-tap1", "nb-tap2", "nb-tap3")
-    with Lab(folder, CLUSTER, "nb-", 1, packages="installed") as hosts:
+    with Lab(folder, CLUSTER, "nb-", 1, packages="installed", variables=DISTRIBUTION_ETCD) as hosts:
         known = cluster.load(CLUSTER)
         machines = tuple(
             Machine(f"nb-vm{number}", f"52:54:00:6e:62:{number:02x}", str(known.gateway + 100 + number), tap)

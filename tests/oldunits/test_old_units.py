@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 from support import debian
-from support.lab import Lab, unchanged
+from support.lab import DISTRIBUTION_ETCD, Lab, unchanged
 
 from flotilla.cli.fleetctl.check import findings
 from flotilla.common.unit.records import HAS_RUN
@@ -34,7 +34,7 @@ SETTLED = 240.0
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with Lab(tmp_path_factory.mktemp("oldunits"), "oldunits", "old-", count=2) as made:
+    with Lab(tmp_path_factory.mktemp("oldunits"), "oldunits", "old-", count=2, variables=DISTRIBUTION_ETCD) as made:
         yield made
 
 

@@ -1,9 +1,10 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""etcd of every minor version for tests: 3.4 from Debian's package, later ones built from the Go modules.
+"""Releases of etcd from 3.5 on, built from the Go modules, for tests and for the bundle.
 
-Builds go into a cache outside the checkout, in the form of upstream's release archives.
+Builds go into a cache outside the checkout, in the form of upstream's release archives. The modules of the pinned
+version are locked in requirements/etcd, so that its programs always have the same bytes.
 """
 
 from __future__ import annotations
@@ -13,16 +14,25 @@ import hashlib
 import platform
 import shutil
 import tarfile
+import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
+from ansible_collections.flotilla.cluster.plugins.module_utils._common import etcd_versions
+
 from support import debian
+from support.commands import ROOT
 from support.go import go
 
 CACHE = debian.CACHE / "etcd-builds"
-# newest of each minor version when this was written
-VERSIONS = {"3.5": "3.5.35", "3.6": "3.6.16", "3.7": "3.7.3"}
-PROGRAMS = {"etcd": "server", "etcdctl": "etcdctl", "etcdutl": "etcdutl"}
+LOCK = ROOT / "requirements/etcd"
+PINNED = etcd_versions.minor_of(etcd_versions.DEFAULT)
+"""The minor version that a new cluster gets."""
+VERSIONS = {"3.5": "3.5.35", PINNED: etcd_versions.DEFAULT, "3.7": "3.7.3"}
+PROGRAMS = {"etcd": "go.etcd.io/etcd/server/v3"} | {one: f"go.etcd.io/etcd/{one}/v3" for one in ("etcdctl", "etcdutl")}
+"""The module of each program. The small main packages are etcd's own."""
+FOR_MOLECULE = ROOT / "tests/output/etcd.tar.gz"
+"""Where our scenarios find the pinned version; its SHA-256 is in the same path with .sha256 appended."""
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
@@ -36,41 +46,51 @@ class Build:
     sha256: str
 
 
-def _compile(version: str, folder: Path) -> None:
-    """Builds the three programs. The small main packages are etcd's own, one in each module."""
-    source = folder.with_name(f"{folder.name}.src")
-    shutil.rmtree(source, ignore_errors=True)
-    source.mkdir(parents=True)
-    go(source, "mod", "init", "flotilla.example/etcd")
-    modules = [f"go.etcd.io/etcd/{module}/v3" for module in PROGRAMS.values()]
-    go(source, "get", *(f"{module}@v{version}" for module in modules))
+def write_lock(folder: Path, version: str) -> None:
+    """Write go.mod and go.sum with all modules that a version's programs need. Raises OSError."""
     folder.mkdir(exist_ok=True)
-    for program, module in PROGRAMS.items():
-        target = str(folder / program)
-        go(source, "build", "-trimpath", "-ldflags=-s -w", "-o", target, f"go.etcd.io/etcd/{module}/v3")
-    shutil.rmtree(source)
+    for name in ("go.mod", "go.sum"):
+        (folder / name).unlink(missing_ok=True)
+    go(folder, "mod", "init", "flotilla.example/etcd")
+    go(folder, "get", *(f"{module}@v{version}" for module in PROGRAMS.values()))
+    for architecture in _ARCHITECTURES.values():
+        go(folder, "list", "-deps", *PROGRAMS.values(), architecture=architecture)
 
 
-def build(minor: str) -> Build:
-    """The newest version of a minor one. Takes about a minute the first time."""
+def _compile(version: str, folder: Path, architecture: str) -> None:
+    """Build the three programs into a folder, and put etcd's licence beside them."""
+    with tempfile.TemporaryDirectory() as name:
+        source = LOCK if version == etcd_versions.DEFAULT else Path(name)
+        if source != LOCK:
+            write_lock(source, version)
+        if go(source, "list", "-m", "-f={{.Version}}", PROGRAMS["etcd"], modules="readonly") != f"v{version}":
+            raise OSError(f"{LOCK}/go.mod is not that of etcd {version}: run 'make bundle-lock'")
+        folder.mkdir(exist_ok=True)
+        for program, module in PROGRAMS.items():
+            options = ("-trimpath", "-ldflags=-s -w", "-o", str(folder / program))
+            go(source, "build", *options, module, modules="readonly", architecture=architecture)
+        server = go(source, "list", "-m", "-f={{.Dir}}", PROGRAMS["etcd"], modules="readonly")
+        shutil.copyfile(Path(server, "LICENSE"), folder / "LICENSE")
+
+
+def build(minor: str = PINNED, machine: str = platform.machine()) -> Build:
+    """Return the build of a minor version for a machine as ``uname -m`` names it. Takes minutes the first time."""
     version = VERSIONS[minor]
-    architecture = _ARCHITECTURES.get(platform.machine(), platform.machine())
-    name = f"etcd-v{version}-linux-{architecture}"
+    name = etcd_versions.archive_name(version, machine).removesuffix(".tar.gz")
     CACHE.mkdir(parents=True, exist_ok=True)
     folder, archive, summed = CACHE / name, CACHE / f"{name}.tar.gz", CACHE / f"{name}.sha256"
     with (CACHE / f"{name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not summed.exists():
-            if not all((folder / program).exists() for program in PROGRAMS):
-                _compile(version, folder)
+            _compile(version, folder, _ARCHITECTURES.get(machine, machine))
             with tarfile.open(archive, "w:gz", compresslevel=1) as tar:
                 tar.add(folder, name)
             summed.write_text(hashlib.sha256(archive.read_bytes()).hexdigest())
     return Build(version, folder, archive, summed.read_text())
 
 
-def variables(minor: str) -> dict[str, str]:
-    """The variables with which role etcd installs that build."""
+def variables(minor: str = PINNED) -> dict[str, str]:
+    """Return the variables with which role etcd installs that build."""
     made = build(minor)
     return {
         "etcd_source": "release",
@@ -78,3 +98,18 @@ def variables(minor: str) -> dict[str, str]:
         "etcd_release_url": str(made.archive),
         "etcd_release_sha256": made.sha256,
     }
+
+
+def preinstall(root: Path) -> None:
+    """Put the pinned version into a host's file system as role etcd would, unless the host has a release."""
+    made, releases = build(), root / "opt/flotilla/etcd"
+    if not releases.exists():
+        name = f"{made.version}-{made.sha256[:8]}"
+        shutil.copytree(made.folder, releases / name)
+        (releases / "current").symlink_to(name)
+
+
+if __name__ == "__main__":
+    FOR_MOLECULE.parent.mkdir(exist_ok=True)
+    shutil.copyfile(build().archive, FOR_MOLECULE)
+    Path(f"{FOR_MOLECULE}.sha256").write_text(build().sha256)

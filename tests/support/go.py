@@ -24,9 +24,14 @@ def _launcher() -> str:
     return str(debian.unpack("golang-1.24-go", "golang-1.24-src", suite="trixie") / "usr/lib/go-1.24/bin/go")
 
 
-def go(directory: Path, *arguments: str, modules: str = "mod") -> None:
-    """Run go in a directory; ``modules`` is the value of its option -mod. Raises OSError with its output."""
+def go(directory: Path, *arguments: str, modules: str = "mod", architecture: str = "") -> str:
+    """Run go in a directory and return what it prints. Raises OSError with its output.
+
+    :arg modules: the value of its option -mod
+    :arg architecture: to build for, as Go names it; by default that of this machine
+    """
     settings = {"CGO_ENABLED": "0", "GOTOOLCHAIN": TOOLCHAIN, "GOFLAGS": f"-buildvcs=false -mod={modules}"}
+    settings |= {"GOARCH": architecture, "GOAMD64": "v1", "GOARM64": "v8.0"}
     done = subprocess.run(
         ["nice", _launcher(), *arguments],
         cwd=directory,
@@ -38,3 +43,4 @@ def go(directory: Path, *arguments: str, modules: str = "mod") -> None:
     )
     if done.returncode:
         raise OSError(f"go {' '.join(arguments)} failed (it needs a Go module proxy): {done.stderr.strip()[-2000:]}")
+    return done.stdout.strip()

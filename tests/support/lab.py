@@ -31,6 +31,7 @@ from localhosts import guest
 from localhosts.plan import Cluster
 from localhosts.system import Progress
 
+from support import etcd_builds
 from support.commands import ROOT
 from support.wait import wait
 
@@ -46,6 +47,8 @@ SCENARIO_PASSPHRASE = "not a secret"
 # A forked child of a killed controller may hold a module for a moment.
 SETTLES = 3
 _AS_AT_LOGIN = "for f in /etc/profile.d/flotilla-path.sh; do test ! -e $f || . $f; done; "
+DISTRIBUTION_ETCD = {"etcd_source": "distribution"}
+"""The variables of a Lab whose tests need Debian's package of etcd, or its v2 API."""
 MONITOR = 1
 """Seconds for which the cluster watches a new release, and a play waits: the default would make tests slow."""
 
@@ -70,7 +73,8 @@ class Lab:
     :arg prefix: the hosts are called this and a number, from 01 to ``count``
     :arg packages: "installed" if new hosts have the roles' Debian packages already; see tools/hosts.py up --help
     :arg suite: the hosts' release of Debian; by default HOSTS_SUITE, or that of this machine
-    :arg variables: for all hosts, in the inventory
+    :arg variables: for all hosts, in the inventory. The cluster runs the pinned release of etcd, built with Go, unless
+        they have ``etcd_source`` or HOSTS_ETCD is "distribution"
     :arg first_boot: a folder whose subfolder HOST is copied to that host before its first boot
     :ivar extra_vars: given to every playbook with ``-e``
     :ivar environment: added to the environment of ansible-playbook
@@ -98,6 +102,9 @@ class Lab:
         self.variables = {"pki_directory": str(folder / "pki"), "service_monitor": MONITOR, **(variables or {})}
         if packages == "immutable":
             self.variables = {**AS_CORE, "bootstrap_bundle": str(BUNDLES), **self.variables}
+        # the bundle has that release
+        is_chosen = "etcd_source" in self.variables or packages == "immutable"
+        self._pins_etcd = not is_chosen and os.environ.get("HOSTS_ETCD") != "distribution"
         self.hosts = [f"{prefix}{number:02}" for number in range(1, count + 1)]
         self.addresses: list[str] = []
         self.inventory = folder / "hosts.yml"
@@ -135,12 +142,17 @@ class Lab:
         """Make those of ``hosts`` that do not exist yet."""
         clusters.up(self._make_order(), _Quiet())
         self._read_hosts()
+        if self._pins_etcd and self.packages == "installed":
+            for host in self.hosts:
+                etcd_builds.preinstall(guest.Place(self.cluster, host).root)
 
     def prepare(self) -> Cluster:
         """Settle addresses, keys and inventory as ``up`` does, and return them, but switch no host on."""
         return clusters.prepare(self._make_order(), _Quiet())
 
     def _make_order(self) -> clusters.Order:
+        if self._pins_etcd:
+            self.variables = {**etcd_builds.variables(), **self.variables}
         return clusters.Order(
             cluster=self.cluster,
             hosts=len(self.hosts),

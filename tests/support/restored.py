@@ -99,6 +99,7 @@ def _digest_sources(lab: Lab) -> str:
     """Return a name for all that a copy depends on: sources, image, addresses, and the day, as certificates age."""
     planned = lab.prepare()
     digest = hashlib.sha256(f"{planned.subnet} {planned.hosts[0].layers} {datetime.date.today()}".encode())
+    digest.update(lab.variables.get("etcd_release_sha256", "").encode())
     listed, _ = done("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", *_SOURCES, timeout=60)
     for name in sorted(listed.split("\0")):
         if (ROOT / name).is_file():

@@ -143,7 +143,8 @@ def documents(folder: Path, provider: Lxc | Libvirt) -> None:
     """What the machines read at their first boot, written before there is any."""
     program = str(Path(sys.executable).with_name("ansible-playbook"))
     play = ["-i", str(folder / "inventory.vagrant.yml"), str(folder / "documents.yml"), *provider.variables]
-    play += ["-e", '{"cloud_config_packages": []}']  # the box has them, and there is no internet
+    # the box has the packages, and there is no internet
+    play += ["-e", '{"cloud_config_packages": [], "etcd_source": "distribution"}']
     run(program, *play, **environment(folder), VAGRANT_DEFAULT_PROVIDER=provider.name)
 
 

@@ -14,7 +14,7 @@ from .plan import Cluster, Host
 
 #: The variable that tells flotilla.cluster.machine_power that a host is a local one, and of which cluster.
 CLUSTER_VARIABLE = "flotilla_local_cluster"
-#: The same etcd whether a mirror of its releases can be reached or not.
+#: Test clusters need nothing but package sources.
 ROLE_VARIABLES = {"etcd_source": "distribution"}
 
 

@@ -98,9 +98,8 @@ def problems_of(settings: CloudConfig, host: Host, cluster: Cluster, reached: st
     yield from _bundle_problems(settings, host)
     if not reached:
         yield (f"the address of {host.name} is not known: set cloud_config_address, or make ansible_host an IP address")
-    for name, value in (("etcd_source", "release"), ("fleet_python", "venv")):
-        if host.values[name] == value:
-            yield f"{name} needs a play: keep its default for the first boot, and run site.yml with it afterwards"
+    if host.values["fleet_python"] == "venv":
+        yield "fleet_python needs a play: keep its default for the first boot, and run site.yml with it afterwards"
     etcd, fleet = host.values["etcd_group"], host.values["fleet_group"]
     absent = [name for name in cluster.group(etcd) if name not in cluster.playing]
     if settings.discovery_url and settings.discovery_renew and absent:
@@ -339,6 +338,8 @@ def plan_cloud_config(
         needed = of_services([*member["services"], *([_installation(is_idle)] if installs else [])])
         files = secret_files(member["pki"]["options"], joins.pki_directory, controller)
         if host.layout.has_bundle:
+            if (member.get("etcd") or {}).get("installer"):
+                problems.append("a first boot runs the etcd of the bundle: leave out etcd_source and etcd_release_*")
             installer = controller.render("bootstrap", "install-bundle.sh", {})
             needed, files = bundle_boot.with_bundle(
                 needed, files, settings.bundle_url, host.facts["bundle_sha256"], installer

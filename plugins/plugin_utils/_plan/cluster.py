@@ -209,6 +209,7 @@ def _services(host: Host, parts: _Parts, together: _Together | None) -> list[dic
     """The host's services, in the order in which they start."""
     services = [*parts.network.services] if parts.network else []
     if parts.etcd:
+        services += parts.etcd.installer
         asks = together and together.users and together.asker == host.name
         services.append({**parts.etcd.service, **({"etcd_auth": together.users} if together and asks else {})})
     if parts.member:

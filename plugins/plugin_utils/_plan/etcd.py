@@ -13,7 +13,7 @@ import typing as t
 from ...module_utils._common.etcd_versions import floor_warning, parse
 from ...module_utils._common.layout import BUNDLE
 from ...module_utils._etcd.local import parse_data_dir
-from . import etcd_programs, etcd_start, etcd_values
+from . import etcd_first_boot, etcd_programs, etcd_start, etcd_values
 from . import programs as of_layout
 from .hosts import Cluster, Controller, Host, address, in_url, listen_address
 from .settings import Etcd
@@ -34,14 +34,12 @@ NOTHING = {"members": [], "local": {"data": False, "bootstrap": ""}}
 class Options:
     """What a play knows beside variables and facts.
 
-    :ivar obtainable: whether the release's archive can be had, None when nobody has tried
     :ivar upgrade: go by what the inventory asks for, not by what is installed
     :ivar only: hosts of the group that are meant, all of the play without it
     :ivar first_boot: for machines that boot for the first time, together
     :ivar report: nothing is made of the decisions
     """
 
-    obtainable: bool | None = None
     upgrade: bool = False
     only: t.Sequence[str] | None = None
     first_boot: bool = False
@@ -58,10 +56,11 @@ class EtcdPlan:
     :ivar members: those that the inventory names: ``host``, ``name``, ``address``, ``url_host``, ``peer_url``, and
         ``listen_address``, which is another one behind NAT
     :ivar by_host: the same by the names of their hosts
-    :ivar undecided: whether nothing says yet where the programs come from
     :ivar wanted: the release that would run, should the programs come from one
     :ivar release: the release to run, None for the distribution's etcd
     :ivar release_due: whether the host does not run it yet
+    :ivar needs_archive: whether the cluster is new, and the controller has to be able to get the release's archive
+    :ivar installer: the service that installs the release at a first boot; [] in a play
     :ivar idle: hosts on which no member listens
     :ivar look: whether hosts have to be asked for their members first, as one may run on some of them
     :ivar unclear: whether anything is to be done or refused before the member starts
@@ -83,10 +82,11 @@ class EtcdPlan:
     by_host: dict[str, dict[str, str]]
     problems: list[str]
     packages: list[str]
-    undecided: bool
     wanted: etcd_programs.Release
     release: etcd_programs.Release | None
     release_due: bool
+    needs_archive: bool
+    installer: list[dict[str, t.Any]]
     programs: str
     idle: list[str]
     look: bool
@@ -242,11 +242,12 @@ def _start_files(
 # --- the service ----------------------------------------------------------------------------------------------------
 
 
-def _links(host: Host, release: etcd_programs.Release) -> list[dict[str, t.Any]]:
+def _links(host: Host, release: etcd_programs.Release, first_boot: bool) -> list[dict[str, t.Any]]:
     current = f"{etcd_programs.ROOT}/current"
     commands = ("etcd", "etcdctl", "etcdutl")
     return [
-        {"path": current, "target": release.name},
+        # its target depends on the architecture, which only the machine knows at a first boot
+        *[{"path": current, "target": release.name}] * (not first_boot),
         *(
             {"path": f"{host.layout.commands}/{one}", "target": f"{current}/{one}", "restart": False}
             for one in commands
@@ -338,7 +339,8 @@ def _service(
 def complete(settings: Etcd, release: etcd_programs.Release | None) -> Etcd:
     """The settings with what depends on the version."""
     newer = release is not None and (parse(release.version) or ())[:2] >= (3, 6)
-    protocol = settings.discovery_protocol or ("v3" if newer else "v2")
+    names_v2_service = bool(settings.discovery_url) and not settings.discovery_endpoints
+    protocol = settings.discovery_protocol or ("v3" if newer and not names_v2_service else "v2")
     authority = settings.discovery_ca
     if authority is None:
         authority = f"{settings.pki_directory}/etcd-client-ca.crt" if protocol == "v3" else ""
@@ -435,12 +437,13 @@ def plan_etcd(
     group = [cluster.hosts[member["host"]] for member in members]
     # also of a host that has left the group, whose files are to go
     (me,) = members_of(cluster, [host.name], asked.peer_port)
-    # only a play installs a release
-    origin = etcd_programs.origin(asked, group) or ("distribution" if options.first_boot else "")
-    undecided = not origin and options.obtainable is None
+    origin = etcd_programs.origin(asked, group) or ("" if options.report else "release")
     installed = "" if options.upgrade else etcd_programs.installed_release(host, group)
     wanted = etcd_programs.release(asked, host.facts.get("arch", "x86_64"), installed)
-    release = wanted if (origin or ("release" if options.obtainable else "")) == "release" else None
+    release = wanted if origin == "release" else None
+    release_due = release is not None and not etcd_programs.has(host, release)
+    is_new = all(one.path("etcd_data")["kind"] == "absent" for one in group)
+    is_on_machine = options.first_boot and wanted.url.startswith(("/", "file:"))
     settings = complete(asked, release)
     version = release.version if release else host.version("etcd-server")
     programs = etcd_programs.folder(host, release)
@@ -464,11 +467,12 @@ def plan_etcd(
             forks=cluster.forks,
             addresses=host.facts.get("addresses", ()),
         ),
-        packages=_packages(settings, release is None and not undecided),
-        undecided=undecided,
+        packages=_packages(settings, release is None),
         wanted=wanted,
         release=release,
-        release_due=release is not None and not etcd_programs.has(host, release),
+        release_due=release_due,
+        needs_archive=release_due and is_new and not is_on_machine,
+        installer=[etcd_first_boot.describe_installer(asked, controller)] if release and options.first_boot else [],
         programs=programs,
         idle=start.idle,
         look=bool(start.idle) and not start.at_rest,
@@ -501,7 +505,7 @@ def plan_etcd(
             meets=[
                 one["address"] for one in members if decision["forms"] and one["host"] not in (host.name, *cluster.late)
             ],
-            links=_links(host, release) if release else [],
+            links=_links(host, release, options.first_boot) if release else [],
             # why this version is not a good choice
             warnings=[text for text in [floor_warning(version) if version else ""] if text],
         ),

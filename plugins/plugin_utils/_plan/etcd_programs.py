@@ -17,6 +17,8 @@ from .settings import Etcd
 
 #: Releases lie below it, each in a folder of its own; ``current`` links to the one in use.
 ROOT = "/opt/flotilla/etcd"
+#: The script by which a machine installs the release at its first boot. It is there until that has succeeded.
+INSTALLER = f"{ROOT}/install-release"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -87,17 +89,37 @@ def installed_release(host: Host, members: t.Iterable[Host]) -> str:
     return release_of(host) or oldest
 
 
-def _has_chosen(host: Host) -> bool:
-    """Every bundle has an etcd, which counts like a package once a member has been set up with it."""
-    if "etcd-server" in host.facts.get("bundled", ()):
-        return host.path("etcd_role")["kind"] != "absent" or "etcd-server" in host.facts.get("packages", ())
-    return bool(host.version("etcd-server"))
+def _runs_own_etcd(host: Host) -> bool:
+    """Whether a member was set up with the etcd of a package or of the bundle. Merely having one is no choice."""
+    return bool(host.version("etcd-server")) and any(
+        host.path(name)["kind"] != "absent" for name in ("etcd_role", "etcd_data")
+    )
+
+
+def _has_only_bundled_etcd(host: Host) -> bool:
+    return "etcd-server" in host.facts.get("bundled", ()) and "etcd-server" not in host.facts.get("packages", ())
 
 
 def origin(settings: Etcd, members: t.Sequence[Host]) -> str:
-    """What settles where the programs come from: ``release``, ``distribution``, or "" for a new cluster."""
+    """Return where the programs come from: ``release``, ``distribution``, or "" if nothing asks for either.
+
+    It depends on the variables and on what members have, never on whether a download succeeds. The bundle counts as a
+    distribution.
+    """
     if settings.source != "auto":
         return settings.source
-    if settings.release_version or settings.release_url or any(map(release_of, members)):
+    is_waiting = any(host.path("etcd_installer")["kind"] != "absent" for host in members)
+    if settings.release_version or settings.release_url or is_waiting or any(map(release_of, members)):
         return "release"
-    return "distribution" if settings.enable_v2 or any(map(_has_chosen, members)) else ""
+    inspected = [host for host in members if host.facts]
+    is_bundled = bool(inspected) and all(map(_has_only_bundled_etcd, inspected))
+    return "distribution" if settings.enable_v2 or is_bundled or any(map(_runs_own_etcd, members)) else ""
+
+
+def describe_unobtainable(wanted: Release, reason: str) -> str:
+    """Return the refusal for a new cluster whose release cannot be had, with the three ways out."""
+    return (
+        f"A new cluster gets etcd {wanted.version}, but the controller cannot get {wanted.url} ({reason}). Set"
+        " etcd_release_mirror to a mirror that it reaches, or etcd_release_url to the absolute path of that file, or"
+        " 'etcd_source: distribution' for the distribution's older etcd."
+    )

@@ -14,7 +14,7 @@ from ...module_utils._common.layout import USR, Layout
 from ...module_utils._common.network import SETTINGS_FILE
 from .. import _bundle
 from .etcd import BOOTSTRAP_FILE, UNFINISHED
-from .etcd_programs import ROOT
+from .etcd_programs import INSTALLER, ROOT
 from .firewall import RULES
 from .member import UNIT
 from .pki import ISSUER, TIMER
@@ -74,6 +74,7 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "etcd_unfinished": f"{data}/{UNFINISHED}",
             "etcd_bootstrap": BOOTSTRAP_FILE,
             "etcd_release": f"{ROOT}/current",
+            "etcd_installer": INSTALLER,
             "etcd_unit": "/etc/systemd/system/etcd.service",
             "pki_renewal": f"/etc/systemd/system/{TIMER}",
             "pki_issuer": f"/etc/systemd/system/{ISSUER}",

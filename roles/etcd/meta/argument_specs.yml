@@ -34,7 +34,7 @@ argument_specs:
         default: static
       etcd_discovery_protocol:
         description: 'Discovery protocol: v2 is for members up to etcd 3.6, v3 for those from 3.6 on. The default is v3
-          for a release from 3.6 on, else v2.'
+          for a release from 3.6 on, unless only etcd_discovery_url names a service, else v2.'
         type: str
         choices:
           - ''
@@ -94,8 +94,8 @@ argument_specs:
         default: 2381
       etcd_source:
         description: 'Where the programs come from: the distribution''s packages, or an archive of an etcd release. "auto"
-          keeps what members have; for a new cluster it takes the release if a version or an archive is named, or its archive
-          can be downloaded, else the distribution''s packages.'
+          keeps what members have; a new cluster gets the release, and the play stops before any change if that cannot be
+          downloaded. Members with the bundle get its etcd, and those with etcd_enable_v2 the distribution''s.'
         type: str
         choices:
           - auto
@@ -117,7 +117,7 @@ argument_specs:
         default: https://storage.googleapis.com/etcd
       etcd_release_url:
         description: https:// URL of the release's .tar.gz, or the absolute path of one on the controller, in place of
-          the mirror.
+          the mirror. In the documents of a first boot a path is one on the machine.
         type: str
         default: ''
       etcd_release_sha256:
@@ -281,7 +281,7 @@ argument_specs:
         default: https://storage.googleapis.com/etcd
       etcd_release_url:
         description: https:// URL of the release's .tar.gz, or the absolute path of one on the controller, in place of
-          the mirror.
+          the mirror. In the documents of a first boot a path is one on the machine.
         type: str
         default: ''
       etcd_release_sha256:

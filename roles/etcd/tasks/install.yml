@@ -1,4 +1,8 @@
 ---
+- name: install | Download the release before the host is changed
+  ansible.builtin.include_tasks: download.yml
+  when: "'download' in __flotilla_plan.hosts[inventory_hostname].due"
+
 - name: install | Install packages
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap

@@ -232,7 +232,6 @@ def test_all_that_is_wrong_with_a_member_comes_at_once():
         cloud_config_member=True,
         cloud_config_media="iso",
         cloud_config_target="ec2",
-        etcd_source="release",
         fleet_python="venv",
     )
     hosts = dataclasses.replace(cluster(one), groups={})
@@ -240,7 +239,6 @@ def test_all_that_is_wrong_with_a_member_comes_at_once():
         "cloud_config_media is iso and cloud_config_target is ec2: give nocloud",
         "cloud_config_member puts private keys into the document of core-01",
         "the address of core-01 is not known: set cloud_config_address",
-        "etcd_source needs a play",
         "fleet_python needs a play",
         "core-01 is neither in the group etcd nor in machines",
     )

@@ -307,13 +307,14 @@ def test_only_what_is_due_is_done(seen, variables, due):
 def test_a_step_lists_the_hosts_that_need_it_and_the_packages_that_it_installs():
     lacking = host(2, {"apt_cache_age": 1})
     complete = host(1, {"packages": dict.fromkeys(decided(three())["core-01"].packages, "1")})
-    first = plans.plan_cluster(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:3]
+    first = plans.plan_cluster(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:4]
     assert [(step.name, step.hosts) for step in first] == [
+        ("download", ["core-01", "core-02", "core-03"]),
         ("network_probe", ["core-01", "core-02", "core-03"]),
         ("package_lists", ["core-03"]),
         ("apt", ["core-02", "core-03"]),
     ]
-    assert first[2].title.count("docker.io") == 1
+    assert first[3].title.count("docker.io") == 1
 
 
 def test_a_release_is_fetched_once_and_not_in_check_mode():

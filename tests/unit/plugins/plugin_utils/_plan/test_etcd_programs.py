@@ -78,7 +78,16 @@ def test_where_the_programs_come_from():
     package = {"etcd-server": "3.4.23-4+b4"}
     asked = Etcd.of(host().values)
     assert origin(asked, [seen(1), seen(2)]) == ""
-    assert origin(asked, [seen(1), seen(2, **package)]) == "distribution"
+    # a package that the image has, or that a discovery service needs, is nobody's choice
+    assert origin(asked, [seen(1), seen(2, **package)]) == ""
+    for path in ("etcd_role", "etcd_data"):
+        member = host(2, {"packages": package, "paths": {path: {"kind": "file"}}})
+        assert origin(asked, [seen(1), member]) == "distribution"
+    # nor is it when the download of a first boot has not succeeded yet
+    waiting = host(
+        2, {"packages": package, "paths": {name: {"kind": "file"} for name in ("etcd_role", "etcd_installer")}}
+    )
+    assert origin(asked, [seen(1), waiting]) == "release"
     assert origin(asked, [seen(1, **package), seen(2, "3.6.14-ffe840ff")]) == "release"
     assert origin(Etcd.of(host(etcd_enable_v2=True).values), [seen(1)]) == "distribution"
     assert origin(Etcd.of(host(etcd_release_version="3.6.14").values), [seen(1, **package)]) == "release"

@@ -14,7 +14,6 @@ from ansible_collections.flotilla.cluster.plugins.action import bundle
 from ansible_collections.flotilla.cluster.plugins.module_utils._host.facts import parse_os_release
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._bundle import Manifest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import cluster as plans
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import etcd
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, host
 
 ROLES = ["bootstrap", "pki", "etcd", "docker", "fleet", "network", "firewall"]
@@ -93,11 +92,10 @@ def test_an_etcd_of_a_package_is_not_replaced_by_the_bundles() -> None:
     assert member.programs == "/usr/bin"
 
 
-def test_a_first_boot_counts_on_no_release_of_etcd() -> None:
-    options = etcd.Options(obtainable=True, first_boot=True)
-    member = plans.plan_cluster(cluster(host()), Memory(), ROLES, options=options).hosts["core-01"].etcd
-    assert member
-    assert (member.release, "etcd-server" in member.packages) == (None, True)
+def test_a_new_cluster_with_the_bundle_downloads_no_etcd() -> None:
+    one = planned(FLATCAR, etcd_source="auto").hosts["core-01"]
+    assert one.etcd
+    assert (one.etcd.release, one.etcd.needs_archive, one.etcd.installer) == (None, False, [])
 
 
 def test_a_version_that_the_host_has_needs_neither_archive_nor_room() -> None:

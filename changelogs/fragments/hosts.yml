@@ -1,0 +1,6 @@
+---
+breaking_changes:
+  - etcd - a new cluster gets the pinned release, also at a first boot and with Vagrant. If that cannot be downloaded, the play stops
+    before any change; it no longer takes the distribution's etcd. Set ``etcd_release_mirror``, ``etcd_release_url`` or ``etcd_source``.
+bugfixes:
+  - etcd - ``etcd_discovery_url`` works with etcd 3.6 without ``etcd_discovery_protocol``.
