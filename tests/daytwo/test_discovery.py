@@ -8,7 +8,6 @@ Part of make test-etcd, as root: three members, and a host that runs the service
 
 from __future__ import annotations
 
-import os
 import re
 import urllib.error
 import urllib.request
@@ -75,7 +74,7 @@ def wipe(lab: Lab) -> None:
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcddisc"), "dd-", 4, variables=DISTRIBUTION_ETCD) as made:
+    with Lab(folder, "etcddisc", "dd-", 4, variables=DISTRIBUTION_ETCD, packages="installed") as made:
         (folder / "groups.yml").write_text(GROUPS)
         serve(made, "v2")
         yield made

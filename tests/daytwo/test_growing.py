@@ -3,18 +3,17 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """One machine becomes three by site.yml alone, behind a proxy; then addresses change, and a reboot is killed.
 
-Part of make test-etcd, as root: three hosts with etcd, docker and fleet.
+Part of make test-etcd, as root: three hosts with Debian's etcd, docker and fleet.
 """
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from support.lab import Lab, unchanged, words
+from support.lab import DISTRIBUTION_ETCD, Lab, unchanged, words
 from support.shared import shared
 from support.wait import wait
 
@@ -28,7 +27,7 @@ systemctl daemon-reexec"""
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcdgrow"), "dg-") as made:
+    with Lab(folder, "etcdgrow", "dg-", packages="installed", variables=DISTRIBUTION_ETCD) as made:
         for host in HOSTS:
             made.on(host, FOR_ALL_SERVICES)
         made.play("site.yml", inventory=made.of_members(HOSTS[0]))

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Playbooks of day two whose controller is killed, most at random tasks: run again, each finishes what it began.
 
-Part of make test-etcd, as root: three hosts with Debian's etcd. TEST_SEED and DAYTWO_KILLS (kills of each playbook)
+Part of make test-etcd, as root: three hosts with etcd alone. TEST_SEED and DAYTWO_KILLS (kills of each playbook)
 give other moments, or more.
 """
 
@@ -28,7 +28,7 @@ WIPE = "systemctl kill --signal KILL etcd; systemctl stop etcd; rm -rf /var/lib/
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcdkill"), "dx-") as made:
+    with Lab(folder, "etcdkill", "dx-", packages="installed") as made:
         made.play(ETCD_ONLY)
         made.etcdctl("put /marker there")
         yield made

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from daytwo.etcd import ETCD_ONLY, use_release
+from daytwo.etcd import ETCD_ONLY
 from support.lab import Lab, words
 from support.shared import shared
 
@@ -21,8 +21,7 @@ HOSTS = ["dl-01", "dl-02", "dl-03", "dl-04"]
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, "etcdlost", "dl-", count=4) as made:
-        use_release(made, "3.6")
+    with Lab(folder, "etcdlost", "dl-", count=4, packages="installed") as made:
         made.play(ETCD_ONLY, inventory=made.of_members(*HOSTS[:3]))
         made.etcdctl("put /marker there")
         yield made

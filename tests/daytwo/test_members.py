@@ -8,7 +8,6 @@ Part of make test-etcd, as root: three members, of which the first is a machine.
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -32,7 +31,7 @@ HAS = "find /etc /usr/lib/flotilla -name 'flotilla-member*' -o -name member.conf
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, os.environ.get("ETCD_CLUSTER", "members"), "dm-", variables=DISTRIBUTION_ETCD) as made:
+    with Lab(folder, "members", "dm-", variables=DISTRIBUTION_ETCD, packages="installed") as made:
         opens = made.on(MACHINE, "date +%H:%M").strip()
         made.extra_vars = {"fleet_reboot_window": f"{opens}-{opens}"}
         made.play("site.yml", inventory=made.of_members(MACHINE, group="machines"))

@@ -8,7 +8,6 @@ Part of make test-etcd, as root: one host, and a mirror on the controller's loop
 
 from __future__ import annotations
 
-import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -33,7 +32,7 @@ def mirror(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mirror]:
 @pytest.fixture
 def lab(tmp_path: Path, mirror: Mirror, monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
     variables = {"etcd_source": "auto", "etcd_release_cache": str(tmp_path / "cache")}
-    with Lab(tmp_path, os.environ.get("ETCD_CLUSTER", "etcdfrom"), "df-", count=1, variables=variables) as made:
+    with Lab(tmp_path, "etcdfrom", "df-", count=1, variables=variables) as made:
         monkeypatch.setenv("SSL_CERT_FILE", str(mirror.trust))
         yield made
 

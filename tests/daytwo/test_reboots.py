@@ -8,7 +8,6 @@ Part of make test-etcd, as root: three hosts with etcd, docker and fleet, whose 
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Iterator
 from itertools import pairwise
@@ -38,7 +37,7 @@ systemctl start --no-block apt-daily-upgrade.service"""
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with Lab(
-        tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "reboots"), "dr-", variables=DISTRIBUTION_ETCD
+        tmp_path_factory.mktemp("lab"), "reboots", "dr-", variables=DISTRIBUTION_ETCD, packages="installed"
     ) as made:
         # one that has booted within the window waits for the next, and hosts have booted when this machine has
         opens = made.on(HOSTS[0], "date +%H:%M").strip()

@@ -9,7 +9,6 @@ run fast, are in tests/soak.
 
 from __future__ import annotations
 
-import os
 import re
 import time
 from collections.abc import Iterator
@@ -64,7 +63,7 @@ systemd-run --quiet --unit ask --property StandardOutput=append:/root/answers py
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, os.environ.get("ETCD_CLUSTER", "renewal"), "dr-", len(HOSTS)) as made:
+    with Lab(folder, "renewal", "dr-", len(HOSTS), packages="installed") as made:
         made.inventory = made.of_members(*HOSTS[:3])
         made.play("site.yml")
         made.on(HOSTS[0], f"cat >wait.service <<'END'\n{UNIT}END\nfleetctl start --block-attempts 60 wait.service")

@@ -3,12 +3,11 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Members that find each other by the SRV records of a domain.
 
-Part of make test-etcd, as root: three members of Debian's etcd, one of which also answers for the domain.
+Part of make test-etcd, as root: three members of etcd, one of which also answers for the domain.
 """
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -46,7 +45,7 @@ def serve(lab: Lab, *, services: bool) -> None:
 
 @shared
 def lab(folder: Path) -> Iterator[Lab]:
-    with Lab(folder, os.environ.get("ETCD_CLUSTER", "etcdsrv"), "ds-") as made:
+    with Lab(folder, "etcdsrv", "ds-", packages="installed") as made:
         made.on(made.hosts[0], "apt-get -qq install -y --no-install-recommends dnsmasq-base >/dev/null")
         made.on_all(f"rm -f /etc/resolv.conf; echo nameserver {made.addresses[0]} >/etc/resolv.conf")
         serve(made, services=True)

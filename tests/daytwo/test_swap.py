@@ -9,7 +9,6 @@ Part of make test-etcd, as root: four hosts with etcd, docker and fleet.
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections.abc import Iterator
 
@@ -21,7 +20,7 @@ HOSTS = ["dw-01", "dw-02", "dw-03", "dw-04"]
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    with Lab(tmp_path_factory.mktemp("lab"), os.environ.get("ETCD_CLUSTER", "etcdswap"), "dw-", count=4) as made:
+    with Lab(tmp_path_factory.mktemp("lab"), "etcdswap", "dw-", count=4, packages="installed") as made:
         three = made.folder / "three.yml"
         three.write_text(re.sub(rf" +{HOSTS[3]}:.*\n( +ansible_host:.*\n)?", "", made.inventory.read_text()))
         made.play("site.yml", inventory=three)
