@@ -112,7 +112,7 @@ def test_one_unit_of_the_cluster_obtains_certificates() -> None:
 
 def test_a_certificate_of_ones_own_is_a_file_of_the_cluster() -> None:
     tls = own("*.example")
-    plan = planned({**SHOP, "tls": tls}, acme=None)
+    plan = planned({**SHOP, "tls": tls})
     assert plan.errors == []
     (file,) = plan.files
     assert file == {
@@ -147,7 +147,7 @@ def test_certificates_of_hosts_that_come_stay_and_go() -> None:
         ([SHOP, {**SHOP, "service": "b"}], "listen holds host shop.example more than once for port 443"),
         ([{**SHOP, "mode": "tcp"}], "listen holds host shop.example with mode tcp"),
         ([{**SHOP, "port": 80}], "listen holds host shop.example with tls for port 80"),
-        ([{**SHOP, "host": None}], "listen holds tls for service web without a host"),
+        ([{"service": "web", "tls": True}], "listen holds tls for service web without a host"),
         ([{**SHOP, "host": "shop example"}], 'listen holds host "shop example", which is no name'),
         ([{**SHOP, "tls": "yes"}], "tls of host shop.example is neither true nor a certificate"),
         ([SHOP, {"service": "b", "host": "b.example", "port": 443}], "listen holds hosts with and without tls"),
@@ -174,7 +174,7 @@ def test_what_is_wrong_with_hosts(entries: list[dict[str, t.Any]], sentence: str
 def test_all_mistakes_are_told_at_once() -> None:
     problems = planned({**SHOP, "host": "a b"}, {**SHOP, "mode": "tcp"}, acme={"email": "a b"}).errors
     assert len(problems) == 4, problems
-    assert planned(SHOP, acme=None).errors == [
+    assert service_plan([], [], "shop", [{"name": "front", "listen": [SHOP]}]).errors == [
         "proxy front: tls: true needs acme with email, the address to which the authority writes"
     ]
 
@@ -210,7 +210,7 @@ def test_a_trusted_proxy_in_front_keeps_its_headers() -> None:
 
 def test_only_given_addresses_are_bound_and_a_service_without_replicas_says_so() -> None:
     addresses = ("192.0.2.1", "2001:db8::1")
-    parts = sections(planned(*({"service": "web", "port": 80, "address": one} for one in addresses), acme=None))
+    parts = sections(planned(*({"service": "web", "port": 80, "address": one} for one in addresses)))
     binds = [line for lines in parts.values() for line in lines if line.startswith("bind ")]
     assert binds == ["bind 192.0.2.1:80", "bind [2001:db8::1]:80"]
     assert parts["shop:front:web:http"][-1].endswith(

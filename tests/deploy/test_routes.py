@@ -86,10 +86,3 @@ def test_a_maintenance_page_covers_the_whole_release() -> None:
 def test_a_guarded_path_that_goes_stays_until_the_replicas_have_changed() -> None:
     both = ApplicationNetwork(routes=tuple(render.routes(proxy(SITE, {**SITE, **ADMIN}), ())))
     assert transition.while_coming(both, replace(both, routes=both.routes[:1])) == both
-
-
-@pytest.mark.parametrize("guard", [{"allow": []}, {"basic_auth": {}}])
-def test_an_empty_guard_is_refused(guard: dict[str, Any]) -> None:
-    errors = list[str]()
-    read_descriptions(Proxy, [{"name": "front", "listen": [{**SITE, **guard}]}], errors)
-    assert "is empty, which would admit everybody" in errors[0]

@@ -18,7 +18,7 @@ _SPAN = re.compile(r"--publish=(?:.*:)?([0-9]+)-([0-9]+):[0-9]+")
 
 
 #: Keys of x-flotilla that are those of ``service_proxies``.
-_OF_PROXY = ("listen", "acme", "trusted_proxies", "floating")
+OF_PROXY = ("listen", "acme", "trusted_proxies", "floating")
 
 
 class Others(t.NamedTuple):
@@ -62,7 +62,7 @@ class Sites:
 
 def take_sites(ours: Description) -> Sites | None:
     """Remove the keys for a proxy from what x-flotilla says of a service, and return them."""
-    settings = {key: ours.pop(key) for key in _OF_PROXY if key in ours}
+    settings = {key: ours.pop(key) for key in OF_PROXY if key in ours}
     listen = settings.pop("listen", None) or []
     entries = [
         dict(one) if isinstance(one, dict) else one for one in (listen if isinstance(listen, list) else [listen])
@@ -88,7 +88,7 @@ def _with_sites(found: list[Description], new: Description, report: Report) -> l
     merged = dict(first)
     for other in others:
         merged["listen"] = [*merged["listen"], *other["listen"]]
-        for key in (key for key in _OF_PROXY[1:] if key in other):
+        for key in (key for key in OF_PROXY[1:] if key in other):
             if merged.setdefault(key, other[key]) != other[key]:
                 report.refuse("x-flotilla", f"services that share a host name or address differ in {key}: give it once")
     return [*(one for one in found if one not in sharing), merged]

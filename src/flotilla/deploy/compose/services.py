@@ -14,7 +14,8 @@ from ...common.machine_requests import Image
 from ..claims import reads_socket
 from ..spec import order as _service_order
 from ..spec.deployment import Build
-from ..spec.keys import keys_of
+from ..spec.keys import empty_errors, keys_of
+from ..spec.proxy import Proxy
 from ..spec.service import Service
 from . import builds, container, differences, jobs, keys, mounts, networks, published, secret_arguments
 from .container import Description
@@ -305,15 +306,44 @@ def _kept_if_empty(ours: Model) -> set[str]:
 def _ours(model: Model, report: Report) -> Model:
     """What the compose file says in this collection's own words, by the names of services."""
     ours = model.get(OURS) or {}
-    for name in (name for name, service in model["services"].items() if OURS in service):
-        report.warn(f"services.{name}.{OURS}", f"is ignored here: write it at the top of the file, as {OURS}.{name}")
+    for name in (name for name in model["services"] if report.source.values("services", name, OURS)):
+        report.refuse(
+            f"services.{name}.{OURS}", f"has no effect here: write it at the top of the file, as {OURS}.{name}"
+        )
     if not isinstance(ours, dict):
         report.refuse(OURS, "must map service names to service_list keys, such as web: {replicas: 2}")
         return {}
     invalid = [name for name, more in ours.items() if name not in model["services"] or not isinstance(more, dict)]
     for name in invalid:
         report.refuse(f"{OURS}.{name}", "must be the name of a service, with service_list keys under it")
-    return {name: dict(more) for name, more in ours.items() if name not in invalid}
+    _refuse_dropped(ours, report)
+    return {name: _without_empty(name, more, report) for name, more in ours.items() if name not in invalid}
+
+
+def _refuse_dropped(ours: Model, report: Report) -> None:
+    """Refuse keys that a file has under x-flotilla, and that docker compose has not passed on.
+
+    It ignores the section in included files, and lets that of a later file replace all of an earlier one.
+    """
+    for section in report.source.values(OURS):
+        for name, more in section.items() if isinstance(section, dict) else ():
+            arrived = ours.get(name)
+            for key in more if isinstance(more, dict) else ():
+                if not isinstance(arrived, dict) or key not in arrived:
+                    hint = f"write all of {OURS} in one file, which is not an included one"
+                    report.refuse(f"{OURS}.{name}.{key}", f"docker compose drops this key: {hint}")
+
+
+def _without_empty(name: str, more: Model, report: Report) -> Description:
+    """Return a service's keys of x-flotilla without those that cannot be empty and are, which are refused.
+
+    Once they are merged with what the service says itself, an empty value looks like none.
+    """
+    of_proxy = {key: value for key, value in more.items() if key in published.OF_PROXY}
+    empty = dict([*empty_errors(Service, more), *empty_errors(Proxy, of_proxy)])
+    for path, error in empty.items():
+        report.refuse(f"{OURS}.{name}.{path}", error)
+    return {key: value for key, value in more.items() if key not in empty}
 
 
 def _add_ours(ours: Model, drafts: Model) -> None:
@@ -324,7 +354,9 @@ def _add_ours(ours: Model, drafts: Model) -> None:
             if key in _NUMBERS and str(value).isdecimal():
                 drafts[name][key] = int(value)
             elif key == "wait_for_ports":
-                drafts[name][key] = value
+                drafts[name][key] = [] if value is None else value
+            elif value is None:  # docker compose's word for an empty list, which adds nothing
+                drafts[name].setdefault(key, value)
             elif isinstance(current, dict) and isinstance(value, dict):
                 drafts[name][key] = {**current, **value}
             else:

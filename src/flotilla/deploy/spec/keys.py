@@ -11,7 +11,7 @@ import difflib
 import json
 import math
 import typing as t
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from ...common.codec import annotations_of, without_none
 
@@ -56,7 +56,7 @@ def key(
 
     :param shown_default: what applies while the field is empty
     :param secret: whether its value must stay out of messages and of the cluster's records
-    :param guard: whether it keeps clients out, so that an empty value is refused: a variable may have been unset
+    :param guard: whether something is open or unprotected without it, so that an empty value is refused
     """
     is_shown = type(default) in (bool, str, int) and (default is False or default not in ("", 0, -1))
     shown = default if shown_default is None and is_shown else shown_default
@@ -75,8 +75,33 @@ def keys_of(kind: t.Any) -> dict[str, tuple[str, t.Any, Key]]:
     return {one.name or name: (name, without_none(types[name]), one) for name, one in declared}
 
 
+def empty_error(kind: t.Any, name: str, value: object) -> str:
+    """Return why a key of a dataclass cannot have this empty value, in words that follow its name; "" if it can.
+
+    A null is what remains when a key's entries are commented out, and what docker compose makes of ``[]``. It stands
+    for an empty list or dictionary, and never for a default. An empty text is what remains of a variable that is unset.
+    """
+    if not (known := keys_of(kind).get(name)):
+        return ""
+    _field, of_type, declared = known
+    if declared.guard and value in (None, "", [], (), {}):
+        return "is empty, which would leave something open or unprotected: fill it, or leave the key out"
+    if value is None and t.get_origin(of_type) not in (Sequence, Mapping):
+        return "has no value: give one, or leave the key out"
+    return ""
+
+
+def empty_errors(kind: t.Any, given: Mapping[str, object]) -> Iterator[tuple[str, str]]:
+    """Yield path and :func:`empty_error` of each such key of a dictionary, and of the sections in it."""
+    for name, value in given.items():
+        if error := empty_error(kind, name, value):
+            yield name, error
+        elif isinstance(value, Mapping) and (known := keys_of(kind).get(name)) and dataclasses.is_dataclass(known[1]):
+            yield from ((f"{name}.{path}", error) for path, error in empty_errors(known[1], value))
+
+
 def read(kind: type[T], given: object, errors: list[str], path: str = "") -> T | None:
-    """Return the dataclass that a dictionary describes, or None if it has errors. A null value counts as missing.
+    """Return the dataclass that a dictionary describes, or None if it has errors.
 
     :param errors: gets a sentence for each key or value that does not fit
     :param path: of the dictionary within the description, with a dot behind it
@@ -92,15 +117,15 @@ def read(kind: type[T], given: object, errors: list[str], path: str = "") -> T |
         errors.append(f"{path}{unknown} is not known: {hint}")
     values = {}
     for name, (field, of_type, declared) in keys.items():
-        if declared.guard and given.get(name) in ([], (), {}):
-            errors.append(f"{path}{name} is empty, which would admit everybody: fill it, or leave the key out")
-        elif given.get(name) is not None:
+        if name not in given:
+            errors += [f"{path}{name} is missing"] * declared.required
+        elif empty := empty_error(kind, name, given[name]):
+            errors.append(f"{path}{name} {empty}")
+        else:
             try:
                 values[field] = _value(f"{path}{name}", of_type, declared, given[name], errors)
             except ValueError as error:
                 errors.append(str(error))
-        elif declared.required:
-            errors.append(f"{path}{name} is missing")
     return kind(**values) if len(errors) == before else None
 
 
@@ -109,6 +134,8 @@ def _value(name: str, kind: t.Any, declared: Key, given: t.Any, errors: list[str
     origin = t.get_origin(kind)
     if dataclasses.is_dataclass(kind):
         return read(t.cast("t.Any", kind), given, errors, f"{name}.")
+    if given is None:
+        return () if origin is Sequence else {}
     if origin is Sequence:
         return _list(name, t.get_args(kind)[0], given, errors)
     if origin is Mapping:

@@ -37,11 +37,13 @@ class Listen:
         "Host name whose requests go to the service, such as V(shop.example). Several hosts share a port. A service"
         " without one gets all other requests of the port. V(*.shop.example) stands for any one label.",
         default="",
+        guard=True,
     )
     path: str = key(
         "The beginning of the paths that go to the service, such as V(/api), which takes C(/api) and C(/api/orders)"
         " but not C(/apis). The longest one that fits counts.",
         default="",
+        guard=True,
     )
     strip_path: bool = key("Whether the service gets requests without C(path).", default=False)
     redirect: str = key(
@@ -68,9 +70,10 @@ class Listen:
         " certificate (C(acme)); C({certificate, key}) is one of your own, as PEM strings, chain included.",
         default=None,
         secret=True,
+        guard=True,
     )
     port: int = key("Port to listen on. The default is 443 with C(tls), and 80 without.", default=_BY_TLS)
-    address: str = key("Address to listen on. The default is all addresses.", default="")
+    address: str = key("Address to listen on. The default is all addresses.", default="", guard=True)
     mode: str = key(
         "Whether to balance and retry individual requests, or only connections. With V(grpc) the service speaks HTTP/2"
         " without TLS.",
@@ -136,14 +139,16 @@ class Proxy:
     """An entry of ``service_proxies``."""
 
     name: str = key("Name of these routes in plans.")
-    listen: Sequence[Listen] = key("Where it listens, and for which service.", default=())
+    listen: Sequence[Listen] = key("Where it listens, and for which service.", default=(), guard=True)
     acme: Acme = key(
         "The ACME certificate authority (CA) that issues certificates for hosts with C(tls=true). By using it you"
         " agree to its terms.",
         default=Acme(),
     )
     metadata: Sequence[str] = key(
-        "C(KEY=VALUE) of the metadata of machines that run the proxy. The default is all machines.", default=()
+        "C(KEY=VALUE) of the metadata of machines that run the proxy. The default is all machines.",
+        default=(),
+        guard=True,
     )
     trusted_proxies: Sequence[str] = key(
         "Addresses and networks of a load balancer or CDN in front. Only their C(X-Forwarded-For) and similar"

@@ -28,7 +28,7 @@ class File:
 
     path: str = key("Where containers see it, such as V(/run/secrets/db).")
     content: str = key("Its content, at most 16 MB.", secret=True)
-    mode: str = key("Its mode. It belongs to root.", default="0444")
+    mode: str = key("Its mode. It belongs to root.", default="0444", guard=True)
     writable: bool = key(
         "Whether it is copied into the volume that holds C(path), where it belongs to the container's user, who may"
         " change it. New content replaces it; a version that the container has changed is then kept in"
@@ -53,10 +53,13 @@ class Backup:
     target: str = key(
         "Folder for repositories, in any form that restic supports, such as V(s3:https://HOST/BUCKET/shop),"
         " V(sftp:USER@HOST:/srv/backups) or V(rest:https://HOST/shop). A path has to be the same storage on all"
-        " machines."
+        " machines.",
+        guard=True,
     )
     password: str = key(
-        "Password of the repositories. Keep it elsewhere, too; without it nobody can read them.", secret=True
+        "Password of the repositories. Keep it elsewhere, too; without it nobody can read them.",
+        secret=True,
+        guard=True,
     )
     environment: Mapping[str, object] = key(
         "What restic needs to reach them, such as C(AWS_ACCESS_KEY_ID). It is kept like C(files).",
@@ -69,11 +72,14 @@ class Backup:
         default="",
         shown_default="daily",
     )
-    before: str = key("Shell command to run in the container before each backup, such as a database dump.", default="")
+    before: str = key(
+        "Shell command to run in the container before each backup, such as a database dump.", default="", guard=True
+    )
     copies: Mapping[str, object] = key(
         "Maps volume folders to the folders, in another volume, to which C(before) copies them. The copy is backed"
         " up instead of the folder. Databases need this, because their files change during a backup.",
         default_factory=dict,
+        guard=True,
     )
     keep: int = key("How many backups to keep. V(0) removes none, as an append-only target requires.", default=7)
     restore: bool = key(
@@ -110,12 +116,14 @@ class Constraints:
     """Where the replicas of a service may run."""
 
     metadata: Sequence[str] = key(
-        "C(KEY=VALUE) of a machine's metadata. With several values for a key, any one of them matches.", default=()
+        "C(KEY=VALUE) of a machine's metadata. With several values for a key, any one of them matches.",
+        default=(),
+        guard=True,
     )
-    machine_id: str = key("Id of the machine, or a prefix of it.", default="")
-    machine_of: str = key("Unit on whose machine it runs.", default="")
-    conflicts: Sequence[str] = key("Units, as patterns, with which it shares no machine.", default=())
-    spread_by: str = key("Key of the machines' metadata over whose values replicas are spread.", default="")
+    machine_id: str = key("Id of the machine, or a prefix of it.", default="", guard=True)
+    machine_of: str = key("Unit on whose machine it runs.", default="", guard=True)
+    conflicts: Sequence[str] = key("Units, as patterns, with which it shares no machine.", default=(), guard=True)
+    spread_by: str = key("Key of the machines' metadata over whose values replicas are spread.", default="", guard=True)
     max_per_machine: int = key("Maximum number of replicas per machine.", default=0)
     sticky: bool | None = key(
         "Whether a replica waits for its machine instead of moving. That is the default for one with volumes, unless"
@@ -134,7 +142,7 @@ class Constraints:
 class Resources:
     """What each replica of a service may use."""
 
-    memory: str = key("Memory, such as V(256m).", default="")
+    memory: str = key("Memory, such as V(256m).", default="", guard=True)
     cpus: float | None = key("CPUs, such as V(0.5).", default=None)
 
 
@@ -174,6 +182,7 @@ class Service:
         " another by name, at any port and from any machine, also those of other deployments. The default is"
         " C(DEPLOYMENT_default).",
         default_factory=dict,
+        guard=True,
     )
     internal: bool = key("Whether its containers reach nothing but other services.", default=False)
     uses: Sequence[str] = key(
@@ -197,6 +206,7 @@ class Service:
         " completion, on one machine or on each (C(global)). Its unit is called C(NAME.service), its timer"
         " C(NAME.timer).",
         default=None,
+        guard=True,
     )
     environment: Mapping[str, object] = key(
         "Environment variables. Read access to units shows them; passwords belong in C(secret_environment). Write"
@@ -224,11 +234,13 @@ class Service:
         "Names of those of its volumes that belong to another deployment, or to none. They are never removed with this"
         " one.",
         default=(),
+        guard=True,
     )
     backup: Backup | None = key(
         "Where, when and how its volumes are backed up with restic. Each replica has a repository of its own below"
         " C(target), which is created if missing.",
         default=None,
+        guard=True,
     )
     standby: str = key(
         "Interval, such as V(1m) or V(30s), at which all volumes of the deployment are copied to another machine. When"
@@ -236,6 +248,7 @@ class Service:
         " machine is cut off, and so B(also while etcd has no quorum). The volumes are then on btrfs, where a database"
         " commits more slowly.",
         default="",
+        guard=True,
     )
     before_move: str = key(
         "A shell command that runs in the container shortly before it is stopped for a move of its volumes, such as"
@@ -247,6 +260,7 @@ class Service:
         "Health check. Without one, that of the image counts, or else C(wait_for_ports). An unhealthy new version"
         " is abandoned, and the previous one keeps running.",
         default=None,
+        guard=True,
     )
     constraints: Constraints = key(
         "Where replicas may run. For a global service only C(metadata) and C(conflicts) apply.", default=Constraints()
