@@ -2,3 +2,5 @@
 security_fixes:
   - deployments - an empty ``allow``, ``basic_auth``, ``tls``, ``backup``, ``standby`` or other protecting key is refused, and so are
     keys without a value and keys of ``x-flotilla`` that docker compose drops. They switched the protection off in silence.
+  - proxy - guards judge the host name and path that the service gets, and no upgrade but WebSocket is passed on. A plan in which
+    ``strip_path``, a wildcard, an entry without host or a published port leads around a guard is refused.

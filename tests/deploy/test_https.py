@@ -68,8 +68,8 @@ def test_hosts_share_a_port_and_have_services_of_their_own() -> None:
         line.startswith(f"bind :443 ssl crt-list {haproxy.certificate_list('', 443)} strict-sni ") for line in port
     )
     assert any(line.startswith("bind :::443 v6only ssl ") for line in port)
-    assert "use_backend shop:front:web:http if { req.hdr(host),host_only -i shop.example }" in port
-    assert "use_backend shop:front:docs:http if { req.hdr(host),host_only -i docs.example }" in port
+    assert "use_backend shop:front:web:http if { var(txn.host) -m str shop.example }" in port
+    assert "use_backend shop:front:docs:http if { var(txn.host) -m str docs.example }" in port
     assert port[-1] == "default_backend shop:front:rest:http"
 
 
@@ -80,7 +80,7 @@ def test_plain_http_leads_to_https_and_the_authority_to_what_answers_it() -> Non
     assert backends[:2] == ["shop:front:front-acme:http"] * 2
     asked = [line for name in backends[2:] for line in parts[name] if line.startswith("http-request redirect prefix ")]
     assert [line.split()[3] for line in asked] == ["https://shop.example", "https://b.example:8443"]
-    challenge = "{ req.hdr(host),host_only -i shop.example } { path_beg /.well-known/acme-challenge/ }"
+    challenge = "{ var(txn.host) -m str shop.example } { path_beg /.well-known/acme-challenge/ }"
     assert f"use_backend shop:front:front-acme:http if {challenge}" in parts["port::80"]
     assert parts["port::80"][-1] == "default_backend shop:front:old:http"
     assert parts["shop:front:front-acme:http"][-1].startswith("server 192.0.2.1:62100 192.0.2.1:62100 ")
@@ -90,7 +90,7 @@ def test_a_host_with_an_entry_for_plain_http_is_not_sent_away() -> None:
     parts = sections(planned(SHOP, {"service": "web", "host": "shop.example"}))
     port = parts["port::80"]
     assert not any("redirect" in line for lines in parts.values() for line in lines)
-    assert "use_backend shop:front:web:http if { req.hdr(host),host_only -i shop.example }" in port
+    assert "use_backend shop:front:web:http if { var(txn.host) -m str shop.example }" in port
 
 
 def test_one_unit_of_the_cluster_obtains_certificates() -> None:

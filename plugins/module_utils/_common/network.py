@@ -147,6 +147,11 @@ class RouteOptions:
         """Whether it turns some clients away."""
         return bool(self.allow or self.basic_auth)
 
+    @property
+    def admits_everybody(self) -> bool:
+        """Whether its only guard names all addresses, which is how a user says that a route is meant to be open."""
+        return not self.basic_auth and {"0.0.0.0/0", "::/0"} <= set(self.allow)
+
 
 NO_OPTIONS = RouteOptions()
 
@@ -186,6 +191,18 @@ class Route:
     def key(self) -> tuple[str, int, str, str]:
         """What only one route of a machine can have."""
         return self.address, self.port, self.host, self.path
+
+    @property
+    def precedence(self) -> tuple[bool, bool, int, bool]:
+        """Of the routes that fit a request the lowest one takes it: a name, a wildcard, any host; the longest path.
+
+        A guarded path also fits in other letter case, and so comes behind one that is spelt just so.
+        """
+        return not self.host, "*" in self.host, -len(self.path), self.options.guards
+
+    def takes_host(self, host: str) -> bool:
+        """Return whether it fits all requests of another route's ``host``."""
+        return self.host in ("", host) or (bool(host) and self.host == f"*.{host.partition('.')[2]}")
 
     def conflict(self, other: Route) -> str:
         """Return what both routes want and only one can have, such as "port 80"; "" if they can share a machine."""

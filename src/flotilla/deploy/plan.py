@@ -17,7 +17,7 @@ from ..common.network import ApplicationNetwork, Route
 from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
 from ..common.unit.file import runs_once
 from ..common.volumes import Volume
-from . import network, ordering, ports, standby
+from . import guards, network, ordering, ports, standby
 from .data import own_data
 from .render import files, proxy, replica, units
 from .spec.deployment import Deployment
@@ -264,6 +264,7 @@ def plan_release(deployment: Deployment, known: Known, policy: Policy) -> Releas
             *unresolved,
             *unreachable,
             *ports.clashes_with_others(deployment, state),
+            *guards.bypass_errors(deployment, state),
         ),
         warnings=(*volumes.warnings, *of_standby, *warnings),
         volumes=tuple(volumes.records),
@@ -301,7 +302,9 @@ def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
         replace(target, units=tuple(wanted), monitor=target.monitor or state.release.monitor), state, True
     )
     described = Deployment.from_json(target.description)
-    clashes = ports.clashes_with_others(described, state) if described else []
+    clashes = (
+        [*ports.clashes_with_others(described, state), *guards.bypass_errors(described, state)] if described else []
+    )
     return replace(plan, errors=(*plan.errors, *clashes, *_data_errors(described, state)))
 
 

@@ -201,21 +201,7 @@ def errors(proxy: Proxy, now: float) -> list[str]:
         for one in proxy.listen
         if one.tls and certificates.setdefault(one.host, one.tls) != one.tls
     ]
-    return [*errors, *_open_paths(proxy), *_acme_errors(proxy), *_dns_errors(proxy), *_floating_errors(proxy.floating)]
-
-
-def _open_paths(proxy: Proxy) -> Iterator[str]:
-    """Yield an error for each guarded path that reaches the same service by another port, or without its host."""
-    for entry in (one for one in proxy.listen if one.path and (one.allow or one.basic_auth)):
-        near = (one for one in proxy.listen if one.host in (entry.host, ""))
-        fitting = (one for one in near if f"{entry.path}/".startswith(f"{one.path}/"))
-        winners = {(one.port, one.host): one for one in sorted(fitting, key=lambda one: len(one.path))}
-        for (port, host), one in sorted(winners.items()):
-            if one.path != entry.path and one.service == entry.service and not (one.allow or one.basic_auth):
-                yield (
-                    f"listen guards {entry.host}{entry.path} at port {entry.port}, and leaves it open at port {port}"
-                    f" for {host or 'any host'}: give it an entry there too, with the same tls as its host"
-                )
+    return [*errors, *_acme_errors(proxy), *_dns_errors(proxy), *_floating_errors(proxy.floating)]
 
 
 def _target_errors(entry: Listen) -> Iterator[str]:

@@ -19,16 +19,33 @@ ADMIN_SOCKET = f"{DIRECTORY}/haproxy.sock"
 CHALLENGES = "{ path_beg /.well-known/acme-challenge/ }"
 # what all browsers of the last years can; TLS 1.3 has no others
 TLS = "strict-sni alpn h2,http/1.1 ssl-min-ver TLSv1.2 ciphers ECDHE+AESGCM:ECDHE+CHACHA20"
-# Headers by which a proxy tells a service about the client, and which a client could forge. HAProxy has names in lower
-# case. CGI and WSGI take "_" for "-".
+# Headers by which a proxy tells a service about the client or the path that it asked for, and which a client could
+# forge. HAProxy has names in lower case. CGI and WSGI take "_" for "-".
 FORWARDING_HEADERS = (
     "'^(forwarded|(x[-_])?(original[-_])?forwarded[-_].*|x[-_]forwarded|x[-_]url[-_]scheme|front[-_]end[-_]https"
+    "|x[-_](original|rewrite)[-_]ur[il]"
     "|(x[-_])?((true|cluster)[-_])?client[-_]ip|(x[-_]real|cf[-_]connecting)[-_]ip)$'"
 )
 #: A failed check keeps new connections away, and ends none: the network may be gone for a moment only.
 _CHECK = "check inter 1s fastinter 250ms downinter 250ms fall 2 rise 1"
 _CLOSED = RouteOptions(allow=("0.0.0.0/32",))
-_HOST = "req.hdr(host),host_only"
+#: The request's host name in lower case, without a port or a dot at its end. No rule reads the header but these.
+_HOST = "var(txn.host)"
+# A guard holds only if the proxy and the service read a request alike, so what can be read in two ways ends here.
+_ONE_READING = (
+    "acl malformed req.fhdr_cnt(host) eq 0 2:",
+    r"acl plain_host req.fhdr(host) -i -m reg '^([a-z0-9_-]+([.][a-z0-9_-]+)*[.]?|\[[0-9a-f:.]+\])(:[0-9]{1,5})?$'",
+    # HAProxy itself refuses a URL whose host is not that of the header
+    "acl plain_url url -i -m reg '^(https?://[][a-z0-9_.:-]+)?/[^#[:cntrl:]]*$'",
+    "acl malformed path -i -m reg '%([01][0-9a-f]|7f)'",
+    "acl malformed method CONNECT",
+    "http-request deny deny_status 400 if malformed or !plain_host or !plain_url",
+    "http-request set-header host \"%[req.fhdr(host),lower,regsub('[.]:',:),rtrim(.)]\""
+    " if { req.fhdr(host) -m reg '[A-Z]|[.](:|$)' }",
+    "http-request set-var(txn.host) req.fhdr(host),host_only",
+    # after any other upgrade, such as h2c, a connection would carry requests that no rule sees
+    "http-request del-header upgrade unless { req.fhdr_cnt(upgrade) eq 1 } { req.fhdr(upgrade) -i websocket }",
+)
 #: Seconds for which a client or a service may be silent, and for which a stream of gRPC may.
 TIMEOUT, GRPC_TIMEOUT = 60, 86400
 # journald takes the priority and the identifier from the line. The query is left out, as it may hold a token.
@@ -165,7 +182,8 @@ def _digest(*values: object) -> str:
 
 def _backend_name(application: str, route: Route) -> str:
     """Routes to one service share a backend, unless they have rules of their own."""
-    own = f":{_digest(route.path, route.redirect, route.options)}" * bool(route.redirect or route.options != NO_OPTIONS)
+    has_rules = bool(route.path or route.redirect or route.options != NO_OPTIONS)
+    own = f":{_digest(route.path, route.redirect, route.options)}" * has_rules
     return f"{application}:{route.proxy}:{route.announced}:{'grpc' if route.options.grpc else route.mode}{own}"
 
 
@@ -206,17 +224,27 @@ def _answers(route: Route) -> Iterator[str]:
         yield f"http-request redirect prefix {re.sub(r'[*][^:]*', f'%[{_HOST}]', route.redirect)} code 308"
 
 
-def _backend(application: str, route: Route) -> Iterator[str]:
+def _needs_exact_path(route: Route, guarded: Sequence[Route]) -> bool:
+    """Return whether a route may only take requests that spell its path as it does.
+
+    Another spelling would not be stripped. Below another guard's path, a service might take it for one of that guard's.
+    """
+    above = (one for one in guarded if one.port == route.port and route.path.lower().startswith(f"{one.path.lower()}/"))
+    return route.options.strip_path or any(one.takes_host(route.host) for one in above)
+
+
+def _backend(application: str, route: Route, is_exact: bool) -> Iterator[str]:
     yield from (f"mode {route.mode}", "balance roundrobin")
     if route.options.timeout or route.options.grpc:
         yield f"timeout {'server' if route.mode == 'http' else 'tunnel'} {_timeout(route)}s"
     if route.options.access_log:
         yield f"http-request set-var(txn.log) str({access_log(application)})"
-        yield f"http-request set-var(txn.host) {_HOST},url_enc"
         yield "http-request set-log-level notice"
     yield from _guards(route)
     if route.mode != "http":
         return
+    if is_exact:
+        yield f"http-request deny deny_status 400 unless {{ path -m reg '^{route.path.replace('.', '[.]')}(/|$)' }}"
     yield from _answers(route)
     unless = f" unless {{ src {' '.join(route.trusted_proxies)} }}" if route.trusted_proxies else ""
     yield f"http-request del-header {FORWARDING_HEADERS} -m reg{unless}"
@@ -241,8 +269,8 @@ def certificate_list(address: str, port: int) -> str:
 
 def _is_host(route: Route) -> str:
     if route.host.startswith("*"):
-        return f"{_HOST} -i -m reg ^[^.]+{route.host[1:].replace('.', '[.]')}$"
-    return f"{_HOST} -i {route.host}"
+        return f"{_HOST} -m reg ^[^.]+{route.host[1:].replace('.', '[.]')}$"
+    return f"{_HOST} -m str {route.host}"
 
 
 def _for_host(route: Route) -> str:
@@ -250,8 +278,8 @@ def _for_host(route: Route) -> str:
 
 
 def _for_path(route: Route) -> str:
-    """A service may take /ADMIN and /admin;x for /admin, so a route that guards a path has those too."""
-    pattern = f"^{route.path.replace('.', '[.]')}([/;]|$)"
+    """A service may take /ADMIN, /admin;x and /admin%3Fx for /admin, so a route that guards a path has those too."""
+    pattern = f"^{route.path.replace('.', '[.]')}([/;{'?# ' * route.options.guards}]|$)"
     return f"{{ var(txn.path){' -i' * route.options.guards} -m reg '{pattern}' }}" if route.path else ""
 
 
@@ -261,7 +289,6 @@ def _paths(routes: Sequence[Route]) -> Iterator[str]:
         return
     yield "http-request set-var(txn.path) path,url_dec,regsub(/+,/,g)"
     yield r"acl unclear var(txn.path) -m reg '/[.][.]?([/;]|$)|\\|;.*/'"
-    yield "acl unclear path -i -m sub %00"
     # hosts that have no paths, maybe of other applications, are left alone
     yield from ("acl name always_false", "acl wildcard always_false")
     for one in (one for one in routes if one.host and one.host not in with_paths):
@@ -269,6 +296,8 @@ def _paths(routes: Sequence[Route]) -> Iterator[str]:
     for host, one in sorted(with_paths.items()):
         asked = f"{_for_host(one)} !name" if host else "!name !wildcard"
         yield f"http-request deny deny_status 400 if {asked} unclear or {asked} !{{ var(txn.path) -m found }}"
+        # parsers of URLs take //a/admin for the path /admin of the host a
+        yield f"http-request replace-path '^/(/|%2[fF])+(.*)' '/\\2' if {asked}"
 
 
 def _frontend(served: Sequence[Served], has_ipv6: bool) -> Iterator[str]:
@@ -282,11 +311,11 @@ def _frontend(served: Sequence[Served], has_ipv6: bool) -> Iterator[str]:
     if (longest := max(map(_timeout, routes))) > TIMEOUT:
         yield f"timeout client {longest}s"
     yield from _ACCESS_LOG if any(one.options.access_log for one in routes) else ()
+    yield from _ONE_READING if first.mode == "http" else ()
     yield from _paths(routes)
     for application, route in (one for one in served if one[1].challenges):
         yield f"use_backend {_backend_name(application, _challenges(route))} if {_for_host(route)} {CHALLENGES}"
-    # the first that fits counts: names before wildcards before any host, and of each the longest path
-    for application, route in sorted(served, key=lambda one: (not one[1].host, "*" in one[1].host, -len(one[1].path))):
+    for application, route in sorted(served, key=lambda one: one[1].precedence):
         if route.host or route.path:
             yield f"use_backend {_backend_name(application, route)} if {_for_host(route)} {_for_path(route)}".rstrip()
     others = [_backend_name(application, route) for application, route in served if not (route.host or route.path)]
@@ -311,9 +340,11 @@ def configuration(view: View, served: Sequence[Served], has_ipv6: bool) -> Confi
         backends |= {_backend_name(application, one): (application, one) for one in own}
     routes = [route for _application, route in served]
     frontends = [line for _port, some in sorted(ports.items()) for line in _frontend(some, has_ipv6)]
+    guarded = [route for route in routes if route.options.guards]
+    exact = {_backend_name(*one) for one in served if one[1].path and _needs_exact_path(one[1], guarded)}
     return Configuration(
         (*_HEAD, *_user_lists(routes), *frontends) if served else (),
-        {name: tuple(_backend(*one)) for name, one in backends.items()},
+        {name: tuple(_backend(*one, name in exact)) for name, one in backends.items()},
         {name: _servers(view, route) for name, (_application, route) in backends.items()},
         {_page(one): one.options.maintenance for one in routes if one.options.maintenance},
         frozenset(name for name, (_application, route) in backends.items() if route.options.grpc),

@@ -1,0 +1,95 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Finds ways around the guards of routes (``allow``, ``basic_auth``): entries that serve the same without one. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from ipaddress import ip_address
+
+from ..common.network import Route, title
+from ..common.releases import ClusterState
+from .render import proxy
+from .spec.deployment import Deployment
+
+_EVERYBODY = 'allow: [0.0.0.0/0, "::/0"]'
+
+
+def _is_below(path: str, above: str) -> bool:
+    return f"{path}/".startswith(f"{above}/")
+
+
+def _is_local(route: Route) -> bool:
+    return bool(route.address) and ip_address(route.address).is_loopback
+
+
+def _is_another_site(entry: Route, guarded: Route) -> bool:
+    """Return whether an entry gives the service a host name of its own, which the guard does not speak of."""
+    if not entry.host or "*" in entry.host or entry.host == guarded.host or entry.options.strip_path:
+        return False
+    return not (guarded.path and guarded.takes_host(entry.host))
+
+
+def _takes_over(other: Route, entry: Route, path: str) -> bool:
+    """Return whether a guarded route gets an entry's requests for a path, on each machine that has the entry."""
+    fits = other.options.guards and _is_below(path.lower(), other.path.lower())
+    is_beside = other.key[:3] == entry.key[:3] and set(other.metadata) in (set(), set(entry.metadata))
+    return is_beside and fits and other.precedence < entry.precedence
+
+
+def _leads_around(entry: Route, guarded: Route, routes: Sequence[Route]) -> bool:
+    """Return whether an entry without a guard passes on a request that the service cannot tell from a guarded one.
+
+    An entry for a path below the guarded one is an exception that the user has made, and no way around.
+    """
+    if entry.announced != guarded.announced or _is_local(entry) or _is_another_site(entry, guarded):
+        return False
+    inner = "" if guarded.options.strip_path else guarded.path  # as the service sees it
+    if entry.options.strip_path:
+        asked = entry.path + inner
+    elif _is_below(inner.lower(), entry.path.lower()):
+        asked = entry.path + inner[len(entry.path) :]
+    else:
+        return False
+    return not any(_takes_over(other, entry, asked) for other in routes)
+
+
+def _describe(route: Route) -> str:
+    stripped = " with strip_path" * route.options.strip_path
+    return f"{route.host or 'any host'}{route.path} at port {route.port}{stripped}"
+
+
+def _published_errors(deployment: Deployment, guarded: Route) -> Iterator[str]:
+    """Yield an error for each port at which a guarded service's containers are published past the proxy."""
+    for service in deployment.services:
+        for port in (one for one in service.published if one["protocol"] in (None, "tcp")):
+            number, is_published = int(port["container"]), bool(port["host"] or port["protocol"])
+            is_guarded = (
+                number in service.announce and title(service.name, service.announce, number) == guarded.announced
+            )
+            if is_guarded and is_published and not (port["address"] or "").startswith(("127.", "[::1]")):
+                yield (
+                    f"service {service.name} is guarded for {_describe(guarded)}, and open to everybody by"
+                    f' "{port[0]}" in ports: remove that, or publish it at 127.0.0.1'
+                )
+
+
+def bypass_errors(deployment: Deployment, state: ClusterState) -> list[str]:
+    """Return an error for each way around a guard in which a valid deployment has a part."""
+    own = [route for one in deployment.proxies for route in proxy.routes(one, deployment.services)]
+    routes = [*own, *(route for network in state.other_networks.values() for route in network.routes)]
+    unguarded = [route for route in routes if route.announced and not route.options.guards]
+    errors: list[str] = []
+    for guarded in (route for route in routes if route.announced and route.options.guards):
+        if guarded.options.admits_everybody:
+            continue
+        errors += _published_errors(deployment, guarded)
+        errors += [
+            f"proxy {guarded.proxy} guards {guarded.announced} for {_describe(guarded)}, and proxy {entry.proxy} leaves"
+            f" it open for {_describe(entry)}: guard it there too, or remove that entry or port; if it is meant to be"
+            f" open, say so in listen with {_EVERYBODY}"
+            for entry in unguarded
+            if _leads_around(entry, guarded, routes) and (entry in own or guarded in own)
+        ]
+    return list(dict.fromkeys(errors))

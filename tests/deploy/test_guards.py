@@ -1,0 +1,95 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Plans in which an entry or a port leads around a guard."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from support.compose_files import Files
+from support.planning import Planned, after, service_plan
+
+Entry = dict[str, Any]
+WEB = {"name": "web", "image": "x", "announce": [80]}
+GUARD = {"allow": ["192.0.2.1"]}
+SITE = {"host": "shop.example"}
+ADMIN = {**SITE, "path": "/admin", **GUARD}
+STRIP = {"strip_path": True}
+
+
+def plan(*listen: Entry, web: Entry = WEB, **more: Any) -> Planned:
+    entries = [{"service": "web", **entry} for entry in listen]
+    return service_plan([web], proxies=[{"name": "front", "listen": entries, "acme": {"email": "a@b.c"}}], **more)
+
+
+@pytest.mark.parametrize(
+    ("guarded", "entry"),
+    [
+        (ADMIN, {}),
+        (ADMIN, {"host": "*.example"}),
+        (ADMIN, {"host": "*.shop.example"}),
+        (ADMIN, {**SITE, "tls": True}),
+        (ADMIN, {**SITE, "path": "/admin", "port": 81}),
+        (ADMIN, {**SITE, "path": "/Admin"}),
+        (ADMIN, {**SITE, "path": "/api", **STRIP}),
+        (ADMIN, {**SITE, "path": "/admin/public", **STRIP}),
+        (ADMIN, {"host": "other.example", "path": "/shop", **STRIP}),
+        (ADMIN, {"port": 81, "mode": "tcp"}),
+        ({**ADMIN, **STRIP}, SITE),
+        ({**ADMIN, "path": "/api/admin"}, {**SITE, "path": "/api", **STRIP}),
+        ({**ADMIN, "path": "/api/admin", **STRIP}, {**SITE, "path": "/api", **STRIP}),
+        ({**ADMIN, "host": "*.example"}, SITE),
+        ({"path": "/admin", **GUARD}, SITE),
+        ({**SITE, **GUARD}, {}),
+        ({**SITE, **GUARD}, {"host": "*.example"}),
+        ({**SITE, **GUARD}, {**SITE, "path": "/open", **STRIP}),
+        ({**SITE, **GUARD, "tls": True}, SITE),
+        ({"port": 81, "mode": "tcp", **GUARD}, {"port": 82, "mode": "tcp"}),
+    ],
+    ids=str,
+)
+def test_a_way_around_a_guard_is_refused_and_its_hints_work(guarded: Entry, entry: Entry) -> None:
+    (error,) = plan(guarded, entry).errors
+    assert "leaves it open" in error
+    for cure in (GUARD, {"allow": ["0.0.0.0/0", "::/0"]}, {"service": "other"}):
+        assert plan(guarded, {**entry, **cure}).errors == []
+
+
+@pytest.mark.parametrize(
+    "listen",
+    [
+        [SITE, ADMIN],
+        [SITE, ADMIN, {**SITE, "path": "/admin/public"}],
+        [SITE, ADMIN, {}, {"path": "/admin", **GUARD}],
+        [{**SITE, "tls": True}, {**ADMIN, "tls": True}],
+        [{**SITE, **GUARD}, {**SITE, "path": "/hook"}],
+        [{**SITE, **GUARD}, {"host": "public.example"}],
+        [{"port": 81, **GUARD}, SITE],
+        [ADMIN, {"port": 81, "address": "127.0.0.1"}],
+        [{"host": "*.example", "allow": ["0.0.0.0/0", "::/0"]}, {}],
+    ],
+    ids=str,
+)
+def test_what_leads_around_no_guard_is_accepted(listen: list[Entry]) -> None:
+    assert plan(*listen).errors == []
+
+
+def test_a_guard_on_some_machines_does_not_hold_on_others() -> None:
+    edge = {"name": "edge", "listen": [{"service": "web", **ADMIN}], "metadata": ["edge=yes"]}
+    (error,) = service_plan([WEB], proxies=[edge, {"name": "all", "listen": [{"service": "web", **SITE}]}]).errors
+    assert "proxy all leaves it open" in error
+
+
+def test_another_application_opens_no_guarded_service() -> None:
+    other = [{"name": "side", "listen": [{"service": "web", "port": 81}]}]
+    (error,) = service_plan([], name="blog", proxies=other, **after(plan(ADMIN))).errors
+    assert "proxy side leaves it open" in error
+
+
+@pytest.mark.parametrize(("port", "count"), [("81:80", 1), ("80/tcp", 1), ("127.0.0.1:81:80", 0), ("81:90", 0)])
+def test_a_published_port_is_a_way_around(files: Files, port: str, count: int) -> None:
+    assert len(plan(ADMIN, web={**WEB, "ports": [port]}).errors) == count
+    ours = "x-flotilla: {web: {listen: [{host: a.example, target: 80, allow: [192.0.2.1]}]}}"
+    assert len(files.read(f"services: {{web: {{image: x, ports: ['{port}']}}}}\n{ours}").errors) == count
