@@ -74,12 +74,12 @@ options:
         default: [clientAuth]
       owner:
         description: User that owns the private key. It must exist or be one of O(users).
+          By default that of the module's process.
         type: str
-        default: root
       group:
         description: Group of the private key. It must exist or be the group of one of O(users).
+          By default that of the module's process.
         type: str
-        default: root
       mode:
         description: Mode of the private key, as an octal number.
         type: str
@@ -268,8 +268,11 @@ def main() -> None:
     except (_pki.PkiError, HostError) as exc:
         module.fail_json(msg=str(exc))
     except OSError as exc:
+        hint = (
+            "; set ansible_become: true, or give a directory of your own (in role pki pki_host_directory) and no owner"
+        )
         module.fail_json(
-            msg=f"cannot work in {module.params['directory']}: {exc}",
+            msg=f"cannot work in {module.params['directory']}: {exc}{hint if os.geteuid() else ''}",
             exception=traceback.format_exc(),
         )
     module.exit_json(**result, **({"diff": diff} if module._diff else {}))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import queue
+import shlex
 import signal
 import stat
 import threading
@@ -25,6 +26,7 @@ from flotilla.cli.fleetctl.main import COMMANDS, main
 from flotilla.client import session as ctl_session
 from flotilla.client import wait
 from flotilla.client.api import Client
+from flotilla.client.ssh import ANY_GROUP, as_root
 from flotilla.common.unit.events import taken
 from flotilla.common.unit.progress import ENDED, GRACE, LOOPING, REFUSED, UNPLACED
 from flotilla.fleetd.api import answers, handlers
@@ -863,7 +865,9 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """ssh, systemctl and journalctl that tell how they are called."""
     folder = tmp_path / "bin"
     folder.mkdir()
-    for name in ("ssh", "systemctl", "journalctl", "sudo"):
+    (folder / "id").write_text("#!/bin/sh\necho 0\n")  # test_ctl_exec.py has other users
+    (folder / "id").chmod(0o755)
+    for name in ("ssh", "systemctl", "journalctl"):
         program = folder / name
         program.write_text(f'#!/bin/sh\nprintf "%s\\n" "{name}" "$@"\nexit ${{FAKE_STATUS:-0}}\n')
         program.chmod(0o755)
@@ -881,6 +885,11 @@ def upstream(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(handlers.Handlers, "_execute", unknown)
 
 
+def remote_lines(command: str, *unless_in: str) -> list[str]:
+    """Return the lines of the argument with which ssh runs a command as root."""
+    return shlex.join(as_root(command.split(), unless_in)).splitlines()
+
+
 def test_status_through_ssh(ctl: Ctl, programs: Path, upstream: None, monkeypatch: pytest.MonkeyPatch) -> None:
     ctl.ok("start", "hello.service")
     monkeypatch.setenv("FAKE_STATUS", "3")
@@ -888,7 +897,7 @@ def test_status_through_ssh(ctl: Ctl, programs: Path, upstream: None, monkeypatc
     assert result.status == 3
     assert result.out.splitlines() == [
         *["ssh", "-o", "ConnectTimeout=10", "-p", "2222", "--", "10.78.0.11"],
-        "systemctl status --no-pager -l -- hello.service",
+        *remote_lines("systemctl status --no-pager -l -- hello.service", ANY_GROUP),
     ]
 
 
@@ -898,7 +907,7 @@ def test_flags_of_ssh(ctl: Ctl, upstream: None, programs: Path) -> None:
     assert ctl.ok(*flags, "journal", "-f", "--lines", "3", "--output=cat", "--sudo", "hello").splitlines() == [
         *["ssh", "-o", "ConnectTimeout=3", "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/k"],
         *["-l", "core", "--", "10.78.0.11"],
-        "sudo journalctl --unit hello.service --no-pager -n 3 -o cat -f",
+        *remote_lines("journalctl --no-pager --lines=3 --unit=hello.service --merge --output=cat --follow"),
     ]
     # A host that is not known yet is asked about, as upstream does.
     assert "StrictHostKeyChecking=ask" in ctl.ok("--strict-host-key-checking=true", "status", "hello").splitlines()
@@ -908,7 +917,7 @@ def test_on_this_machine_nothing_goes_over_ssh(ctl: Ctl, upstream: None, program
     ctl.ok("start", "hello.service")
     (tmp_path / "machine-id").write_text(F1 + "\n")
     assert ctl.ok("journal", "hello").splitlines() == [
-        *["journalctl", "--unit", "hello.service", "--no-pager", "-n", "10", "-o", "short"]
+        *["journalctl", "--no-pager", "--lines=10", "--unit=hello.service", "--output=short"]
     ]
     assert ctl.ok("ssh", "hello", "echo", "$((1 + 1))") == "2\n"
 
@@ -938,7 +947,7 @@ def test_global_units_on_all_machines_in_turn_or_on_one(
         "glob.service@f1000000, glob.service@f2000000, glob.service@f3000000\n"
     )
     assert ctl.ok("restart", "glob").count("systemctl") == 3
-    assert ctl("restart", "glob.service@f3").out.splitlines()[-1] == "systemctl restart -- glob.service"
+    assert ctl("restart", "glob.service@f3").out.endswith(" systemctl restart -- glob.service\n")
     ctl.ok("start", "hello.service")
     assert ctl("status", "hello.service@f3").err == f"Unit hello.service is not on machine {F3}.\n"
 

@@ -19,7 +19,7 @@ from flotilla.cli.fleetctl import watch
 from flotilla.cli.fleetctl.journal import Merger, Source
 from flotilla.cli.fleetctl.times import parse_time
 from flotilla.fleetd.model import Target, Unit
-from flotilla.fleetd.remote_exec import Answer, Request, RequestError, command
+from flotilla.fleetd.remote_exec import Answer, Request, RequestError
 
 ONE, TWO = Source("web@1.service", F1), Source("web@2.service", F2)
 
@@ -80,12 +80,12 @@ def test_all_replicas_in_order_of_time(ctl: Ctl, replicas: object) -> None:
         assert ctl.ok("journal", name).splitlines() == MERGED
 
 
-def test_a_period_reaches_journalctl(ctl: Ctl, replicas: object) -> None:
+def test_a_period_reaches_the_machines(ctl: Ctl, replicas: object) -> None:
     for name in ("web", "web@1"):
         ctl.store.asked.clear()
         ctl.ok("journal", "--since=1970-01-02T00:00:00Z", "-U", "@90000", name)
         for _machine, request in ctl.store.asked:
-            assert {"--since=@86400", "--until=@90000", "--lines=100000"} <= set(command(request))
+            assert (request.since, request.until, request.lines) == (86400, 90000, 100_000)
         assert ctl.store.asked
     ctl.ok("journal", "--tail=3", "--since=1h", "-o", "cat", "--no-pager", "web@1")
     assert ctl.store.asked[-1][1].lines == 3

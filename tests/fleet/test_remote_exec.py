@@ -71,7 +71,7 @@ async def test_the_error_stream_spoils_no_report(
 
 async def test_journal_lines(etcd: tuple[Etcd, Keys]) -> None:
     answer = await whole(etcd, Request("journal", "u.service", lines=7, output="cat"))
-    assert answer == Answer("args: --no-pager --output=cat --lines=7 --unit=u.service\n", 0)
+    assert answer == Answer("args: --no-pager --lines=7 --unit=u.service --output=cat\n", 0)
 
 
 def test_a_journal_is_followed_whatever_boot_the_sandbox_sees() -> None:

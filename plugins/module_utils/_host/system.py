@@ -112,10 +112,13 @@ def look_at_accounts(
 
 
 @contextlib.contextmanager
-def locked(name: str) -> t.Iterator[None]:
-    """Keep other runs away from a unit, or from what else has this name. Raises HostError when one does not end."""
-    os.makedirs(STAMP_DIRECTORY, mode=0o755, exist_ok=True)
-    path = os.path.join(STAMP_DIRECTORY, name + ".lock")
+def locked(name: str, folder: str = "") -> t.Iterator[None]:
+    """Keep other runs away from a unit, or from what else has this name. Raises HostError when one does not end.
+
+    :arg folder: for the lock's file, in place of the one that only root may write
+    """
+    os.makedirs(folder or STAMP_DIRECTORY, mode=0o755, exist_ok=True)
+    path = os.path.join(folder or STAMP_DIRECTORY, name + ".lock")
     while True:
         with open(os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600), "wb") as held:
             if not _lock.take(held.fileno(), LOCK_TIMEOUT):

@@ -10,6 +10,7 @@ import os
 import time
 import typing as t
 
+from .._common.journal import build_journal_command
 from . import command
 from .command import COMMAND_TIMEOUT, HostError
 from .model import UNIT_DIRECTORIES, ChangePlan, UnitState
@@ -172,7 +173,9 @@ def drop_ins(name: str) -> list[str]:
 
 def journal_tail(name: str, since: float, lines: int = 15) -> list[str]:
     """The last lines of a unit's journal since a time (seconds since the epoch); if there are none, the last at all."""
-    argv = ["journalctl", "--no-pager", "--quiet", "--output=short-iso", f"--unit={name}"]
-    # journalctl 252 gives the first lines, not the last, when it is told both a number and a time
-    recent = command.run([*argv, f"--since=@{since:.0f}"]).stdout.splitlines()
-    return (recent or command.run([*argv, f"--lines={lines}"]).stdout.splitlines())[-lines:]
+    for start in (int(since), 0):
+        said = command.run(build_journal_command(f"--unit={name}", lines, "short-iso", start)).stdout.splitlines()
+        # journalctl's own remarks, such as "-- No entries --"
+        if entries := [line for line in said if not line.startswith("-- ")]:
+            return entries[-lines:]
+    return []

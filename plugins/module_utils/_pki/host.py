@@ -45,8 +45,8 @@ ARGUMENTS: dict[str, t.Any] = {
                 "choices": ["clientAuth", "serverAuth"],
                 "default": ["clientAuth"],
             },
-            "owner": {"type": "str", "default": "root"},
-            "group": {"type": "str", "default": "root"},
+            "owner": {"type": "str"},
+            "group": {"type": "str"},
             "mode": {"type": "str", "default": "0400"},
             "signs": {"type": "bool", "default": False},
             "lasting": {"type": "bool", "default": False},
@@ -76,6 +76,8 @@ class Store:
 
     def __init__(self, directory: str, check_mode: bool) -> None:
         self.directory, self.dry = directory, check_mode
+        # Files belong to who runs this: root on a host, or a person at their own computer.
+        self.owner, self.group = (str(os.geteuid()), str(os.getegid())) if os.geteuid() else ("root", "root")
         self.paths: dict[str, PathState] = {}
         self.files: list[FileSpec] = []
         self.absent: list[str] = []
@@ -97,7 +99,7 @@ class Store:
         present = self.read(path)
         if present != content:
             self.note(path, _describe(present), _describe(content))
-        self.files.append(FileSpec(path, content))
+        self.files.append(FileSpec(path, content, self.owner, self.group))
 
 
 def _describe(pem: bytes | None) -> str:
@@ -124,7 +126,8 @@ class Pair:
         self.wanted = _pki.wanted_from(options)
         self.signed = (signed or "").encode()
         self.key_path = store.path(f"{self.wanted.name}.key")
-        self.key_file = FileSpec(self.key_path, b"", options["owner"], options["group"], _mode(options), sensitive=True)
+        owner, group = options["owner"] or store.owner, options["group"] or store.group
+        self.key_file = FileSpec(self.key_path, b"", owner, group, _mode(options), sensitive=True)
         self.pending_path = store.path(f".{self.wanted.name}.key.pending")
         self.certificate_path = store.path(f"{self.wanted.name}.crt")
 
@@ -206,7 +209,8 @@ class Pair:
         if self.store.dry:
             return None
         key, pem = _pki.new_key()
-        self.store.files.append(FileSpec(self.pending_path, pem, mode=0o400, sensitive=True))
+        pending = FileSpec(self.pending_path, pem, self.store.owner, self.store.group, 0o400, sensitive=True)
+        self.store.files.append(pending)
         return key
 
     def _fitting(self, authority: t.Any | None, now: datetime.datetime) -> tuple[str, t.Any]:
@@ -358,14 +362,15 @@ def _carry_out(
     """Write what the store is to have; whether that changes the host, and all differences."""
     users = tuple(UserSpec(u["name"], u["group"] or u["name"], u["home"], u["shell"]) for u in params["users"])
     # the directory itself may be elsewhere
-    folder = DirectorySpec(os.path.realpath(store.directory))
+    folder = DirectorySpec(os.path.realpath(store.directory), store.owner, store.group)
     is_new = all(state.kind == "absent" for state in store.paths.values())
     store.paths[folder.path] = files.look(folder.path, False)
     desired = Desired(
         "pki",
         groups=tuple(dict.fromkeys(user.group for user in users)),
         users=users,
-        directories=(folder,),
+        # No service has to read a person's folder, which stays as it is.
+        directories=() if os.geteuid() and os.path.isdir(folder.path) else (folder,),
         files=tuple(store.files),
     )
     known, groups = system.look_at_accounts(keys, (user.name for user in users), desired.groups)
@@ -408,7 +413,8 @@ def keep(params: t.Mapping[str, t.Any], check_mode: bool) -> tuple[dict[str, t.A
     reissue_before = _pki.parse_time(params["reissue_before"])
     requests: list[dict[str, t.Any]] = []
     installed: dict[str, dict[str, str]] = {}
-    with contextlib.nullcontext() if check_mode else system.locked("pki"):
+    locks = os.path.expanduser("~/.cache/flotilla") if os.geteuid() else ""
+    with contextlib.nullcontext() if check_mode else system.locked("pki", locks):
         signers = _ensure_authorities(params, store, now)
         for pair in pairs:
             signer = signers[pair.wanted.authority]

@@ -344,7 +344,8 @@ def plan_pki(host: Host, cluster: Cluster, controller: Controller, public_keys: 
             *authority_problems(certificates, authorities),
             *stored_authorities.passphrase_problems(settings, controller, authorities),
         ],
-        packages=settings.packages,
+        # Without root nothing can be installed, and on the controller Ansible's own Python has what is needed.
+        packages=[] if host.facts.get("user_id") else settings.packages,
         authorities=authorities,
         options=options,
         due=due,

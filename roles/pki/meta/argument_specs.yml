@@ -123,10 +123,10 @@ argument_specs:
               - clientAuth
               - serverAuth
           owner:
-            description: Owner of the key. The default is root.
+            description: Owner of the key. The default is the user as whom the role runs.
             type: str
           group:
-            description: Group of the key. The default is root.
+            description: Group of the key. The default is that user's.
             type: str
           mode:
             description: Mode of the key as an octal number. The default is 0400.
@@ -172,10 +172,10 @@ argument_specs:
               - clientAuth
               - serverAuth
           owner:
-            description: Owner of the key. The default is root.
+            description: Owner of the key. The default is the user as whom the role runs.
             type: str
           group:
-            description: Group of the key. The default is root.
+            description: Group of the key. The default is that user's.
             type: str
           mode:
             description: Mode of the key as an octal number. The default is 0400.

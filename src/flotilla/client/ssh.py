@@ -13,6 +13,7 @@ import shutil
 import subprocess
 import tempfile
 import time
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..common.layout import OPT
@@ -24,9 +25,28 @@ _BELOW_OPT = (
     f'for f in {OPT.commands} {OPT.library}; do p=$f/${{1##*/}}; if [ -d {OPT.library} ] && [ -x "$p" ];'
     ' then shift; set -- "$p" "$@"; fi; done'
 )
-#: Runs its arguments as root: the files of units are root's alone, and so may be the engine's socket.
-AS_ROOT = ("sh", "-c", f'{_BELOW_OPT}; [ "$(id -u)" = 0 ] || set -- sudo "$@"; exec "$@"', "sh")
+#: For ``as_root``: the command is of use to any user.
+ANY_GROUP = "*"
+# $0 has the groups whose members need no root. sudo can ask for a password only at a terminal.
+_AS_ROOT = f"""\
+{_BELOW_OPT}
+[ "$(id -u)" != 0 ] || exec "$@"
+sudo -n true 2>/dev/null && exec sudo "$@"
+for group in $(id -Gn); do case " $0 " in *" $group "* | " {ANY_GROUP} ") exec "$@";; esac; done
+command -v sudo >/dev/null && (: </dev/tty) 2>/dev/null && exec sudo "$@"
+echo "This needs root on $(uname -n), where $(id -un) cannot use sudo without a password:" \
+  "allow that in sudoers (NOPASSWD), or log in as another user with --ssh-username" >&2
+exit 1
+"""
 ALIVE = 4  # seconds between signs of life of a tunnel's host; it is gone after three that do not come
+
+
+def as_root(words: Sequence[str], unless_in: Sequence[str] = ()) -> list[str]:
+    """Return the words that run a command on a machine as root: with sudo, unless the user is root.
+
+    :param unless_in: groups whose members run it as themselves if sudo wants a password, or refuses
+    """
+    return ["sh", "-c", _AS_ROOT, " ".join(unless_in) or "sh", *words]
 
 
 class Ssh(NamedTuple):

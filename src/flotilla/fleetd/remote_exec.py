@@ -25,6 +25,7 @@ from typing import Any
 
 from .. import etcd as e
 from ..common import codec
+from ..common.journal import build_journal_command
 from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.network import is_access_log
 from ..common.unit.faults import DISK, ENGINE, NETWORK
@@ -131,11 +132,8 @@ def command(request: Request, service: str = "") -> list[str]:
         raise RequestError(f"journal output {request.output!r} is unknown; allowed are {', '.join(OUTPUTS)}")
     if not 0 <= request.lines <= 100_000:
         raise RequestError(f"the number of journal lines is {request.lines}; allowed are 0 to 100000")
-    words = ["journalctl", "--no-pager", f"--output={request.output}", f"--lines={request.lines}"]
-    words += [f"--{flag}=@{at}" for flag, at in (("since", request.since), ("until", request.until)) if at]
-    # Without --merge it follows this boot alone, and fleetd's sandbox in a container sees the id of another one.
     which = f"--identifier={request.unit}" if is_access_log(request.unit) else f"--unit={service or request.unit}"
-    return [*words, *(["--follow", "--merge"] if request.follow else []), which]
+    return build_journal_command(which, request.lines, request.output, request.since, request.until, request.follow)
 
 
 def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:

@@ -59,7 +59,7 @@ class FakeSystemd:
         stdin: str = "",
     ) -> command.CommandResult:
         """Stands in for `command.run`."""
-        if argv[0] == "journalctl":
+        if argv[0] == "journalctl" or (argv[0] == "sh" and "journalctl" in argv[-1]):
             return command.CommandResult(0, "\n".join(self.journal) + "\n", "")
         if argv[0] != "systemctl":
             return REAL_RUN(argv, timeout)

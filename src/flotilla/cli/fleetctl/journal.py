@@ -23,12 +23,15 @@ from ...client.api import ASK_TIMEOUT, Answer, Stream
 from ...client.errors import CtlError, UsageError
 from ...client.flags import Options
 from ...client.session import Session, err, mangle
+from ...client.ssh import as_root
 from ...client.wait import Events
+from ...common.journal import build_journal_command
 from ...common.unit.events import SETTLE, taken
 from ...common.unit.name import is_instance, is_part, is_template, prefix_of, template_of
 from ...common.unit.quadlet import service_of
 from ...common.unit.records import Unit
 from .remote import (
+    JOURNAL_GROUPS,
     RemoteCommand,
     each_machine,
     find,
@@ -202,10 +205,10 @@ def _period(session: Session) -> dict[str, str]:
 def _command(session: Session, unit: Unit) -> RemoteCommand:
     options, period = session.options, _period(session)
     query = {"lines": str(options.number("lines")), "output": options.text("output"), **period}
-    words = ["journalctl", "--unit", service_of(unit.name, unit.options), "--no-pager"]
-    words += ["-n", query["lines"], "-o", query["output"], *(f"--{flag}=@{period[flag]}" for flag in period)]
-    words += ["-f"] if options.on("follow") else []
-    words = ["sudo", *words] if options.on("sudo") else words
+    match = f"--unit={service_of(unit.name, unit.options)}"
+    since, until = (int(period.get(flag, 0)) for flag in ("since", "until"))
+    words = build_journal_command(match, options.number("lines"), query["output"], since, until, options.on("follow"))
+    words = as_root(words, unless_in=() if options.on("sudo") else JOURNAL_GROUPS)
     return RemoteCommand("journal", words, max(session.client.timeout, ASK_TIMEOUT), query)
 
 

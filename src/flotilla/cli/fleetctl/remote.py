@@ -22,7 +22,7 @@ from ...client.api import ASK_TIMEOUT, Answer
 from ...client.errors import CtlError, UsageError
 from ...client.flags import Parser
 from ...client.session import Session, err, local_machine_id, mangle
-from ...client.ssh import Ssh, call, no_program
+from ...client.ssh import ANY_GROUP, Ssh, as_root, call, no_program
 from ...common.unit.name import ALL_TYPES, REMOVED_TYPES, expand, is_part, is_quadlet
 from ...common.unit.quadlet import contents_of, podman_name, service_of
 from ...common.unit.records import Machine, Unit
@@ -32,6 +32,8 @@ from .names import find_units, instances, listed, resolve
 
 Json = dict[str, Any]
 
+#: Their members may read the journal of the system.
+JOURNAL_GROUPS = ("systemd-journal", "adm", "wheel")
 # unit@machine: a full unit name, then what a machine is called
 _AT_MACHINE = re.compile(rf"(.+\.(?:{'|'.join(ALL_TYPES + REMOVED_TYPES)}))@([^@/]+)")
 
@@ -185,7 +187,8 @@ def each_machine(session: Session, placed: PlacedUnit, command: RemoteCommand) -
 
 def _status_command(session: Session, unit: Unit) -> RemoteCommand:
     words = ["systemctl", "status", "--no-pager", "-l", "--", service_of(unit.name, unit.options)]
-    return RemoteCommand("status", words, max(session.client.timeout, ASK_TIMEOUT))
+    # it ends with lines of the journal; who cannot become root still gets the rest
+    return RemoteCommand("status", as_root(words, unless_in=[ANY_GROUP]), max(session.client.timeout, ASK_TIMEOUT))
 
 
 def status(session: Session, arguments: list[str]) -> int:
@@ -292,7 +295,7 @@ for engine in docker podman; do
     [ -z "$id" ] || eval "exec $engine exec $flags"' "$id" "$@"'
   done
 done
-echo "Unit $unit has no container that runs here, or you may not see it (--sudo)" >&2
+echo "Unit $unit has no container that runs here" >&2
 exit 1
 """
 
@@ -320,7 +323,7 @@ def execute(session: Session, arguments: list[str]) -> int:
     service = service_of(placed.name, placed.unit.options)
     quoted = shlex.join(["-it" if terminal else "-i", *flags])
     script = ["sh", "-c", _IN_CONTAINER, "sh", service, container_name(placed.unit), quoted]
-    script = [*(["sudo"] if session.options.on("sudo") else []), *script, *(words or ["sh"])]
+    script = as_root([*script, *(words or ["sh"])], unless_in=["docker"])
     if machine.id == local_machine_id():
         return call(script, keep_input=True)
     program = Ssh.from_options(session.options)._replace(terminal=terminal)

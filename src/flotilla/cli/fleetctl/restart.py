@@ -8,6 +8,7 @@ from __future__ import annotations
 from ...client import wait
 from ...client.errors import CtlError, UsageError
 from ...client.session import Session, err, mangle
+from ...client.ssh import as_root
 from ...common.unit.progress import Goal
 from ...common.unit.quadlet import restart_command, service_of
 from ...common.unit.records import Unit
@@ -19,7 +20,7 @@ from .remote import PlacedUnit, RemoteCommand, each_machine, places, send, split
 def _restart_command(session: Session, unit: Unit) -> RemoteCommand:
     """Restarting takes as long as the unit takes to stop, unless the user says how long."""
     timeout = session.options.number("block-attempts") * wait.ROUND or None
-    return RemoteCommand("restart", restart_command(unit.name, service_of(unit.name, unit.options)), timeout)
+    return RemoteCommand("restart", as_root(restart_command(unit.name, service_of(unit.name, unit.options))), timeout)
 
 
 def _chosen(session: Session, arguments: list[str]) -> list[tuple[Unit, str]]:

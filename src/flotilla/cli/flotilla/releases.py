@@ -13,7 +13,7 @@ from functools import partial
 
 from ...client.errors import CtlError, UsageError
 from ...client.session import err, local_machine_id, out
-from ...client.ssh import AS_ROOT, Ssh
+from ...client.ssh import Ssh, as_root
 from ...common.machine_requests import MachineRequest
 from ...common.releases import MONITORING, ROLLED_BACK, ClusterMachine
 from ...deploy import operations
@@ -82,8 +82,8 @@ def _verdict(name: str, outcome: Outcome) -> str:
 def _build(context: Context, build: Build, machine: ClusterMachine) -> None:
     def command(words: Sequence[str]) -> list[str]:
         if machine.id == local_machine_id():
-            return [*AS_ROOT, *words]
-        return Ssh.from_options(context.session.options).command(machine.address, [shlex.join([*AS_ROOT, *words])])
+            return as_root(words)
+        return Ssh.from_options(context.session.options).command(machine.address, [shlex.join(as_root(words))])
 
     run_build(build, command)
 

@@ -15,7 +15,7 @@ from functools import partial
 
 from ...client.errors import CtlError, UsageError
 from ...client.session import local_machine_id, out
-from ...client.ssh import AS_ROOT, Ssh, call
+from ...client.ssh import Ssh, as_root, call
 from ...common.network import access_log
 from ...common.releases import StoredUnit
 from ...common.unit.file import runs_once
@@ -99,7 +99,7 @@ def run_command(context: Context) -> int:
     escaped = [[word.replace("%", "%%") for word in words] for words in (options, _command(context))]
     service = replace(service, arguments=[*service.arguments, *escaped[0]], command=escaped[1] or service.command)
     arguments = ["%".join(expand(part, unit.name) for part in word.split("%%")) for word in one_off_arguments(service)]
-    words = [*AS_ROOT, PROGRAM, "--once", *arguments]
+    words = as_root([PROGRAM, "--once", *arguments])
     if machine == local_machine_id():
         return call(words, keep_input=True)
     ssh = Ssh.from_options(context.session.options)._replace(terminal=terminal)

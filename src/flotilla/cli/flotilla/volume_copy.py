@@ -20,7 +20,7 @@ from pathlib import Path
 
 from ...client.errors import CtlError, UsageError
 from ...client.session import err, local_machine_id, out
-from ...client.ssh import AS_ROOT, Ssh, no_program
+from ...client.ssh import Ssh, as_root, no_program
 from ...common.layout import USR
 from ...common.machine_requests import COPY, DISCARD, INSPECT, INSTALL, VolumeTask
 from ...common.volume_moves import matching
@@ -65,7 +65,7 @@ def pipe(sender: Sequence[str], receiver: Sequence[str], total: int) -> None:
 
 
 def _archive(context: Context, machine: str, direction: str, name: str) -> list[str]:
-    words = [*AS_ROOT, f"{USR.commands}/fleetctl", "volume-archive", direction, name]
+    words = as_root([f"{USR.commands}/fleetctl", "volume-archive", direction, name])
     if machine == local_machine_id():
         return words
     address = context.session.machine(machine).primary_ip

@@ -1,0 +1,118 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Every caller gets the same lines from the real journalctl of Debian 12 and of Debian 13."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import subprocess
+from contextlib import aclosing
+from pathlib import Path
+
+import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._host.units import journal_tail
+from ctl_runner import F2, Ctl, running
+from support import debian
+
+from flotilla.common.unit.option import UnitOption
+from flotilla.fleetd.model import Target, Unit
+from flotilla.fleetd.remote_exec import Request, run
+
+BOTH = "libacl1 libaudit1 libblkid1 libc6 libcap2 libcap-ng0 libcrypt1 libmount1 libpam0g libpcre2-8-0 libseccomp2"
+BOTH += " libselinux1 libsystemd-shared libzstd1"
+OLD = "systemd-journal-remote libffi8 libgcrypt20 libgmp10 libgnutls30 libgpg-error0 libhogweed6 libidn2-0 libip4tc2"
+OLD += " libkmod2 liblz4-1 liblzma5 libmicrohttpd12 libnettle8 libp11-kit0 libssl3 libtasn1-6 libunistring2"
+PACKAGES = {"bookworm": f"systemd {BOTH} {OLD}", "trixie": f"systemd {BOTH} libapparmor1 libssl3t64 zlib1g"}
+VERSIONS = {"bookworm": "252", "trixie": "257"}
+#: Line N of the unit is written half a second after START + N, and one of another unit just after it.
+START, COUNT, UNIT = 1_700_000_000, 300, "web.service"
+#: --lines, --since and --until in seconds after START, and the lines that they mean.
+CASES = [
+    (3, None, None, range(297, 300)),
+    (3, 100, None, range(297, 300)),
+    (3, None, 200, range(197, 200)),
+    (3, 100, 200, range(197, 200)),
+    (50, 195, 200, range(195, 200)),
+    (100_000, -5, 900, range(300)),
+    (3, 900, None, range(0)),
+    (3, None, -5, range(0)),
+    (0, 100, None, range(0)),
+]
+
+
+def unpack(suite: str, program: str) -> list[str]:
+    """Return the words that run a program of a release with its own libraries, as this machine's may be others."""
+    root = debian.unpack(*PACKAGES[suite].split(), suite=suite)
+    libraries = {str(path.parent) for path in root.glob("**/lib*.so*")}
+    (path,) = (path for path in root.glob(f"**/{program}") if os.access(path, os.X_OK) and path.is_file())
+    return [str(next(root.glob("**/*-linux-gnu/ld-linux*"))), "--library-path", ":".join(libraries), str(path)]
+
+
+@pytest.fixture(scope="module")
+def journal(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    entries = [
+        f"__REALTIME_TIMESTAMP={(START + number) * 10**6 + offset}\n__MONOTONIC_TIMESTAMP={number * 10**6 + offset}\n"
+        f"_BOOT_ID={'b' * 32}\n_SYSTEMD_UNIT={unit}\nPRIORITY=6\nMESSAGE={word} {number}\n\n"
+        for number in range(COUNT)
+        for offset, unit, word in ((500_000, UNIT, "line"), (600_000, "other.service", "other"))
+    ]
+    file = tmp_path_factory.mktemp("journal") / "test.journal"
+    writer = [*unpack("bookworm", "systemd-journal-remote"), f"--output={file}", "-"]
+    subprocess.run(writer, input="".join(entries), text=True, check=True, timeout=300)
+    return file
+
+
+@pytest.fixture(params=PACKAGES, autouse=True)
+def programs(request: pytest.FixtureRequest, journal: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Put that journalctl into PATH, and an ssh that runs its command here as root."""
+    words = unpack(request.param, "journalctl")
+    assert subprocess.check_output([*words, "--version"], text=True).split()[1] == VERSIONS[request.param]
+    scripts = {
+        "journalctl": f'exec {shlex.join(words)} --file={journal} "$@"',
+        "ssh": 'while [ "$1" != -- ]; do shift; done; exec sh -c "$3"',
+        "id": "echo 0",
+    }
+    (folder := tmp_path / "programs").mkdir()
+    for name, script in scripts.items():
+        (folder / name).write_text(f"#!/bin/sh\n{script}\n")
+        (folder / name).chmod(0o755)
+    monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
+    return folder
+
+
+def parse_numbers(text: str) -> list[int]:
+    return [int(line.rpartition("line ")[2]) for line in text.splitlines() if not line.startswith("-- ")]
+
+
+async def test_fleetd_gives_the_last_lines_of_a_period() -> None:
+    """It answers flotilla logs, fleetctl journal, the page, and a release that has failed."""
+    for lines, *period, meant in CASES:
+        since, until = (0 if time is None else START + time for time in period)
+        answers = [one async for one in run(Request("journal", UNIT, lines, "short-unix", since=since, until=until))]
+        assert (parse_numbers("".join(one.text for one in answers)), answers[-1].code) == (list(meant), 0), period
+
+
+async def test_following_begins_with_the_last_lines() -> None:
+    text = ""
+    async with aclosing(run(Request("journal", UNIT, 3, "cat", follow=True, since=START + 100))) as answers:
+        while "line 299\n" not in text:
+            text += (answer := await anext(answers)).text
+            assert answer.code is None, text
+    assert parse_numbers(text) == [297, 298, 299]
+
+
+def test_so_does_fleetctl_over_ssh(ctl: Ctl, programs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", f"{programs}:/usr/bin:/bin")  # ctl has emptied it
+    unit = Unit(UNIT, (UnitOption("Service", "ExecStart", "/bin/true"),), "launched")
+    ctl.store.units[UNIT], ctl.store.targets[UNIT] = unit, Target(F2)
+    ctl.store.publish(running(UNIT, F2, unit))
+    for lines, *period, meant in CASES:
+        flags = [f"--{flag}=@{START + time}" for flag, time in zip(("since", "until"), period, strict=True) if time]
+        assert parse_numbers(ctl.ok("journal", "--ssh", f"--lines={lines}", *flags, UNIT)) == list(meant), flags
+
+
+@pytest.mark.parametrize(("since", "meant"), [(100, [297, 298, 299]), (298, [298, 299]), (900, [297, 298, 299])])
+def test_a_play_shows_the_last_lines_of_a_unit_that_failed(since: int, meant: list[int]) -> None:
+    assert parse_numbers("\n".join(journal_tail(UNIT, START + since, 3))) == meant
