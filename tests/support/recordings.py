@@ -36,7 +36,7 @@ ROLE = "flotilla.cluster.service"
 VARIABLES = {
     "domain": "shop.example",
     "service_compose_variables": dict.fromkeys(
-        ("COUNTER_PASSWORD", "PG_PASSWORD", "PG_REPLICATION_PASSWORD"), "example"
+        ("DB_PASSWORD", "SECRET_KEY", "PG_PASSWORD", "PG_REPLICATION_PASSWORD"), "example"
     ),
     "shop_acme_url": "https://acme.example/directory",
     "pki_host_directory": "/etc/flotilla/pki",

@@ -1,0 +1,88 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A person without root at this computer, who has installed the collection and its commands as docs/install.md says."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from support import collection, debian, docker_compose
+from support.commands import ROOT, done
+from support.lab import PROGRAMS
+
+NAME, UID = "ada", 60123
+SECONDS = 1800
+# The account exists only in the mount namespace of its commands, so the machine's own users stay as they are.
+_LOG_IN = (
+    'mount --bind "$HOME/.passwd" /etc/passwd; mount --bind "$HOME/.group" /etc/group;'
+    f' exec setpriv --reuid={UID} --regid={UID} --clear-groups --no-new-privs "$@"'
+)
+
+
+@dataclass
+class User:
+    """``environment`` is all that the user's commands get. Nothing of the checkout is in it."""
+
+    home: Path
+    environment: dict[str, str]
+
+    def run(self, *words: str, cwd: Path | None = None, stdin: str = "", fails: bool = False) -> str:
+        """Run a command that must succeed, and return its output. With ``fails`` it must fail: return its errors."""
+        ended = subprocess.run(
+            ["unshare", "--mount", "sh", "-ec", _LOG_IN, "sh", *words],
+            cwd=cwd or self.home,
+            env=self.environment,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            timeout=SECONDS,
+            check=False,
+        )
+        said = f"{' '.join(words)} ended with {ended.returncode}:\n{ended.stdout[-6000:]}{ended.stderr[-6000:]}"
+        assert (ended.returncode != 0) == fails, said
+        return ended.stdout + ended.stderr if fails else ended.stdout
+
+    def own(self, path: Path) -> None:
+        """Give the user a file or folder that the test has written."""
+        done("chown", "-R", f"{UID}:{UID}", str(path), timeout=SECONDS)
+
+    def write(self, path: Path, text: str) -> None:
+        """Write a file that belongs to the user."""
+        path.write_text(text)
+        self.own(path)
+
+
+def _install(home: Path) -> None:
+    """Install into a virtual environment of Debian's Python: that of .venv may be below /root."""
+    debian.install("python3")
+    installed = collection.install(home / ".ansible/collections")
+    pins = re.findall(r"^\w[^\\\n]+", (ROOT / "requirements/dev.txt").read_text(), re.MULTILINE)
+    (home / "constraints.txt").write_text("\n".join(pins))
+    uv, wanted = str(PROGRAMS / "uv"), ("ansible-core", "cryptography", "requests", str(installed / "src"))
+    done(uv, "venv", "--quiet", "--python=/usr/bin/python3", "venv", cwd=home, timeout=SECONDS)
+    # copies, as links into uv's cache would change their owner there too
+    options = ("--quiet", "--python=venv/bin/python", "--link-mode=copy", "--constraint=constraints.txt")
+    done(uv, "pip", "install", *options, *wanted, cwd=home, timeout=SECONDS, PYTHONPATH="")
+    shutil.copy(docker_compose.folder() / "docker-compose", home / "venv/bin")
+
+
+@contextlib.contextmanager
+def create_user() -> Iterator[User]:
+    """Make the user with a home folder, which is removed after the block. Needs root."""
+    with tempfile.TemporaryDirectory(prefix=f"{NAME}-", dir="/tmp") as folder:
+        home = Path(folder)
+        (home / ".passwd").write_text(f"{Path('/etc/passwd').read_text()}{NAME}:x:{UID}:{UID}::{home}:/bin/sh\n")
+        (home / ".group").write_text(f"{Path('/etc/group').read_text()}{NAME}:x:{UID}:\n")
+        _install(home)
+        variables = {"HOME": folder, "USER": NAME, "LOGNAME": NAME, "SHELL": "/bin/sh", "LANG": "C.UTF-8"}
+        user = User(home, {**variables, "PATH": f"{home}/venv/bin:/usr/bin:/bin"})
+        user.own(home)
+        yield user
