@@ -28,7 +28,7 @@ from flotilla.common.machine_requests import Image
 from flotilla.deploy.application import Sources
 from support import docker_compose
 from support.commands import ROOT
-from support.planning import Planned, StillCluster, plan_sources
+from support.planning import Planned, StillCluster, plan_sources, report
 
 FOLDER = ROOT / "tests/recordings"
 ROLE = "flotilla.cluster.service"
@@ -72,20 +72,21 @@ def sources() -> dict[str, Path]:
 def _variables(source: Path) -> dict[str, Any]:
     """The variables with which a playbook calls the role, or with which playbooks/compose.yml would."""
     if source.name == "compose.yaml":
-        return {"service_compose": [source.name]}
+        has_own = source.with_name(".env").exists()
+        return {"service_compose": [source.name], **({"service_compose_variables": {}} if has_own else {})}
     (play,) = (play for play in DataLoader().load_from_file(str(source), trusted_as_template=True) if "roles" in play)
     (role,) = play["roles"]
     return {**play.get("vars", {}), **role["vars"]}
 
 
 def _plan(variables: Mapping[str, Any], folder: Path) -> Planned:
-    """Deploy as the role does, for the first time, to a machine that has nothing but the images."""
+    """Deploy as the role does, for the first time, to two machines that have nothing but the images."""
     own = {**variables, "playbook_dir": str(folder), "ansible_search_path": [str(folder)]}
     template = Templar(loader=DataLoader(), variables=own).template
     names = ("service_group", "service_compose", "service_compose_variables", "service_list", "service_proxies")
     name, compose, given, services, proxies = (template(variables.get(name, "")) for name in names)
     sources = Sources(name, compose, str(folder), given or {}, services, proxies)
-    plan = plan_sources(sources, StillCluster(images=INSPECTED))
+    plan = plan_sources(sources, StillCluster(reports=(report("core-01"), report("core-02")), images=INSPECTED))
     assert not plan.errors, plan.errors
     return plan
 
