@@ -207,7 +207,7 @@ def age(path: Path) -> None:
 
 LEFT = """
 ls -d /etc/flotilla /opt/flotilla /usr/lib/flotilla /etc/fleet /run/fleet 2>/dev/null
-ls -d /var/lib/etcd /etc/docker/daemon.json 2>/dev/null
+ls -d /etc/wireguard/flotilla /var/lib/etcd /etc/docker/daemon.json 2>/dev/null
 ls /usr/local/bin /etc/profile.d | grep -E 'etcd|fleet'
 ls /etc/systemd/system /run/systemd/system | grep -E 'etcd|fleet|wait'
 systemctl list-units --plain --no-legend --state=active 'etcd*' 'fleet*' 'docker*' wait.service

@@ -49,6 +49,11 @@ def test_applications_see_each_other_only_by_uses_or_a_shared_network() -> None:
     assert resolved("web", shop, guest) == {"web", "db", "guest", "alias"}
 
 
+def test_only_a_service_that_asks_gets_the_clouds_metadata() -> None:
+    plan = service_plan([{**WEB, "cloud_metadata": True}, DB])
+    assert {one.name: one.cloud_metadata for one in plan.network.services} == {"web": True, "db": False}
+
+
 def test_one_more_service_changes_no_other() -> None:
     first = service_plan([WEB, DB])
     more = service_plan([{**DB, "name": "cache"}, WEB, DB], **after(first))
@@ -72,6 +77,8 @@ def test_services_whose_names_have_one_hash_get_two_numbers() -> None:
 @pytest.mark.parametrize(
     ("keys", "sentence"),
     [
+        ({"cloud_metadata": True, "internal": True}, "it is internal, and so reaches nothing"),
+        ({"cloud_metadata": True, "arguments": ["--network=host"]}, "cloud_metadata is for a container with its own"),
         ({"uses": ["Db!"]}, 'uses holds "Db!": give SERVICE or NAME=SERVICE'),
         ({"networks": {"back": "db"}}, "networks.back is not a list"),
         ({"networks": {"a b": []}}, 'networks holds "a b": use letters'),

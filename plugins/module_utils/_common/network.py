@@ -16,6 +16,8 @@ from ipaddress import IPv4Network
 #: The interface between machines, the bridge of a machine's containers, and what the engine calls that bridge.
 MESH, BRIDGE, ENGINE_NETWORK = "flotilla-mesh", "flotilla0", "flotilla"
 SETTINGS_FILE = "/etc/flotilla/network.json"
+#: Holds the machine's private key. AppArmor's profile of ``wg`` (Ubuntu since 25.04) allows only /etc/wireguard.
+KEY_DIRECTORY = "/etc/wireguard/flotilla"
 CONTROL_SOCKET = "/run/flotilla-network.sock"
 #: Holds ``APPLICATION-tls/HOST.pem`` for each certificate that the machine's proxy serves.
 CERTIFICATES = "/run/flotilla-network/certificates"
@@ -115,6 +117,7 @@ class NetworkService:
     :ivar resolver_lines: further lines of its ``/etc/resolv.conf``, ``search`` and ``options``
     :ivar socket_unit: its unit, if it reads the engine's socket and so sees the containers of one machine only
     :ivar etcd: whether it reaches its application's keys in etcd
+    :ivar cloud_metadata: whether it reaches the metadata service of its machine's cloud
     """
 
     name: str
@@ -128,6 +131,7 @@ class NetworkService:
     resolver_lines: tuple[str, ...] = ()
     socket_unit: str = ""
     etcd: bool = False
+    cloud_metadata: bool = False
 
 
 @dataclass(frozen=True)

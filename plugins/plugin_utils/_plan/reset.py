@@ -10,6 +10,7 @@ import dataclasses
 import typing as t
 
 from ...module_utils._common.config import ETCD_WAITS, normal_prefix
+from ...module_utils._common.network import KEY_DIRECTORY
 from ...module_utils._host.before import replaced_path
 from .._variables import defaults
 from . import discovery, etcd_programs, firewall, netboot, network, os_updates
@@ -50,7 +51,7 @@ def _shared_folders(host: Host) -> dict[str, t.Any]:
     # the bundle stays, as packages do
     releases = etcd_programs.ROOT if host.layout.has_bundle else "/opt/flotilla"
     state = [f"/var/lib/flotilla/{name}" for name in ("images", "updates", "volumes", "network")]
-    others = ["/etc/flotilla", "/var/cache/flotilla/restic", "/run/flotilla-network", ETCD_WAITS]
+    others = ["/etc/flotilla", "/var/cache/flotilla/restic", "/run/flotilla-network", KEY_DIRECTORY, ETCD_WAITS]
     return removed({"name": "flotilla-reset.service"}, [releases, host.layout.library, *state, *others])
 
 

@@ -154,6 +154,12 @@ argument_specs:
           variables C(ETCD_ENDPOINTS) and C(ETCDCTL_ENDPOINTS). They see only the keys of their own deployment.
         type: bool
         default: false
+      cloud_metadata:
+        description: >-
+          Whether its containers reach the metadata service of the machine's cloud, such as 169.254.169.254. It hands
+          out the machine's credentials, and its user-data.
+        type: bool
+        default: false
       files:
         description: >-
           Passwords and other files in the containers. They are encrypted in the cluster, and in memory on the machine

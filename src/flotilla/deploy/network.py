@@ -70,6 +70,10 @@ def _service_errors(service: Service) -> Iterator[str]:
         )
     if service.etcd and mode_of(service) != "bridge":
         yield "etcd knows a container by its own address in the cluster's network: remove etcd, or its network mode"
+    if service.cloud_metadata and mode_of(service) != "bridge":
+        yield "cloud_metadata is for a container with its own address in the cluster's network: remove the key"
+    if service.cloud_metadata and service.internal:
+        yield "it is internal, and so reaches nothing but other services: remove cloud_metadata, or internal"
     if mode_of(service) == "host" and (service.networks or service.internal):
         yield "it is in the network of its machine, which has no names and no isolation: remove networks and internal"
 
@@ -100,6 +104,7 @@ def _described(service: Service, application: str) -> NetworkService:
         tuple(lines),
         service.unit("1") if sees_one_machine else "",
         service.etcd,
+        service.cloud_metadata,
     )
 
 

@@ -17,6 +17,7 @@ from flotilla.common.network import JOINING, READY, STARTING, STOPPING, UNHEALTH
 from flotilla.fleetd.network import containers, leases
 from flotilla.fleetd.network.engine import LEASE_LABEL, Engine
 from flotilla.fleetd.network.leases import Lease
+from flotilla.fleetd.network.rules import BridgePort
 
 
 def free(unit: str, *held: Lease, now: float = 10) -> str:
@@ -101,3 +102,13 @@ def test_the_bridge_port_is_the_other_end_of_the_containers_link() -> None:
     ]
     assert containers.bridge_port(json.dumps(links), "10.68.0.2") == (9, "02:42:0a:44:00:02", "10.68.0.2")
     assert containers.bridge_port(json.dumps(links[:1]), "10.68.0.2") is None
+
+
+async def test_the_ports_of_containers_are_known_at_once_after_a_restart(tmp_path: Path) -> None:
+    def start() -> containers.Containers:
+        return containers.Containers(SETTINGS, cast("Engine", None), tmp_path, lambda: None, lambda: None)
+
+    before, port = start(), BridgePort(9, "02:42:0a:44:00:02", "10.68.0.2")
+    before.leases[port.address], before.ports[port.address] = lease(2, container="id", pid=7), port
+    before.save()
+    assert start().ports == {port.address: port}

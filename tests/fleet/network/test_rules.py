@@ -60,8 +60,11 @@ def test_a_container_reaches_its_networks_and_no_other_container_and_no_private_
         "ip saddr { 10.68.0.3 } ip daddr { 10.68.0.3, 10.68.1.2 } accept",
         "ip saddr { 10.68.0.2 } ip daddr { 10.68.0.2, 10.68.1.2 } accept",
         "ip saddr { 10.68.0.3 } goto refuse",
+        "ip saddr { 10.68.0.2, 10.68.0.3, 10.68.0.4 }"
+        " ct original ip daddr { 100.100.100.200, 168.63.129.16, 169.254.0.0/16, 192.0.0.192 } goto refuse",
         'ct status dnat ct original ip daddr != 10.67.0.0/16 oifname "flotilla0" accept',
         "ip daddr 10.68.0.0/14 goto refuse",
+        'oifname "flotilla0" drop',
         "ip daddr { 192.0.2.1, 192.0.2.2, 192.0.2.3, 192.0.2.9 } tcp dport { 2379, 2380 } goto refuse",
     ]
 

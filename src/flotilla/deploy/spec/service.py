@@ -195,6 +195,11 @@ class Service:
         " variables C(ETCD_ENDPOINTS) and C(ETCDCTL_ENDPOINTS). They see only the keys of their own deployment.",
         default=False,
     )
+    cloud_metadata: bool = key(
+        "Whether its containers reach the metadata service of the machine's cloud, such as 169.254.169.254. It hands"
+        " out the machine's credentials, and its user-data.",
+        default=False,
+    )
     files: Sequence[File] = key(
         "Passwords and other files in the containers. They are encrypted in the cluster, and in memory on the"
         " machine that runs a replica. Changed content makes a new version, which is rolled out and rolled back like"

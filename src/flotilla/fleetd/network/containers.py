@@ -81,7 +81,7 @@ class Containers:
     ) -> None:
         self._settings, self._engine, self._directory = settings, engine, directory
         self._changed, self._on_engine = changed, on_engine
-        self._file = directory / "leases.json"
+        self._file, self._ports_file = directory / "leases.json", directory / "ports.json"
         self.leases: dict[str, Lease] = {}
         self.ports: dict[str, rules.BridgePort] = {}
         """Of the containers that run, by the keys of their leases."""
@@ -94,10 +94,14 @@ class Containers:
         # there is none after a reboot
         with suppress(OSError, ValueError):
             self.leases = {one.key: one for one in codec.decode(Leases, json.loads(self._file.read_bytes())).leases}
+            # else the first rules after a restart would judge no container's frames
+            ports = (rules.BridgePort(*fields) for fields in json.loads(self._ports_file.read_bytes()))
+            self.ports = {port.address: port for port in ports if port.address in self.leases}
 
     def save(self) -> None:
-        """Keep the leases for the next start of this process. Raises OSError."""
+        """Keep the leases and ports for the next start of this process. Raises OSError."""
         write_atomic(self._file, encode_record(Leases(tuple(self.leases.values()))), 0o600)
+        write_atomic(self._ports_file, json.dumps([*self.ports.values()]), 0o600)
 
     def _set(self, lease: Lease) -> None:
         before = self.leases.get(lease.key)
@@ -144,6 +148,8 @@ class Containers:
             if self._attached.get(lease.key) == lease.pid and (port := bridge_port(links, lease.key)):
                 self.ports[lease.key] = port
                 self._changed()
+                with suppress(OSError):  # the next start finds the port again, a moment later
+                    self.save()
 
     def _is_genuine(self, new: Lease, known: Json) -> bool:
         """Whether a container's labels are those of a lease. An image can bring any labels."""

@@ -57,7 +57,7 @@ from .vitals import Vitals
 log = logging.getLogger("flotilla.network")
 
 FLEET_CONF = Path("/etc/fleet/fleet.conf")
-#: Has the private key and the peers, by which the tunnels come up at boot without etcd.
+#: Has the peers, by which the tunnels come up at boot without etcd.
 LASTING = Path("/var/lib/flotilla/network")
 RUNTIME = Path(haproxy.DIRECTORY)
 #: Seconds between two probes of the other machines.
@@ -100,8 +100,7 @@ class NetworkDaemon:
         self._registry = Registry(lambda: load(FLEET_CONF)[0], machine, self._on_change, self._on_file)
         self._engine = Engine()
         self._containers = Containers(settings, self._engine, RUNTIME, self._on_change, self._on_engine)
-        # by its name, a disk that is cloned for another machine gets a key of its own
-        self._mesh = mesh.Mesh(settings, LASTING / f"{machine}.key")
+        self._mesh = mesh.Mesh(settings, machine)
         self._kernel, self._proxy = kernel.Kernel(settings), proxy.Proxy()
         self._announcer = announcer.Announcer(config.socket)
         self._known = View(settings, machine, metadata=config.metadata, etcd_hosts=_etcd_hosts(config))

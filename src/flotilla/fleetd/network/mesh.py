@@ -14,7 +14,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from ...common.atomic_file import write_atomic
-from ...common.network import MESH, NetworkSettings, Peer
+from ...common.network import KEY_DIRECTORY, MESH, NetworkSettings, Peer
 from .system import CommandError, run, succeeds
 
 log = logging.getLogger(__name__)
@@ -46,10 +46,11 @@ async def uplink_mtu() -> int:
 
 
 class Mesh:
-    """``key_file`` holds the machine's private key, which is made here and never leaves it."""
+    """The interface of the machine with this id. Its private key is made here, and never leaves it."""
 
-    def __init__(self, settings: NetworkSettings, key_file: Path) -> None:
-        self._settings, self._key_file = settings, key_file
+    def __init__(self, settings: NetworkSettings, machine: str) -> None:
+        # by its name, a disk that is cloned for another machine gets a key of its own
+        self._settings, self._key_file = settings, Path(KEY_DIRECTORY, f"{machine}.key")
         self._applied: dict[str, Peer] = {}
         """What WireGuard was told of each peer, by public key."""
         self.mtu = 1500 - OVERHEAD

@@ -18,6 +18,16 @@ from .view import View
 TABLE = "flotilla-network"
 _BRIDGE, _MESH, _OURS = f'"{BRIDGE}"', f'"{MESH}"', f'{{ "{BRIDGE}", "{MESH}" }}'
 _DNS = "meta l4proto { tcp, udp } th dport"
+#: Where clouds tell a machine its user-data and credentials: most at link-local addresses; Alibaba, Azure and Oracle's
+#: first cloud at the others.
+CLOUD_METADATA = ("169.254.0.0/16", "100.100.100.200", "168.63.129.16", "192.0.0.192")
+# br_netfilter shows the other chains no frame with a VLAN tag, which a container's kernel takes all the same.
+_PLAIN_FRAMES = (
+    "ether type != { ip, arp } drop",
+    "ip hdrlength != 5 drop",  # options, such as a route of the sender's choice
+    "arp htype 1 arp ptype ip arp hlen 6 arp plen 4 return",
+    "ether type arp drop",
+)
 # The translations come before the engine's, of which a connection gets only the first.
 _HOOKS = {
     "prerouting": "type nat hook prerouting priority -110;",
@@ -27,6 +37,7 @@ _HOOKS = {
     "forward": "type filter hook forward priority -15;",
     "leaving": "type filter hook output priority -15;",
     "ports": "type filter hook prerouting priority -300;",
+    "between_ports": "type filter hook forward priority -300;",
 }
 
 
@@ -91,6 +102,14 @@ def _internal(view: View) -> list[str]:
     return [f"ip saddr {_set(closed)} goto refuse"] if closed else []
 
 
+def _cloud_metadata(view: View) -> list[str]:
+    """Return the rule that keeps containers from the cloud's metadata, unless their service has asked for them."""
+    asking = {name for name, service in view.services.items() if service.cloud_metadata}
+    closed = [address for address, one in view.local.items() if one.service not in asking]
+    # by the original address, as a machine may lead it to an agent of its own
+    return [f"ip saddr {_set(closed)} ct original ip daddr {_set(CLOUD_METADATA)} goto refuse"] if closed else []
+
+
 def _hosts(view: View) -> dict[str, list[str]]:
     """The addresses of the cluster's hosts, by nftables' word for their family."""
     addresses = {view.settings.address, *view.etcd_hosts, *(peer.address for peer in view.peers.values())}
@@ -106,9 +125,11 @@ def _from_container(view: View) -> Iterator[str]:
         yield f"ip daddr {_set(view.gateways)} tcp dport {_set(settings.private_ports)} goto refuse"
     yield from _permissions(view)
     yield from _internal(view)
+    yield from _cloud_metadata(view)
     # a port that the engine has published, by an address of the machine
     yield f"ct status dnat ct original ip daddr != {settings.service_range} oifname {_BRIDGE} accept"
     yield f"ip daddr {settings.container_range} goto refuse"
+    yield f"oifname {_BRIDGE} drop"  # broadcast and multicast, which the containers of all applications would get
     if settings.private_ports and "ip" in hosts:
         yield f"ip daddr {_set(hosts['ip'])} tcp dport {_set(settings.private_ports)} goto refuse"
 
@@ -122,6 +143,7 @@ def _forward(view: View) -> Iterator[str]:
     if not settings.encryption:  # other machines would take a container's packets for this one's
         yield from (f"{kind} daddr {_set(some)} udp dport {settings.port} drop" for kind, some in _hosts(view).items())
     yield f"iifname != {_OURS} oifname != {_OURS} accept"
+    yield "meta nfproto != ipv4 drop"  # no rule below judges it
     yield "ct state established,related accept"
     yield "ct state invalid drop"
     yield "ct original ip daddr 127.0.0.0/8 drop"  # the engine translates it whoever has sent it
@@ -134,6 +156,7 @@ def _forward(view: View) -> Iterator[str]:
 def _input(view: View) -> Iterator[str]:
     settings = view.settings
     yield 'iif "lo" accept'
+    yield f"iifname {_BRIDGE} meta nfproto != ipv4 drop"  # no rule below judges it
     if not settings.encryption:
         for family, some in _hosts(view).items():
             yield f"{family} saddr {_set(some)} udp dport {settings.port} accept"
@@ -149,6 +172,7 @@ def _input(view: View) -> Iterator[str]:
         yield f"tcp dport {_set(settings.private_ports)} goto refuse"
     yield from _permissions(view)  # for services in this machine's own network
     yield from _internal(view)
+    yield from _cloud_metadata(view)
     yield f"ip daddr {settings.service_range} goto refuse"
 
 
@@ -157,11 +181,26 @@ def _ports(ports: Sequence[BridgePort]) -> Iterator[str]:
     if not ports:
         return
     own = _set(f"{port.interface} . {port.mac} . {port.address}" for port in ports)
-    yield from (f"iif . ether saddr . {field} {own} accept" for field in ("ip saddr", "arp saddr ip"))
+    yield f"iif {_set(port.interface for port in ports)} jump plain_frames"
+    yield f"iif . ether saddr . ip saddr {own} accept"
+    yield f"iif . ether saddr . arp saddr ip {own} iif . arp saddr ether . arp saddr ip {own} accept"
     yield f"iif {_set(port.interface for port in ports)} drop"
     # from a container that has just started, and is not among the ports yet
     yield f"ether saddr {_set(port.mac for port in ports)} drop"
     yield from (f"{field} {_set(port.address for port in ports)} drop" for field in ("ip saddr", "arp saddr ip"))
+
+
+def _between_ports(view: View, ports: Sequence[BridgePort]) -> Iterator[str]:
+    """Judge frames by their receiver, as a sender that has just started is not among the ports yet.
+
+    The rules see all bridges of the machine, and not every kernel can tell them which one a frame is on.
+    """
+    if not ports:
+        return
+    yield f"oif != {_set(port.interface for port in ports)} accept"
+    yield "jump plain_frames"
+    senders = _set([*view.local, *(port.address for port in ports)])
+    yield from (f"{field} != {senders} drop" for field in ("ip saddr", "arp saddr ip"))
 
 
 def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
@@ -189,7 +228,8 @@ def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
         "forward": _forward(view),
         "leaving": [f'ip daddr {containers} oifname != {_OURS} oif != "lo" goto no_tunnel'],
     }
-    return _table("inet", chains) + _table("bridge", {"ports": _ports(ports)})
+    of_frames = {"plain_frames": _PLAIN_FRAMES, "ports": _ports(ports), "between_ports": _between_ports(view, ports)}
+    return _table("inet", chains) + _table("bridge", of_frames)
 
 
 def container_ruleset(resolver: str) -> str:

@@ -174,6 +174,8 @@ def test_the_documents_of_a_first_boot_have_it():
     started = [one["name"] for one in document["coreos"]["units"] if one.get("command") == "start"]
     assert started[:2] == [network.SOCKET, network.UNIT]
     assert "wireguard-tools" in member.packages
+    (unit,) = (one["content"] for one in member.network.services[0]["files"] if one["path"].endswith(network.UNIT))
+    assert "\nConfigurationDirectory=wireguard/flotilla\n" in unit  # systemd makes the key's folder
 
 
 @pytest.mark.parametrize(
@@ -188,7 +190,9 @@ def test_a_reset_removes_it(variables):
     (gone,) = (one for one in services if one["name"] == network.UNIT)
     assert set(gone["restore"]) == {one["path"] for one in planned(three()).services[0]["files"]}
     assert gone["sockets"] == [network.SOCKET]
-    assert "/var/lib/flotilla/network" in {path for one in services for path in one["absent"]}
+    absent = {path for one in services for path in one["absent"]}
+    assert {"/var/lib/flotilla/network", "/etc/wireguard/flotilla"} <= absent
+    assert "/etc/wireguard" not in absent  # the host may have tunnels of its own
 
 
 def without(role: str, one: Host) -> plans.ClusterPlan:

@@ -1,0 +1,32 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The tunnels, with a stand-in for ``wg`` as AppArmor confines it on Ubuntu since 25.04."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from network_views import PEERS, SETTINGS
+
+from flotilla.fleetd.network import mesh
+from flotilla.fleetd.network.system import CommandError
+
+
+async def test_wg_gets_a_key_that_apparmor_lets_it_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    read = []
+
+    async def run(*words: str, text: str = "") -> str:
+        if "private-key" in words:
+            read.append(Path(words[words.index("private-key") + 1]))
+            if not read[-1].is_relative_to("/etc/wireguard"):
+                raise CommandError("fopen: Permission denied")
+        if "-details" in words:
+            return '[{"linkinfo": {"info_kind": "wireguard"}}]'
+        return "(none)\t(none)\t0\toff\n" if "dump" in words else ""
+
+    monkeypatch.setattr(mesh, "run", run)
+    for machine in "ab":
+        await mesh.Mesh(SETTINGS, machine).apply(PEERS[machine], {}, {})
+    assert len({*read}) == 2  # also from one cloned disk
