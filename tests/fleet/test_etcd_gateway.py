@@ -18,15 +18,16 @@ from typing import Any
 
 import pytest
 import requests
-from hypothesis import given
-from hypothesis import strategies as st
 from support import debian
 from support.etcd import EtcdProcess
 from support.wait import wait
 
-from flotilla.etcd import Etcd, Unreachable
-from flotilla.fleetd.etcd_gateway import gateway, protobuf
+from flotilla.common.config import Config
+from flotilla.etcd import Etcd, ForeignCluster, Unreachable
+from flotilla.fleetd.etcd_gateway import budget, gateway, main
+from flotilla.fleetd.etcd_gateway.handover import USERS_FILE
 from flotilla.fleetd.etcd_gateway.server import Server
+from flotilla.fleetd.network import gateway_unit
 
 
 class Client:
@@ -64,6 +65,7 @@ def clients(etcd_process: EtcdProcess, tmp_path: Path) -> Iterator[list[Client]]
 
     async def serve() -> None:
         etcd = Etcd([etcd_process.url], timeout=20)
+        etcd.cluster.most_answer_bytes = gateway.ANSWER_BYTES
         servers = [Server(lambda _address, name=name: name, lambda: etcd) for name in names]
         tasks = [asyncio.create_task(accept(*pair)) for pair in zip(listeners, servers, strict=True)]
         await stop.wait()
@@ -179,11 +181,61 @@ async def test_a_watch_ends_when_the_machine_replaces_its_client(etcd_process: E
         await asyncio.wait_for(waiting, 10)
 
 
-@given(st.binary(max_size=40))
-def test_any_bytes_are_a_message_or_refused(data: bytes) -> None:
-    try:
-        message = protobuf.decode("TxnRequest", data)
-    except ValueError:
-        return
-    assert protobuf.decode("TxnRequest", protobuf.encode("TxnRequest", message)) == message
-    assert protobuf.from_json("TxnRequest", protobuf.to_json("TxnRequest", message)) == message
+def test_answers_are_not_read_beyond_their_bounds(clients: list[Client], monkeypatch: pytest.MonkeyPatch) -> None:
+    one, key = clients[0], {"key": b64("a")}
+    one.ctl("put", "a", stdin="x" * 700_000)
+    assert "ask for less" in one.post("kv/txn", success=[{"request_range": key}] * 20)["message"]
+    # enough for the value, and not for its base64 while that arrives
+    monkeypatch.setattr(budget, "MOST_HELD", 750_000)
+    watch = {"create_request": {**key, "start_revision": one.post("kv/range", **key)["kvs"][0]["mod_revision"]}}
+    with requests.post(f"{one.url}/v3/watch", json=watch, stream=True, timeout=20) as response:
+        lines = response.iter_lines(1 << 16)
+        assert b'"created": true' in next(lines)
+        assert b"too many requests" in next(lines)
+
+
+@pytest.fixture
+def systemctl(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Gets the verb of each call."""
+    verbs = []
+
+    async def run(*words: str) -> None:
+        verbs.append(words[1])
+
+    monkeypatch.setattr(gateway_unit, "run", run)
+    return verbs
+
+
+async def test_it_runs_only_while_needed_and_gets_only_the_machines_password(
+    tmp_path: Path, systemctl: list[str]
+) -> None:
+    passwords, folder = tmp_path / "passwords", tmp_path / "run"
+    passwords.write_text("machine=m:first api=a:of-the-api engine=e:of-the-engine")
+    folder.mkdir()
+    unit = gateway_unit.GatewayUnit(folder, lambda: Config(etcd_credentials=str(passwords)))
+    await unit.apply({})
+    assert systemctl == []
+
+    for users in ({"10.68.0.2": "shop"}, {"10.68.0.3": "blog"}):
+        await unit.apply(users)
+    assert systemctl == ["restart"]
+    assert [main.find_application(folder / USERS_FILE, f"10.68.0.{number}") for number in (2, 3)] == ["", "blog"]
+    texts = {path: path.read_text() for path in folder.iterdir()}
+    assert [path.stat().st_mode & 0o777 for path, text in texts.items() if "first" in text] == [0o600]
+    assert not any("of-the-" in text for text in texts.values())
+
+    passwords.write_text(passwords.read_text().replace("first", "second"))
+    await unit.apply(users)
+    await gateway_unit.GatewayUnit(folder, Config).apply({})  # after a restart of the network service
+    assert (systemctl, [*folder.iterdir()]) == (["restart", "restart", "stop"], [])
+
+
+@pytest.mark.usefixtures("systemctl")
+async def test_it_goes_on_after_etcd_was_restored(etcd_process: EtcdProcess, tmp_path: Path) -> None:
+    await gateway_unit.GatewayUnit(tmp_path, lambda: Config(etcd_servers=(etcd_process.url,))).apply({"": "shop"})
+    upstream = main.Upstream(tmp_path)
+    upstream.get_client().cluster.id = 1  # that of the cluster before
+    with pytest.raises(ForeignCluster):
+        await upstream.get_client().get("a")
+    assert await upstream.get_client().get("a") is None
+    await upstream.get_client().close()

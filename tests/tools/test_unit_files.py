@@ -38,6 +38,7 @@ MOST = {
     "fleet.service.j2": 26,
     "flotilla-discovery.service.j2": 14,
     "flotilla-discovery-store.service.j2": 14,
+    "flotilla-etcd-gateway.service.j2": 14,
     "flotilla-firewall.service.j2": 32,
     "flotilla-issuer@.service.j2": 6,
     "flotilla-member.service.j2": 22,

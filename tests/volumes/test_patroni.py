@@ -19,6 +19,8 @@ from support.project_folder import Project
 from support.wait import wait
 
 CUTS = int(os.environ.get("POWER_CUTS", "2"))
+GATEWAY = "flotilla-etcd-gateway"
+GATEWAY_STATE = f"systemctl is-active {GATEWAY}.service {GATEWAY}.socket || :"
 IDLE = {**peers.peer(""), "command": ["sleep", "100000"]}
 
 
@@ -46,9 +48,11 @@ def test_no_acknowledged_row_is_lost(tmp_path: Path, monkeypatch: pytest.MonkeyP
     with postgresql.cluster(tmp_path, "patroni") as lab:
         project = Project(lab, tmp_path / "project", "patroni")
         project.write({"compose.yaml": example()})
+        assert set(lab.on_all(GATEWAY_STATE).values()) == {"inactive\ninactive\n"}
         project.up()
         primary = wait("three members", 120, lambda: roles(lab), pause=2)["Leader"]
         other_applications_see_none_of_its_keys(lab, tmp_path)
+        the_gateway_is_confined_and_comes_back(lab, primary)
 
         with postgresql.writing(lab, lab.others(primary)[0]) as result:
             lab.fleetctl(f"drain --keep-volumes {primary}", check=False)
@@ -63,6 +67,20 @@ def test_no_acknowledged_row_is_lost(tmp_path: Path, monkeypatch: pytest.MonkeyP
             print(f"power cut {number}: {result}", flush=True)
             assert result["lost"] == 0
             lab.revive()
+
+        project.flotilla("down")
+        wait("no gateway runs", 60, lambda: set(lab.on_all(GATEWAY_STATE).values()) == {"inactive\ninactive\n"})
+
+
+def the_gateway_is_confined_and_comes_back(lab: Lab, host: str) -> None:
+    process = lab.on(host, f"systemctl show -P MainPID {GATEWAY}").strip()
+    status = dict(line.split(":\t", 1) for line in lab.on(host, f"cat /proc/{process}/status").splitlines())
+    assert "0" not in status["Uid"].split()
+    assert int(status["CapBnd"], 16) == 0
+    assert lab.on(host, f"systemctl show -P MemoryMax {GATEWAY}") == f"{512 << 20}\n"
+    lab.on(host, f"kill -KILL {process}")
+    keys = "etcdctl --dial-timeout=60s --command-timeout=60s get --keys-only --prefix /"
+    assert "/leader" in lab.on(host, f"docker exec $(docker ps -q --filter=name=patroni-postgres) {keys}")
 
 
 def other_applications_see_none_of_its_keys(lab: Lab, folder: Path) -> None:

@@ -135,8 +135,6 @@ def test_no_port_is_open_that_nobody_asked_for(host: Host) -> None:
         # the resolver, for containers
         ("tcp", "10.67.0.1", 61953, "network"),
         ("udp", "10.67.0.1", 61953, "network"),
-        # etcd for the containers that have asked for it
-        ("tcp", "10.67.0.1", 61979, "network"),
     }
     if host.check_output("docker ps --quiet --filter name=^hello$"):
         wanted.add(("tcp", "any", 8080, "docker-proxy"))

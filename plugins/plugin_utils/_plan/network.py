@@ -30,6 +30,10 @@ from .settings import Network
 UNIT, SOCKET = "flotilla-network.service", "flotilla-network.socket"
 #: Units that the service starts when it needs them.
 HELPERS = ("flotilla-tunnel.service", "flotilla-proxy.service")
+#: The same, but the service restarts these when it starts, so that a change of them needs its restart.
+GATEWAY = ("flotilla-etcd-gateway.socket", "flotilla-etcd-gateway.service")
+#: The module of each program.
+_PROGRAMS = {"network": "flotilla.fleetd.network.daemon", "etcd-gateway": "flotilla.fleetd.etcd_gateway.main"}
 #: Settings that addresses in use depend on.
 FIXED = ("container_range", "subnet_size", "service_range")
 
@@ -187,17 +191,17 @@ def _probe(host: Host, machines: t.Sequence[Host], cluster: Cluster) -> Probe:
     )
 
 
-def _program(host: Host) -> str:
-    return f"{host.layout.library}/network"
+def _program(host: Host, name: str) -> str:
+    return f"{host.layout.library}/{name}"
 
 
 def installed(host: Host) -> dict[str, t.Any]:
     """Return what a machine has of the service, for a reset when the variables allow no plan."""
-    units = (f"/etc/systemd/system/{name}" for name in (SOCKET, UNIT, *HELPERS))
+    units = (f"/etc/systemd/system/{name}" for name in (SOCKET, UNIT, *GATEWAY, *HELPERS))
     return {
         "name": UNIT,
         "sockets": [SOCKET],
-        "files": [{"path": path} for path in (SETTINGS_FILE, _program(host), *units)],
+        "files": [{"path": path} for path in (SETTINGS_FILE, *(_program(host, name) for name in _PROGRAMS), *units)],
     }
 
 
@@ -217,7 +221,8 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
         "root": fleet.root(host),
         "layout": host.layout,
         "interpreter": fleet.interpreter(host, controller),
-        "program": _program(host),
+        "program": _program(host, "network"),
+        "gateway_program": _program(host, "etcd-gateway"),
         "interface": MESH,
         "key_directory": KEY_DIRECTORY.removeprefix("/etc/"),
         "control_socket": CONTROL_SOCKET,
@@ -229,6 +234,10 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
     def unit(name: str) -> dict[str, t.Any]:
         return {"path": f"/etc/systemd/system/{name}", "content": controller.render("network", f"{name}.j2", values)}
 
+    def program(name: str) -> dict[str, t.Any]:
+        content = controller.render("network", "program.j2", {**values, "module": _PROGRAMS[name]})
+        return {"path": _program(host, name), "content": content, "mode": "0755"}
+
     return {
         "name": UNIT,
         "sockets": [SOCKET],
@@ -238,9 +247,8 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
         "reads": programs.reads(host.layout),
         "files": [
             {"path": SETTINGS_FILE, "content": json.dumps(codec.encode(own), indent=2, sort_keys=True) + "\n"},
-            {"path": _program(host), "content": controller.render("network", "network.j2", values), "mode": "0755"},
-            unit(SOCKET),
-            unit(UNIT),
+            *map(program, _PROGRAMS),
+            *map(unit, (SOCKET, UNIT, *GATEWAY)),
             *({**unit(name), "restart": False} for name in HELPERS),
         ],
         "ready_timeout": settings.ready_timeout,

@@ -97,6 +97,8 @@ class Cluster:
     session: aiohttp.ClientSession | None = None
     most_connections: int = 64
     """0 for any number. Each watch has one of its own."""
+    most_answer_bytes: int = 0
+    """What is read of the answer to a call before :class:`TooLarge` is raised; 0 for any size."""
     watches: set[aiohttp.ClientResponse] = field(default_factory=set)
     closed: bool = False
     first: int = 0
@@ -265,7 +267,7 @@ class Etcd:
                 asyncio.timeout(seconds + len(text) / _RATE),
                 self._client().post(_url(endpoint, path), data=data, headers=self._headers()) as response,
             ):
-                text = await response.text("utf-8", "replace")
+                text = (await streams.read(response, self.cluster.most_answer_bytes)).decode("utf-8", "replace")
         except (TimeoutError, aiohttp.ClientError, OSError) as exc:
             raise _no_answer(endpoint, exc) from None
         return self._answer(endpoint, response.status, text)
@@ -488,15 +490,15 @@ class Etcd:
                     if index and not self.cluster.first:
                         break  # the nearest endpoint answers again
 
-    async def watch_answers(self, body: Json) -> AsyncGenerator[Json, None]:
+    async def watch_answers(self, body: Json, meter: streams.Meter | None = None) -> AsyncGenerator[Json, None]:
         """What etcd answers to any request for a watch. It ends as :meth:`watch` does, or with a compacted revision."""
-        async with aclosing(self._watch(body)) as results:
+        async with aclosing(self._watch(body, meter)) as results:
             async for _index, result in results:
                 yield result
                 if result.get("canceled"):
                     return
 
-    async def _watch(self, body: Json) -> AsyncGenerator[tuple[int, Json], None]:
+    async def _watch(self, body: Json, meter: streams.Meter | None = None) -> AsyncGenerator[tuple[int, Json], None]:
         """Answers, each with the number of the endpoint that sends them."""
         await self._prepare(_WATCH)
         last: e.EtcdError = e.Unreachable("no endpoint")
@@ -512,7 +514,7 @@ class Etcd:
                 last = exc
                 continue
             try:
-                async with response, aclosing(self._results(endpoint, response)) as results:
+                async with response, aclosing(self._results(endpoint, response, meter)) as results:
                     async for result in results:
                         yield index, result
             except e.EtcdError as exc:
@@ -531,9 +533,7 @@ class Etcd:
         self.cluster.requests += 1
         try:
             async with asyncio.timeout(self._timeout):
-                response = await self._client().post(
-                    endpoint + _WATCH, data=json.dumps(body), headers=headers, read_bufsize=2**22
-                )
+                response = await self._client().post(endpoint + _WATCH, data=json.dumps(body), headers=headers)
                 if response.status != 200:
                     text = await response.text("utf-8", "replace")
                     response.close()
@@ -543,11 +543,14 @@ class Etcd:
         streams.keep_tcp_alive(response)
         return response
 
-    async def _results(self, endpoint: str, response: aiohttp.ClientResponse) -> AsyncGenerator[Json, None]:
+    async def _results(
+        self, endpoint: str, response: aiohttp.ClientResponse, meter: streams.Meter | None
+    ) -> AsyncGenerator[Json, None]:
         self.cluster.watches.add(response)
         try:
-            async for line in streams.lines(response):
+            async for line in streams.lines(response, meter):
                 answer = json.loads(line)
+                del line  # a silent watch would keep it
                 if "error" in answer:
                     error = answer["error"]
                     raise self._error(endpoint, error if isinstance(error, dict) else answer)

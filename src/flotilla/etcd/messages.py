@@ -44,6 +44,10 @@ class Unreachable(EtcdError):
     late = False
 
 
+class TooLarge(EtcdError):
+    """An answer is longer than the client reads. A write has happened all the same."""
+
+
 class Compacted(EtcdError):
     """The revision that a watch wanted to start from is gone: list again."""
 

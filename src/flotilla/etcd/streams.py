@@ -2,14 +2,19 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Responses of etcd that stay open, as those of watches do."""
+"""Reads etcd's responses, which may be large, or stay open as those of watches do."""
 
 from __future__ import annotations
 
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 
 import aiohttp
+
+from .messages import TooLarge
+
+#: Is told the bytes of an answer that have arrived so far, and may raise to end it.
+Meter = Callable[[int], None]
 
 
 def keep_tcp_alive(response: aiohttp.ClientResponse) -> None:
@@ -28,14 +33,29 @@ def keep_tcp_alive(response: aiohttp.ClientResponse) -> None:
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
 
 
-async def lines(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
-    """Lines of any length: ``StreamReader.readline`` refuses lines longer than its buffer."""
-    parts: list[bytes] = []
+async def read(response: aiohttp.ClientResponse, most: int) -> bytes:
+    """Return the whole body. Raises TooLarge as soon as it has more than ``most`` bytes, unless that is 0."""
+    parts, size = [], 0
     async for chunk in response.content.iter_any():
+        parts.append(chunk)
+        if 0 < most < (size := size + len(chunk)):
+            raise TooLarge(f"an answer of etcd has more than {most} bytes")
+    return b"".join(parts)
+
+
+async def lines(response: aiohttp.ClientResponse, meter: Meter | None = None) -> AsyncIterator[bytes]:
+    """Lines of any length: ``StreamReader.readline`` refuses lines longer than its buffer."""
+    parts, size = list[bytes](), 0
+    async for chunk in response.content.iter_any():
+        if meter:
+            meter(size + len(chunk))
         head, newline, rest = chunk.partition(b"\n")
         while newline:
             parts.append(head)
             yield b"".join(parts)
-            parts = []
+            parts, size = [], 0
             head, newline, rest = rest.partition(b"\n")
         parts.append(head)
+        size += len(head)
+        if meter:
+            meter(size)

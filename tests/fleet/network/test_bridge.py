@@ -21,8 +21,8 @@ import pytest
 from network_views import APPLICATIONS, BLOG, DB, SETTINGS, WEB, replica, view
 from support import debian
 
-from flotilla.common.network import BRIDGE
-from flotilla.fleetd.network import rules
+from flotilla.common.network import BRIDGE, RESOLVER_PORT
+from flotilla.fleetd.network import queries, rules
 from flotilla.fleetd.network.view import View
 
 pytestmark = pytest.mark.root
@@ -242,3 +242,17 @@ def test_nor_does_it_reach_an_agent_to_which_the_machine_leads_that_address(mach
             assert agent.recv(100).decode() == GATEWAY
     finally:
         machine.host.run("nft", "delete table ip agent")
+
+
+def test_a_flood_of_queries_ends_before_the_resolvers_socket(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(queries, "BURST", 5)
+    monkeypatch.setattr(queries, "RATE", 1)
+    machine.load(SEEN)
+    kind = socket.AF_INET, socket.SOCK_DGRAM
+    with machine.host.open(*kind) as resolver:
+        resolver.bind((SETTINGS.resolver, RESOLVER_PORT))
+        for one, count in ((WEB, 100), (BLOG, 1)):
+            with machine.at[one.address].open(*kind) as client:
+                for _ in range(count):
+                    client.sendto(one.service.encode(), (SETTINGS.resolver, 53))
+        assert 5 <= len([*iter(lambda: resolver.recv(100), b"blog")]) < 50

@@ -17,8 +17,10 @@ from typing import NamedTuple
 from ... import etcd as e
 from ...common.network import ETCD_ENDPOINT
 from ..rate_limit import RateLimit
+from .budget import Budget, weigh
+from .checks import check_request
 from .namespace import Namespace, RefusalError, parts
-from .protobuf import Message, from_json, to_json
+from .protobuf import MOST_BYTES, Message, from_json, to_json
 
 UNIMPLEMENTED, UNAVAILABLE = 12, 14
 #: Bytes of an application's keys and values.
@@ -29,11 +31,12 @@ BURST, RATE = 4 << 20, 16 << 10
 KEY_BYTES, LEASE_BYTES = 256, 1024
 #: Watches of an application on one machine; each is a connection to etcd.
 MOST_WATCHES = 200
-REQUEST_BYTES = 1 << 20
+#: Bytes of JSON that are read of one answer of etcd. All keys of an application fit.
+ANSWER_BYTES = 2 * QUOTA
 #: These bound the memory that answers take: calls at a time, and a transaction's operations and ranges at any depth.
 MOST_CALLS, MOST_OPERATIONS, MOST_RANGES = 4, 128, 8
 #: A lease counts once more for each LEASE_SECONDS of its life, which bounds their number.
-LEASE_SECONDS, LONGEST_LEASE = 600, 7 * 86400
+LEASE_SECONDS = 600
 
 Send = Callable[[Message], Awaitable[None]]
 
@@ -68,6 +71,8 @@ NOT_OFFERED = "applications have keys, transactions, leases and watches, and no 
 
 def _refusal(error: e.EtcdError) -> RefusalError:
     """Clients know etcd's errors by their text, which must not have the member's address before it."""
+    if isinstance(error, e.TooLarge):
+        return RefusalError(e.EXHAUSTED, f"the answer has more than {ANSWER_BYTES >> 20} MiB: ask for less at a time")
     if isinstance(error, e.Unreachable) or error.code <= 0 or " says: " not in str(error):
         return RefusalError(UNAVAILABLE, "etcdserver: no leader")
     return RefusalError(error.code, str(error).partition(" says: ")[2])
@@ -75,10 +80,17 @@ def _refusal(error: e.EtcdError) -> RefusalError:
 
 def _check_size(transaction: Message) -> None:
     reads = [*parts(transaction, "request_range"), *parts(transaction, "request_delete_range")]
-    others = [*parts(transaction, "request_put"), *parts(transaction, "compare")]
+    others = [*parts(transaction, "request_put"), *parts(transaction, "compare"), *parts(transaction, "request_txn")]
     ranges = sum(bool(one.get("range_end")) for one in (*reads, *others))
     if len(reads) + len(others) > MOST_OPERATIONS or ranges > MOST_RANGES:
         raise RefusalError(e.INVALID, "etcdserver: too many operations in txn request")
+
+
+async def _check_each(kind: str, requests: AsyncIterator[Message], budget: Budget) -> AsyncIterator[Message]:
+    async for request in requests:
+        await budget.spend(weigh(request))
+        check_request(kind, request)
+        yield request
 
 
 class Tenant:
@@ -90,14 +102,21 @@ class Tenant:
         self._size, self._written, self._measured = 0, 0, -float("inf")
         self._watches, self._calls = 0, asyncio.Semaphore(MOST_CALLS)
 
-    async def serve(self, method: Method, requests: AsyncIterator[Message], send: Send) -> None:
-        """Answer the requests of one call. Raises :class:`~.namespace.RefusalError`."""
+    async def serve(self, method: Method, requests: AsyncIterator[Message], send: Send, budget: Budget) -> None:
+        """Answer the requests of one call of the container with this budget. Raises RefusalError."""
+
+        async def send_within_budget(response: Message) -> None:
+            with budget.hold(size := weigh(response)):
+                await send(response)
+                await budget.spend(size)
+
         try:
+            checked = _check_each(method.request, requests, budget)
             if method is WATCH:
-                await self._watch_all(requests, send)
+                await self._watch_all(checked, send_within_budget, budget)
             else:
-                async for request in requests:
-                    await send(self._space.strip(await self._answer(method, request)))
+                async for request in checked:
+                    await send_within_budget(self._space.strip(await self._answer(method, request)))
         except e.EtcdError as error:
             raise _refusal(error) from None
 
@@ -111,11 +130,7 @@ class Tenant:
             self._space.check_lease(request.get("ID", 0))
             request = request if "keys" in request and "timetolive" in method.path else {"ID": request["ID"]}
         elif method is GRANT:
-            if request.get("ID"):
-                raise RefusalError(e.INVALID, "the id of a lease cannot be chosen: leave it out")
-            if (seconds := max(request.get("TTL", 0), 0)) > LONGEST_LEASE:
-                raise RefusalError(e.INVALID, f"a lease of {seconds} s is too long: ask for at most {LONGEST_LEASE}")
-            self._charge(LEASE_BYTES * (1 + seconds // LEASE_SECONDS))
+            self._charge(LEASE_BYTES * (1 + request.get("TTL", 0) // LEASE_SECONDS))
             request["ID"] = self._space.lease(secrets.randbits(32))
         elif method in (MEMBERS, ALARMS):
             header = (await self._call(RANGE, {"key": self._space.prefix}))["header"]
@@ -137,7 +152,7 @@ class Tenant:
         size = sum(KEY_BYTES + len(one["key"]) + len(one.get("value", b"")) for one in puts)
         if not is_read:
             # with ignore_value, etcd stores the value that the key has once more
-            self._charge((size or KEY_BYTES) + REQUEST_BYTES * sum(bool(one.get("ignore_value")) for one in puts))
+            self._charge((size or KEY_BYTES) + MOST_BYTES * sum(bool(one.get("ignore_value")) for one in puts))
         if not size:
             return
         # other machines write too, and keys are replaced and removed
@@ -150,20 +165,28 @@ class Tenant:
             raise RefusalError(e.EXHAUSTED, f"an application has {QUOTA >> 20} MiB in etcd: delete some keys")
         self._written += size
 
-    async def _watch(self, number: int, request: Message, send: Send, created: asyncio.Event) -> None:
+    def _translate_event(self, number: int, answer: e.Json) -> Message:
+        """Return an answer of etcd as one of the client's watch with this number, and empty the original."""
+        response: Message = self._space.strip(from_json(WATCH.response, answer))
+        answer.pop("events", None)  # a silent watch would keep them
+        return {**response, "watch_id": number} if number else response
+
+    async def _watch(self, number: int, request: Message, send: Send, budget: Budget, created: asyncio.Event) -> None:
         self._watches += 1
         try:
             body = to_json(WATCH.request, {"create_request": request})
-            async with aclosing(self._client().watch_answers(body)) as answers:
-                async for answer in answers:
-                    response = self._space.strip(from_json(WATCH.response, answer))
-                    await send({**response, "watch_id": number} if number else response)
-                    created.set()
+            # one large value would else be in memory once for each watch
+            with budget.meter() as meter:
+                async with aclosing(self._client().watch_answers(body, meter)) as answers:
+                    async for answer in answers:
+                        meter(0)
+                        await send(self._translate_event(number, answer))
+                        created.set()
         finally:
             self._watches -= 1
             created.set()
 
-    async def _watch_all(self, requests: AsyncIterator[Message], send: Send) -> None:
+    async def _watch_all(self, requests: AsyncIterator[Message], send: Send, budget: Budget) -> None:
         """Watches go on when the client has no more requests. When one breaks all do, and the client resumes them."""
         watches, numbers = dict[int, asyncio.Task[None]](), itertools.count()
         try:
@@ -173,8 +196,12 @@ class Tenant:
                         if self._watches >= MOST_WATCHES:
                             raise RefusalError(e.EXHAUSTED, f"an application has {MOST_WATCHES} watches on a machine")
                         self._space.confine(wanted)
-                        number, created = wanted.pop("watch_id", 0) or next(numbers), asyncio.Event()
-                        watches[number] = group.create_task(self._watch(number, wanted, send, created))
+                        watches = {number: task for number, task in watches.items() if not task.done()}
+                        number = wanted.pop("watch_id", 0) or next(one for one in numbers if one not in watches)
+                        if number in watches:
+                            raise RefusalError(e.INVALID, f"watch_id {number} is in use: give another one, or none")
+                        created = asyncio.Event()
+                        watches[number] = group.create_task(self._watch(number, wanted, send, budget, created))
                         await created.wait()  # clients know the answers by their order
                     elif (number := request.get("cancel_request", {"watch_id": -1}).get("watch_id", 0)) in watches:
                         watches.pop(number).cancel()

@@ -20,27 +20,47 @@ from h2.exceptions import H2Error
 
 from ... import etcd as e
 from . import protobuf
-from .gateway import METHODS, NOT_OFFERED, REQUEST_BYTES, UNIMPLEMENTED, Method, Tenant
+from .budget import CALL_BYTES, Budget
+from .gateway import METHODS, NOT_OFFERED, UNIMPLEMENTED, Method, Tenant
 from .namespace import RefusalError
 from .protobuf import Message
 
 _BY_PATH = {f"/etcdserverpb.{one.grpc}": one for one in METHODS}
+#: Bytes that h2 gets at a time, so that its work is counted before it gets more.
+PIECE = 4096
 
 
 @dataclass
 class _Stream:
-    """``parts`` has what has arrived and was not read yet, and None at the end."""
+    """One call.
 
-    parts: asyncio.Queue[events.DataReceived | None] = field(default_factory=asyncio.Queue)
+    :ivar data: what has arrived, and is not answered yet
+    :ivar held: bytes that it has taken of the container's budget
+    :ivar window_used: bytes that have arrived since its window was last opened
+    """
+
+    task: asyncio.Task[None]
+    data: bytearray = field(default_factory=bytearray)
+    held: int = CALL_BYTES
+    window_used: int = 0
+    has_ended: bool = False
+    changed: asyncio.Event = field(default_factory=asyncio.Event)
     sending: asyncio.Lock = field(default_factory=asyncio.Lock)
-    task: asyncio.Task[None] | None = None
+
+    def add(self, event: events.DataReceived) -> None:
+        self.data += event.data
+        self.held += len(event.data)
+        self.window_used += event.flow_controlled_length
+        self.changed.set()
 
 
 class Connection:
-    """Serves one client, which belongs to this tenant."""
+    """Serves one client, which belongs to this tenant and has this budget."""
 
-    def __init__(self, tenant: Tenant, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._tenant, self._reader, self._writer = tenant, reader, writer
+    def __init__(
+        self, tenant: Tenant, budget: Budget, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        self._tenant, self._budget, self._reader, self._writer = tenant, budget, reader, writer
         self._h2 = H2Connection(H2Configuration(client_side=False, header_encoding="latin-1"))
         self._streams: dict[int, _Stream] = {}
         self._window = asyncio.Event()
@@ -53,53 +73,70 @@ class Connection:
         """Return when the connection has ended."""
         self._h2.initiate_connection()
         try:
-            with suppress(H2Error, OSError):  # each is the end of the connection
-                while data := await self._reader.read(65536):
-                    for event in self._h2.receive_data(data):
+            with suppress(H2Error, OSError, RefusalError):  # each is the end of the connection
+                while data := await self._reader.read(PIECE):
+                    for event in (arrived := self._h2.receive_data(data)):
                         self._on_event(event)
                     self._flush()
                     await self._writer.drain()
+                    await self._budget.spend(len(data), len(arrived))
         finally:
             for stream in self._streams.values():
-                if stream.task:
-                    stream.task.cancel()
-            self._writer.close()
+                stream.task.cancel()
+            self._writer.transport.abort()  # close() would keep what a client does not read
 
     def _on_event(self, event: Any) -> None:
-        stream = self._streams.get(getattr(event, "stream_id", 0))
+        """Raises RefusalError if the container has no budget for it."""
+        number = getattr(event, "stream_id", 0)
+        stream = self._streams.get(number)
         if isinstance(event, events.RequestReceived):
             headers: dict[Any, Any] = dict(event.headers)
-            self._streams[event.stream_id] = stream = _Stream()
-            stream.task = asyncio.create_task(self._call(event.stream_id, _BY_PATH.get(headers[":path"])))
+            self._budget.take(CALL_BYTES)
+            task = asyncio.create_task(self._call(number, _BY_PATH.get(headers.get(":path", ""))))
+            task.add_done_callback(lambda _task: self._budget.release(self._streams.pop(number).held))
+            self._streams[number] = _Stream(task)
         elif isinstance(event, events.DataReceived):
             # the stream's own window opens only when the data are read
             if event.flow_controlled_length:
                 self._h2.increment_flow_control_window(event.flow_controlled_length)
             if stream:
-                stream.parts.put_nowait(event)
+                self._budget.take(len(event.data))
+                stream.add(event)
         elif isinstance(event, events.StreamEnded) and stream:
-            stream.parts.put_nowait(None)
-        elif isinstance(event, events.StreamReset) and stream and stream.task:
+            stream.has_ended = True
+            stream.changed.set()
+        elif isinstance(event, events.StreamReset) and stream:
             stream.task.cancel()
-            del self._streams[event.stream_id]
         elif isinstance(event, (events.WindowUpdated, events.RemoteSettingsChanged)):
             self._window.set()
 
-    async def _requests(self, number: int, kind: str) -> AsyncIterator[Message]:
-        data, parts = b"", self._streams[number].parts
-        while part := await parts.get():
-            data += part.data
+    async def _await_bytes(self, number: int, size: int) -> bool:
+        """Wait until a stream has so many bytes. Returns False if it ends before."""
+        stream = self._streams[number]
+        while len(stream.data) < size and not stream.has_ended:
             with suppress(H2Error, KeyError, ValueError):  # the client has ended the stream, or sent nothing
-                self._h2.increment_flow_control_window(part.flow_controlled_length, number)
+                self._h2.increment_flow_control_window(stream.window_used, number)
+            stream.window_used = 0
             self._flush()
-            while len(data) >= 5:
-                end = 5 + int.from_bytes(data[1:5], "big")
-                if data[0] or end > REQUEST_BYTES:
-                    raise RefusalError(e.INVALID, "etcdserver: request is too large" if not data[0] else "compressed")
-                if len(data) < end:
-                    break
-                yield protobuf.decode(kind, data[5:end])
-                data = data[end:]
+            stream.changed.clear()
+            await stream.changed.wait()
+        return len(stream.data) >= size
+
+    async def _requests(self, number: int, kind: str) -> AsyncIterator[Message]:
+        stream = self._streams[number]
+        while await self._await_bytes(number, 5):
+            size = int.from_bytes(stream.data[1:5], "big")
+            if stream.data[0] or size > protobuf.MOST_BYTES:
+                raise RefusalError(e.INVALID, "compressed" if stream.data[0] else protobuf.TOO_LARGE)
+            if not await self._await_bytes(number, 5 + size):
+                break
+            await self._budget.spend_on_parsing(size)
+            yield protobuf.decode(kind, bytes(stream.data[5 : 5 + size]))
+            del stream.data[: 5 + size]
+            stream.held -= 5 + size
+            self._budget.release(5 + size)
+        if stream.data:
+            raise RefusalError(e.INVALID, "a request is cut off")
 
     async def _send(self, number: int, message: bytes) -> None:
         data = memoryview(b"\0" + len(message).to_bytes(4, "big") + message)
@@ -112,7 +149,7 @@ class Connection:
                 self._h2.send_data(number, bytes(data[:room]))
                 data = data[room:]
                 self._flush()
-        await self._writer.drain()
+                await self._writer.drain()
 
     async def _call(self, number: int, method: Method | None) -> None:
         code, text = 0, ""
@@ -122,9 +159,10 @@ class Connection:
                 if method is None:
                     raise RefusalError(UNIMPLEMENTED, NOT_OFFERED)
                 requests, kind = self._requests(number, method.request), method.response
-                await self._tenant.serve(method, requests, lambda one: self._send(number, protobuf.encode(kind, one)))
+                await self._tenant.serve(
+                    method, requests, lambda one: self._send(number, protobuf.encode(kind, one)), self._budget
+                )
             except (RefusalError, ValueError) as error:
                 code, text = error.code if isinstance(error, RefusalError) else e.INVALID, str(error)
             self._h2.send_headers(number, [("grpc-status", str(code)), ("grpc-message", quote(text))], end_stream=True)
             self._flush()
-        self._streams.pop(number, None)

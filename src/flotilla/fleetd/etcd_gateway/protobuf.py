@@ -12,12 +12,16 @@ dictionary, or a list of those. All functions raise ValueError for what is no su
 from __future__ import annotations
 
 import base64
+import json
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 Message = dict[str, Any]
 
-_ENUMS = {
+#: Bytes of a request, and its fields at any depth. A transaction with 128 operations has some 1,500.
+MOST_BYTES, MOST_FIELDS = 1 << 20, 4096
+ENUMS = {
     "Order": ("NONE", "ASCEND", "DESCEND"),
     "SortTarget": ("KEY", "VERSION", "CREATE", "MOD", "VALUE"),
     "Result": ("EQUAL", "GREATER", "LESS", "NOT_EQUAL"),
@@ -71,7 +75,10 @@ _SCHEMA = {
     "StatusResponse": "header:Header version:str",
     "HeaderResponse": "header:Header",
 }
+TOO_LARGE = "etcdserver: request is too large"
 _DEEPEST = 16
+_INTEGER = re.compile("-?[0-9]{1,20}")
+_TOO_MANY = f"a request has more than {MOST_FIELDS} fields"
 
 
 class _Field(NamedTuple):
@@ -88,7 +95,7 @@ def _fields(text: str) -> Iterator[_Field]:
         yield _Field(int(number or position), name, kind.lstrip("*") or "int", kind.startswith("*"))
 
 
-_FIELDS = {kind: tuple(_fields(text)) for kind, text in _SCHEMA.items()}
+FIELDS = {kind: tuple(_fields(text)) for kind, text in _SCHEMA.items()}
 
 
 def _varint(number: int) -> bytes:
@@ -119,51 +126,84 @@ def _items(data: bytes) -> Iterator[tuple[int, int | bytes]]:
         at += number if tag & 7 else 0
 
 
-def _decoded(kind: str, raw: int | bytes, depth: int) -> object:
-    if isinstance(raw, bytes) != (kind in ("bytes", "str", *_FIELDS)):
+def _decoded(kind: str, raw: int | bytes, depth: int, allowance: Iterator[int]) -> object:
+    if isinstance(raw, bytes) != (kind in ("bytes", "str", *FIELDS)):
         raise ValueError(f"a field of the type {kind} has another one")
     if isinstance(raw, bytes):
-        return raw if kind == "bytes" else raw.decode() if kind == "str" else decode(kind, raw, depth + 1)
+        return raw if kind == "bytes" else raw.decode() if kind == "str" else _decode(kind, raw, depth + 1, allowance)
     return bool(raw) if kind == "bool" else raw - 2**64 if kind == "int" and raw >= 2**63 else raw
 
 
-def decode(kind: str, data: bytes, depth: int = 0) -> Message:
-    """Return the message of this type that is in protobuf."""
+def _count_field(allowance: Iterator[int]) -> None:
+    if next(allowance, None) is None:
+        raise ValueError(_TOO_MANY)
+
+
+def _decode(kind: str, data: bytes, depth: int, allowance: Iterator[int]) -> Message:
     if depth > _DEEPEST:
         raise ValueError("it is nested too deeply")
-    fields, message = {one.number: one for one in _FIELDS[kind]}, Message()
+    fields, message = {one.number: one for one in FIELDS[kind]}, Message()
     for number, raw in _items(data):
-        if (field := fields.get(number)) and field.is_list:
-            is_packed = field.kind in _ENUMS and isinstance(raw, bytes)  # all of their values take one byte
-            values = list(raw) if isinstance(raw, bytes) and is_packed else [_decoded(field.kind, raw, depth)]
-            message.setdefault(field.name, []).extend(values)
-        elif field:
-            message[field.name] = _decoded(field.kind, raw, depth)
+        _count_field(allowance)
+        if (field := fields.get(number)) is None:
+            continue
+        if not field.is_list:
+            message[field.name] = _decoded(field.kind, raw, depth, allowance)
+        elif field.kind in ENUMS and isinstance(raw, bytes):  # packed, and all of their values take one byte
+            for value in raw:
+                _count_field(allowance)
+                message.setdefault(field.name, []).append(value)
+        else:
+            message.setdefault(field.name, []).append(_decoded(field.kind, raw, depth, allowance))
     return message
+
+
+def _check_size(data: bytes) -> None:
+    if len(data) > MOST_BYTES:
+        raise ValueError(TOO_LARGE)
+
+
+def decode(kind: str, data: bytes) -> Message:
+    """Return the request of this type that is in protobuf. It reads no field beyond the first MOST_FIELDS."""
+    _check_size(data)
+    return _decode(kind, data, 0, iter(range(MOST_FIELDS)))
 
 
 def encode(kind: str, message: Mapping[str, Any]) -> bytes:
     """Return a message of this type in protobuf."""
     parts = []
-    for field in (one for one in _FIELDS[kind] if one.name in message):
+    for field in (one for one in FIELDS[kind] if one.name in message):
         for value in message[field.name] if field.is_list else [message[field.name]]:
             if isinstance(value, int):
                 parts += [_varint(field.number << 3), _varint(value)]
             else:
-                data = encode(field.kind, value) if field.kind in _FIELDS else value
+                data = encode(field.kind, value) if field.kind in FIELDS else value
                 data = data.encode() if isinstance(data, str) else data
                 parts += [_varint(field.number << 3 | 2), _varint(len(data)), data]
     return b"".join(parts)
 
 
+def _read_integer(kind: str, value: object) -> int:
+    """Return an integer of 64 bits, which JSON has as a number or as text. Raises TypeError."""
+    text = str(int(value) if isinstance(value, float) and value.is_integer() else value)
+    if not _INTEGER.fullmatch(text) or not 0 <= int(text) + (2**63 if kind == "int" else 0) < 2**64:
+        raise TypeError
+    return int(text)
+
+
 def _from_json(kind: str, value: Any, depth: int) -> object:
-    if kind in _FIELDS:
+    if kind in FIELDS:
         return from_json(kind, value, depth + 1)
-    if kind == "bytes":
-        return base64.b64decode(value + "==", b"-_")
-    if kind in _ENUMS and value in _ENUMS[kind]:
-        return _ENUMS[kind].index(value)
-    return str(value) if kind == "str" else bool(value) if kind == "bool" else int(value)
+    if kind in ENUMS and value in ENUMS[kind]:
+        return ENUMS[kind].index(value)
+    if kind not in ("bytes", "str", "bool"):
+        return _read_integer(kind, value)
+    if not isinstance(value, bool if kind == "bool" else str):
+        raise TypeError
+    if isinstance(value, str) and kind == "bytes":
+        text = value.rstrip("=")
+        return base64.b64decode(text + "=" * (-len(text) % 4), b"-_", validate=True)
+    return value
 
 
 def from_json(kind: str, data: Any, depth: int = 0) -> Message:
@@ -171,21 +211,35 @@ def from_json(kind: str, data: Any, depth: int = 0) -> Message:
     if not isinstance(data, dict) or depth > _DEEPEST:
         raise ValueError(f"a {kind} is no JSON object, or is nested too deeply")
     given, message = {name.replace("_", "").lower(): value for name, value in data.items()}, Message()
-    for field in _FIELDS[kind]:
+    for field in FIELDS[kind]:
         if (value := given.get(field.name.replace("_", "").lower())) is not None:
             try:
+                if field.is_list != isinstance(value, list):
+                    raise TypeError
                 values = [_from_json(field.kind, one, depth) for one in (value if field.is_list else [value])]
-            except (TypeError, OverflowError):
+            except TypeError:
                 raise ValueError(f"{field.name} has the wrong type") from None
             message[field.name] = values if field.is_list else values[0]
     return message
 
 
+def decode_json(kind: str, data: bytes) -> Message:
+    """Return the request of this type that is in a JSON text, whose size and values are counted before it is read."""
+    _check_size(data)
+    # one of these comes before each value, and none is in base64
+    if sum(data.count(mark) for mark in b",[{") > MOST_FIELDS:
+        raise ValueError(_TOO_MANY)
+    try:
+        return from_json(kind, json.loads(data.decode() or "{}"))
+    except RecursionError:
+        raise ValueError("it is nested too deeply") from None
+
+
 def _to_json(kind: str, value: Any) -> object:
-    if kind in _FIELDS:
+    if kind in FIELDS:
         return to_json(kind, value)
-    if kind in _ENUMS:
-        return _ENUMS[kind][value] if 0 <= value < len(_ENUMS[kind]) else value
+    if kind in ENUMS:
+        return ENUMS[kind][value] if 0 <= value < len(ENUMS[kind]) else value
     return base64.b64encode(value).decode() if kind == "bytes" else value if kind == "bool" else str(value)
 
 
@@ -193,6 +247,6 @@ def to_json(kind: str, message: Mapping[str, Any]) -> dict[str, Any]:
     """Return a message of this type as etcd writes it in JSON."""
     return {
         one.name: [_to_json(one.kind, item) for item in value] if one.is_list else _to_json(one.kind, value)
-        for one in _FIELDS[kind]
+        for one in FIELDS[kind]
         if (value := message.get(one.name)) is not None
     }

@@ -29,7 +29,6 @@ from ... import etcd as e
 from ...common import codec
 from ...common.config import Config, ConfigError, load
 from ...common.network import (
-    ETCD_GATEWAY_PORT,
     PROXY_DOWN,
     READY,
     SETTINGS_FILE,
@@ -47,6 +46,7 @@ from ..network_client import HEARTBEAT
 from . import announcer, haproxy, kernel, leases, mesh, probe, proxy
 from .containers import Containers
 from .engine import Engine
+from .gateway_unit import GatewayUnit
 from .registry import Registry
 from .resolver import Resolver
 from .rules import BridgePort
@@ -102,6 +102,7 @@ class NetworkDaemon:
         self._containers = Containers(settings, self._engine, RUNTIME, self._on_change, self._on_engine)
         self._mesh = mesh.Mesh(settings, machine)
         self._kernel, self._proxy = kernel.Kernel(settings), proxy.Proxy()
+        self._gateway_unit = GatewayUnit(RUNTIME, lambda: load(FLEET_CONF)[0])
         self._announcer = announcer.Announcer(config.socket)
         self._known = View(settings, machine, metadata=config.metadata, etcd_hosts=_etcd_hosts(config))
         self._is_stale = True
@@ -123,7 +124,8 @@ class NetworkDaemon:
         self._cleanup = Job("end stale connections", self._do_cleanup)
         self._certificates = Job("fetch certificates", self._do_certificates)
         self._routes = Job("run its proxy", self._do_routes)
-        self._local_jobs = (self._prepare, self._rules, self._cleanup, self._routes)
+        self._gateway = Job("run its gateway to etcd", lambda: self._gateway_unit.apply(self.view().etcd_users))
+        self._local_jobs = (self._prepare, self._rules, self._cleanup, self._routes, self._gateway)
         self._jobs: tuple[Job, ...] = (
             self._register,
             self._publish,
@@ -181,6 +183,7 @@ class NetworkDaemon:
             self._rules,
             self._cleanup,
             self._routes,
+            self._gateway,
         ):
             job.kick()
 
@@ -197,6 +200,7 @@ class NetworkDaemon:
         self._tunnels = None
         self._kernel.forget()
         self._proxy.forget()
+        self._gateway_unit.forget()
         self._prepare.kick()
         self._on_change()
 
@@ -205,6 +209,7 @@ class NetworkDaemon:
             for _round in range(int(REPAIR_SECONDS / PROBE_SECONDS)):
                 await asyncio.sleep(PROBE_SECONDS)
                 self._probe.kick()
+                self._gateway.kick()  # its certificate or password may have been replaced
                 self._save()
             self._repair()
 
@@ -312,6 +317,8 @@ class NetworkDaemon:
         options = await self._containers.join(service, unit, mode, self._own.subnet)
         if error := await self._rules.done() or self._prepare.error:
             raise OSError(f"this machine {error}")
+        if service.etcd and (error := await self._gateway.done()):
+            raise OSError(f"this machine {error}")
         used = {alias: view.services[other] for alias, other in service.uses.items() if other in view.services}
         hosts = [f"--add-host={alias}:{self._settings.service_address(one.number)}" for alias, one in used.items()]
         return [*options, *hosts] if mode == "host" else options
@@ -403,20 +410,6 @@ class NetworkDaemon:
         writer.write(json.dumps(answer).encode() + b"\n")
         writer.close()
 
-    async def _serve_etcd(self, listener: socket.socket) -> None:
-        server, tasks = None, set[asyncio.Task[None]]()
-        while True:
-            try:
-                connection, (address, _port) = await asyncio.get_running_loop().sock_accept(listener)
-                from ..etcd_gateway.server import Server  # it takes memory, and most machines never need it
-            except (OSError, ImportError) as error:
-                log.warning("cannot serve etcd to applications: %s", error)
-                await asyncio.sleep(1)
-                continue
-            server = server or Server(lambda source: self.view().etcd_user(source), self._registry.etcd)
-            tasks.add(task := asyncio.create_task(server.serve(connection, address)))
-            task.add_done_callback(tasks.discard)
-
     async def _serve(self, sockets: Sequence[socket.socket]) -> None:
         """Begin once it is known what runs; until then systemd holds queries and requests."""
         await _within(ETCD_SECONDS, self._registry.is_current.wait(), self._containers.is_known.wait())
@@ -426,10 +419,8 @@ class NetworkDaemon:
         for one in sockets:
             if one.family == socket.AF_UNIX:
                 works.append((await asyncio.start_unix_server(self._serve_request, sock=one)).serve_forever())
-            elif one.getsockname()[1] == ETCD_GATEWAY_PORT:
-                works.append(self._serve_etcd(one))
             elif one.type == socket.SOCK_STREAM:
-                works.append((await asyncio.start_server(resolver.serve_connection, sock=one)).serve_forever())
+                works.append(resolver.serve_tcp(one))
             else:
                 works.append(resolver.serve_udp(one))
         await asyncio.gather(*works)

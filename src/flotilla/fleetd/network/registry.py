@@ -216,7 +216,6 @@ class Registry:
         while True:
             try:
                 self.client = connect(self._load())
-                self.client.cluster.most_connections = 0  # the gateway bounds those of each application
                 await self._follow()
             except (e.EtcdError, OSError, ConfigError) as error:
                 if str(error) != said:

@@ -6,10 +6,13 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import socket
-from collections import Counter
-from collections.abc import Callable, Sequence
+import time
+from collections import defaultdict
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field
 from ipaddress import IPv4Network, ip_address
 from pathlib import Path
 
@@ -22,15 +25,18 @@ import dns.reversename
 import dns.rrset
 
 from ...common.network import Endpoint
-from . import names
+from ..rate_limit import RateLimit
+from . import names, queries
 from .view import View
+
+log = logging.getLogger(__name__)
 
 #: Seconds for which an answer may be kept. The address of a service lasts, that of a container does not.
 TTL = 5
 UPSTREAM_PORT, UPSTREAM_SECONDS = 53, 2.0
 IDLE_SECONDS = 10.0
-#: Queries and connections of one container at a time, so that it cannot use up this process's sockets.
-MOST_OPEN = 256
+#: Datagrams and connections of one container at a time, which bounds the sockets and the memory that it takes.
+MOST_OPEN, MOST_CONNECTIONS = 256, 64
 _RESOLV_CONF = Path("/etc/resolv.conf")
 
 
@@ -66,7 +72,7 @@ def answer(view: View, source: str, query: dns.message.Message) -> dns.message.M
     """Return the response to a container's query, or else the addresses of the servers to ask. Raises DNSException."""
     response, client = dns.message.make_response(query, recursion_available=True), view.local.get(source)
     service = view.services.get(client.service) if client else None
-    if client is None or service is None or len(query.question) != 1:
+    if client is None or service is None:
         response.set_rcode(dns.rcode.REFUSED)
         return response
     question = query.question[0]
@@ -111,15 +117,54 @@ async def forward(servers: Sequence[str], data: bytes, over_tcp: bool) -> bytes:
     return response
 
 
+async def _receive(connection: socket.socket, size: int) -> bytes:
+    """Return so many bytes, and read no more: the rest waits in the kernel. Raises OSError if the client has gone."""
+    data = b""
+    while len(data) < size:
+        if not (part := await asyncio.get_running_loop().sock_recv(connection, size - len(data))):
+            raise ConnectionResetError
+        data += part
+    return data
+
+
+@dataclass
+class _Budget:
+    """What one container uses of the resolver."""
+
+    rate: RateLimit = field(default_factory=lambda: RateLimit(queries.BURST, queries.RATE))
+    datagrams: set[asyncio.Task[None]] = field(default_factory=set)
+    connections: set[asyncio.Task[None]] = field(default_factory=set)
+
+    def take_query(self) -> bool:
+        """Count a query, and return True, unless there have been too many."""
+        if self.rate.wait(now := time.monotonic()):
+            return False
+        self.rate.take(1, now)
+        return True
+
+
+def _start(work: Coroutine[None, None, None], tasks: set[asyncio.Task[None]]) -> None:
+    tasks.add(task := asyncio.create_task(work))
+    task.add_done_callback(tasks.discard)
+
+
 class Resolver:
     """``view`` returns what is known now."""
 
     def __init__(self, view: Callable[[], View]) -> None:
         self._view = view
-        self._open = Counter[str]()
+        self._budgets = defaultdict[str, _Budget](_Budget)
+
+    def _find_budget(self, source: str) -> _Budget:
+        """Return the budget of a container. All other senders share one, as they may have any number of addresses."""
+        return self._budgets[source if source in self._view().local else ""]
 
     async def respond(self, source: str, data: bytes, over_tcp: bool) -> bytes:
-        """Return the response to a query; b"" for what is none."""
+        """Return the response to a message; b"" if it gets none."""
+        try:
+            data = queries.clean_query(data)
+        except queries.NoQueryError as error:
+            return error.response
         try:
             query = dns.message.from_wire(data)
             response = answer(self._view(), source, query)
@@ -137,38 +182,45 @@ class Resolver:
         except (dns.exception.DNSException, ValueError):
             return b""
 
+    async def _reply(self, listener: socket.socket, data: bytes, client: tuple[str, int]) -> None:
+        with suppress(OSError):  # the client asks again
+            if response := await self.respond(client[0], data, over_tcp=False):
+                listener.sendto(response, client)
+
     async def serve_udp(self, listener: socket.socket) -> None:
-        """Answer datagrams for ever."""
-        loop, tasks = asyncio.get_running_loop(), set[asyncio.Task[None]]()
-
-        async def reply(data: bytes, client: tuple[str, int]) -> None:
-            try:
-                if response := await self.respond(client[0], data, over_tcp=False):
-                    listener.sendto(response, client)
-            except OSError:  # the client asks again
-                return
-            finally:
-                self._open[client[0]] -= 1
-
+        """Answer datagrams for ever. Those beyond a container's budget are dropped unread."""
         while True:
-            data, client = await loop.sock_recvfrom(listener, 4096)
-            if self._open[client[0]] < MOST_OPEN:
-                self._open[client[0]] += 1
-                tasks.add(task := asyncio.create_task(reply(data, client)))
-                task.add_done_callback(tasks.discard)
+            data, client = await asyncio.get_running_loop().sock_recvfrom(listener, queries.MOST_BYTES + 1)
+            budget = self._find_budget(client[0])
+            if len(budget.datagrams) < MOST_OPEN and budget.take_query():
+                _start(self._reply(listener, data, client), budget.datagrams)
             await asyncio.sleep(0)  # a flood of queries must leave time for all else
 
-    async def serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Answer the queries of one TCP connection."""
-        source = writer.get_extra_info("peername", ("",))[0]
-        self._open[source] += 1
+    async def _serve_connection(self, connection: socket.socket, source: str, budget: _Budget) -> None:
         # each of these is the end of the connection
-        with suppress(OSError, TimeoutError, asyncio.IncompleteReadError):
-            while self._open[source] <= MOST_OPEN:
+        with connection, suppress(OSError, TimeoutError):
+            while True:
                 async with asyncio.timeout(IDLE_SECONDS):
-                    data = await reader.readexactly(int.from_bytes(await reader.readexactly(2), "big"))
-                    response = await self.respond(source, data, over_tcp=True)
-                    writer.write(len(response).to_bytes(2, "big") + response)
-                    await writer.drain()
-        self._open[source] -= 1
-        writer.close()
+                    size = int.from_bytes(await _receive(connection, 2), "big")
+                    if size > queries.MOST_BYTES or not budget.take_query():
+                        return
+                    if not (response := await self.respond(source, await _receive(connection, size), over_tcp=True)):
+                        return
+                    await asyncio.get_running_loop().sock_sendall(connection, len(response).to_bytes(2) + response)
+                await asyncio.sleep(0)  # nothing above waits while more queries are there
+
+    async def serve_tcp(self, listener: socket.socket) -> None:
+        """Answer connections for ever. Those beyond a container's budget are closed."""
+        while True:
+            try:
+                connection, (source, _port) = await asyncio.get_running_loop().sock_accept(listener)
+            except OSError as error:
+                log.warning("cannot accept a connection to the resolver: %s", error)
+                await asyncio.sleep(1)
+                continue
+            budget = self._find_budget(source)
+            if len(budget.connections) < MOST_CONNECTIONS and budget.take_query():
+                _start(self._serve_connection(connection, source, budget), budget.connections)
+            else:
+                connection.close()
+            await asyncio.sleep(0)

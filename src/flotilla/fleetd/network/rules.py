@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from ...common.network import BRIDGE, ETCD_GATEWAY_PORT, MESH, RESOLVER_PORT
+from . import queries
 from .view import View
 
 #: Tables of their own, as docker rewrites its tables and the host may have a firewall.
@@ -157,6 +158,7 @@ def _input(view: View) -> Iterator[str]:
     settings = view.settings
     yield 'iif "lo" accept'
     yield f"iifname {_BRIDGE} meta nfproto != ipv4 drop"  # no rule below judges it
+    yield f"iifname {_BRIDGE} ip daddr {settings.resolver} udp dport {RESOLVER_PORT} jump queries"
     if not settings.encryption:
         for family, some in _hosts(view).items():
             yield f"{family} saddr {_set(some)} udp dport {settings.port} accept"
@@ -166,7 +168,7 @@ def _input(view: View) -> Iterator[str]:
     yield f"iifname != {_BRIDGE} accept"
     yield from _strangers(view)
     yield f"ip daddr {settings.resolver} {_DNS} {RESOLVER_PORT} accept"
-    if users := [address for address in view.local if view.etcd_user(address)]:
+    if users := view.etcd_users:
         yield f"ip saddr {_set(users)} ip daddr {settings.resolver} tcp dport {ETCD_GATEWAY_PORT} accept"
     if settings.private_ports:
         yield f"tcp dport {_set(settings.private_ports)} goto refuse"
@@ -174,6 +176,12 @@ def _input(view: View) -> Iterator[str]:
     yield from _internal(view)
     yield from _cloud_metadata(view)
     yield f"ip daddr {settings.service_range} goto refuse"
+
+
+def _queries(view: View) -> Iterator[str]:
+    """Drop what is beyond a container's budget before it fills the resolver's socket, which all containers share."""
+    for address in sorted(view.local):
+        yield f"ip saddr {address} limit rate over {queries.RATE}/second burst {queries.BURST} packets drop"
 
 
 def _ports(ports: Sequence[BridgePort]) -> Iterator[str]:
@@ -212,6 +220,7 @@ def ruleset(view: View, ports: Sequence[BridgePort]) -> str:
         # Nothing leaves in clear. Open connections wait, as the tunnel may only be restarting.
         "no_tunnel": ["ct state established drop", "goto refuse"],
         "services": _services(view),
+        "queries": _queries(view),
         "from_container": _from_container(view),
         "prerouting": [
             f"iifname {_BRIDGE} ip daddr {resolver} {_DNS} 53 dnat ip to {resolver}:{RESOLVER_PORT}",

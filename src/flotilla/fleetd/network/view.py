@@ -104,11 +104,11 @@ class View:
         """
         return self.ready(service) or self._replicas(service, STARTING)
 
-    def etcd_user(self, address: str) -> str:
-        """Return the application of the local container with this address if its service has ``etcd``, else ""."""
-        service = self.local[address].service if address in self.local else ""
-        found = ((name, network.service(service)) for name, network in self.applications.items())
-        return next((name for name, one in found if one and one.etcd), "")
+    @cached_property
+    def etcd_users(self) -> dict[str, str]:
+        """The application of each local container whose service has ``etcd``, by the container's address."""
+        owners = {one.name: name for name, network in self.applications.items() for one in network.services if one.etcd}
+        return {address: owners[one.service] for address, one in self.local.items() if one.service in owners}
 
     def names(self, client: str) -> dict[str, list[NetworkService]]:
         """Map each name that a service resolves to the services behind it."""
