@@ -4,3 +4,5 @@ security_fixes:
     keys without a value and keys of ``x-flotilla`` that docker compose drops. They switched the protection off in silence.
   - proxy - guards judge the host name and path that the service gets, and no upgrade but WebSocket is passed on. A plan in which
     ``strip_path``, a wildcard, an entry without host or a published port leads around a guard is refused.
+bugfixes:
+  - certificates - lego 5, which has another command line, is refused with the name of a release that works.

@@ -81,6 +81,13 @@ def test_a_program_that_is_missing_is_refused_only_if_it_is_needed() -> None:
     assert problem.startswith("a lacks haproxy and lego: run site.yml")
 
 
+def test_a_lego_that_a_machine_cannot_use_is_refused_unless_an_archive_replaces_it() -> None:
+    too_new = [report("a", refusals={"lego": "is too new"})]
+    assert planned([WEB], [FRONT], reports=too_new).errors == ["proxy front: on a, is too new"]
+    archive = {"email": "a@b.c", "lego_url": "https://a.example/lego_v4.35.2_linux.tar.gz", "lego_sha256": "0" * 64}
+    assert planned([WEB], [{**FRONT, "acme": archive}], reports=too_new).errors == []
+
+
 def test_a_release_waits_as_long_as_a_service_may_take() -> None:
     assert [planned([{**WEB, "start_timeout": seconds}]).plan.release.timeout for seconds in (60, "900")] == [300, 900]
 

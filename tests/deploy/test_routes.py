@@ -47,6 +47,7 @@ def proxy(*listen: dict[str, Any], **more: Any) -> Proxy:
         (proxy({"service": "db", "mode": "tcp", "access_log": True}), "access_log with mode tcp"),
         (proxy({**SITE, "host": "*.shop.example", "tls": True}, acme=ACME), "needs a DNS challenge"),
         (proxy(acme={**ACME, "lego_url": "https://a.example/lego.tar.gz"}), "both lego_url and lego_sha256"),
+        (proxy(acme={**ACME, "lego_url": "https://a/lego_v5.1.0_linux.tar.gz", "lego_sha256": "0" * 64}), "v4.35.2"),
         (proxy({**SITE, "allow": ["fe80::1%eth0"]}), 'allow "fe80::1%eth0"'),
         (proxy(floating={}), "floating is empty"),
         (proxy(floating={"address": "192.0.2.1/24"}), "without a prefix"),

@@ -271,7 +271,7 @@ class MachineReport:
     :ivar unhealthy: units whose containers fail their health checks
     :ivar volumes: names of all that it has, and those of the folders asked for that hold anything
     :ivar blocks_containers: whether a firewall drops what containers send to the machine
-    :ivar refusals: for each of the addresses and DNS providers that will not do, why not
+    :ivar refusals: for each of the addresses and DNS providers that will not do, and for its "lego", why not
     :ivar outdated: units that were started before one of their environment files changed
     """
 

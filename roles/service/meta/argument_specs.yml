@@ -565,7 +565,8 @@ argument_specs:
             elements: str
           lego_url:
             description: >-
-              URL of a release archive of lego (C(.tar.gz)), for providers that the machines' own lego lacks.
+              URL of a release archive (C(.tar.gz)) of lego 4, such as v4.35.2, for providers that the machines' own
+              lego lacks. lego 5 is refused.
             type: str
           lego_sha256:
             description: >-

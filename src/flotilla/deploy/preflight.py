@@ -45,7 +45,8 @@ def _of_proxies(deployment: Deployment, state: ClusterState, reports: Sequence[M
     metadata = {machine.id: machine.metadata for machine in state.machines}
     for one in deployment.proxies:
         own = [report for report in reports if has_metadata(metadata.get(report.machine, {}), one.metadata)]
-        for name in (_shared_address(one), one.acme.dns_provider):
+        of_lego = ("lego", one.acme.dns_provider) if proxy.obtained(one) and not one.acme.lego_url else ()
+        for name in (_shared_address(one), *of_lego):
             refusing = [report for report in own if name in report.refusals]
             yield from (f"proxy {one.name}: on {first.name}, {first.refusals[name]}" for first in refusing[:1])
         lacking = [report.name for report in own if _shared_address(one) and "keepalived" in report.missing_programs]

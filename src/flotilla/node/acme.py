@@ -31,6 +31,7 @@ from ..client.errors import CtlError, UsageError
 from ..client.session import Session, tell
 from ..client.wire import Connection, WireError
 from ..common.certificate import read_certificate
+from ..common.lego_version import OTHER_LEGO
 from ..common.limits import Certificate
 from ..common.network import certificate_file
 from ..common.sd_notify import notify
@@ -53,7 +54,7 @@ _HINTS = {
     "connection": "open port 80 of all machines of the proxy to the internet",
     "unauthorized": "point the host at the machines of the proxy and nowhere else",
     "dns": "fix the host's DNS records",
-    "unrecognized DNS provider": lego.OTHER_LEGO,
+    "unrecognized DNS provider": OTHER_LEGO,
 }
 
 

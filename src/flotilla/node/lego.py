@@ -17,17 +17,22 @@ from pathlib import Path
 
 from ..client.errors import CtlError
 from ..common.atomic_file import write_atomic
+from ..common.lego_version import OTHER_LEGO, version_error
 from .programs import run
 
 DOWNLOADS = Path("/var/lib/flotilla/lego")
 SECONDS = 300.0
 LARGEST = 200 << 20
-OTHER_LEGO = "give a release of lego that has it, as acme.lego_url and acme.lego_sha256"
+
+
+def version_refusal(name: str = "lego") -> str:
+    """Return why the lego of this name or path has a version that cannot be used, or "". Raises OSError."""
+    return version_error(run(path, "--version").stdout) if (path := shutil.which(name)) else ""
 
 
 def provider_refusal(name: str) -> str:
     """Return why the machine's lego cannot use a DNS provider, or ""."""
-    if not (program := shutil.which("lego")):
+    if not (program := shutil.which("lego")) or version_refusal():
         return ""  # that is told by itself
     done = run(program, "dnshelp", f"--code={name}")
     if done.returncode or ("Credentials" not in done.stdout + done.stderr and "Code:" not in done.stdout):
@@ -52,9 +57,19 @@ def _download(url: str) -> bytes:
 
 
 def program(url: str, sha256: str) -> str:
-    """Return the path of lego. That of an archive is downloaded once. Raises CtlError."""
-    if not url:
-        return "lego"
+    """Return the path of a lego that can be used: that of an archive, else the machine's. Raises CtlError."""
+    path = _unpack(url, sha256) if url else "lego"
+    try:
+        refusal = version_refusal(path)
+    except OSError as error:
+        refusal = f"lego does not run ({error.strerror}): give an archive for the machines' architecture"
+    if refusal:
+        raise CtlError(refusal)
+    return path
+
+
+def _unpack(url: str, sha256: str) -> str:
+    """Return the path of an archive's lego, which is downloaded once. Raises CtlError."""
     if (path := DOWNLOADS / sha256).exists():
         return str(path)
     if (found := hashlib.sha256(data := _download(url)).hexdigest()) != sha256:

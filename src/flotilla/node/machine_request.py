@@ -219,10 +219,11 @@ def _copy_images(session: Session, request: MachineRequest) -> tuple[int, list[s
 
 
 def _refusals(request: MachineRequest) -> Iterator[tuple[str, str]]:
-    if request.addresses or request.dns_providers:
+    if request.addresses or request.dns_providers or request.hosts:
         from . import floating, lego  # few requests need them
 
         yield from ((address, floating.refusal(address)) for address in request.addresses)
+        yield from [("lego", lego.version_refusal())] if request.hosts or request.dns_providers else ()
         yield from ((name, lego.provider_refusal(name)) for name in request.dns_providers)
 
 

@@ -14,6 +14,7 @@ import ipaddress
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
+from ...common import lego_version
 from ...common import route_syntax as syntax
 from .keys import key
 
@@ -110,7 +111,8 @@ class Acme:
         "C(ADDRESS:PORT) of the only DNS servers that lego asks whether its records are there.", default=()
     )
     lego_url: str = key(
-        "URL of a release archive of lego (C(.tar.gz)), for providers that the machines' own lego lacks.",
+        f"URL of a release archive (C(.tar.gz)) of lego 4, such as v{lego_version.WORKS}, for providers that the"
+        " machines' own lego lacks. lego 5 is refused.",
         default="",
     )
     lego_sha256: str = key("The SHA-256 checksum of that archive.", default="")
@@ -253,6 +255,8 @@ def _dns_errors(proxy: Proxy) -> Iterator[str]:
         yield "acme needs both lego_url and lego_sha256, the 64 digits that 'sha256sum' prints of that archive"
     if re.match("[^/]*//[^/]*@", acme.lego_url):
         yield "acme.lego_url has a user or password, which everybody could read in its unit: give a URL without"
+    if error := lego_version.version_error(acme.lego_url):
+        yield f"acme.lego_url: {error}"
     yield from _variable_errors("acme.dns_environment", acme.dns_environment)
 
 
