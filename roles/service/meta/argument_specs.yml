@@ -197,7 +197,7 @@ argument_specs:
         type: str
       environment:
         description: >-
-          Environment variables. Read access to units shows them; passwords belong in C(secret_environment). Write
+          Environment variables. Operators can read them in units; passwords belong in C(secret_environment). Write
           V("true") and V("") in quotes, or YAML does not read them as strings.
         type: dict
       secret_environment:

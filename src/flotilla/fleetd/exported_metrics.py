@@ -50,7 +50,9 @@ def metrics_of(engine: Engine, agent: Agent, presence: Presence, client: e.Etcd,
     metrics.labelled(
         "fleet_notice",
         "When each notice first appeared, in seconds since the epoch; figures in the text change, the subject stays.",
-        lambda: [({"kind": one.kind, "subject": one.subject, "text": one.text}, one.since) for one in notifier.notices],
+        lambda: [
+            ({"kind": one.kind, "subject": one.subject, "text": one.summary}, one.since) for one in notifier.notices
+        ],
     )
     metrics.labelled(
         "fleet_unit_state",

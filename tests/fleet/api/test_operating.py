@@ -175,7 +175,8 @@ def test_no_certificate_is_nobody() -> None:
     ("method", "resource", "role"),
     [
         ("GET", "units", Role.VIEWER),
-        ("GET", "journal", Role.VIEWER),
+        ("GET", "journal", Role.OPERATOR),
+        ("GET", "anything", Role.OPERATOR),
         ("PUT", "unit", Role.OPERATOR),
         ("DELETE", "unit", Role.OPERATOR),
         ("POST", "restart", Role.OPERATOR),

@@ -62,13 +62,16 @@ class Deployment:
         return {*self.external_volumes, *(name for one in self.services for name in one.external_volumes)}
 
     def to_json(self) -> str:
-        """Return it as a release stores it: without secrets, contents of files, and arguments of builds."""
+        """Return it as a release stores it: without what the cluster keeps in encrypted files, and without builds.
+
+        It still has commands and variables, as units do. The API shows it to operators, and not to viewers.
+        """
         services = [
             replace(
                 one,
                 files=(),
                 secret_environment={},
-                backup=one.backup and replace(one.backup, password="", environment={}),
+                backup=one.backup and replace(one.backup, target="", password="", environment={}, before=""),
             )
             for one in self.services
         ]

@@ -214,7 +214,7 @@ class Service:
         guard=True,
     )
     environment: Mapping[str, object] = key(
-        "Environment variables. Read access to units shows them; passwords belong in C(secret_environment). Write"
+        "Environment variables. Operators can read them in units; passwords belong in C(secret_environment). Write"
         ' V("true") and V("") in quotes, or YAML does not read them as strings.',
         default_factory=dict,
     )

@@ -6,6 +6,7 @@
 The Unix socket is for admins: its file mode decides who gets that far. Over TCP the client's certificate decides, by
 its organization (O): ``fleet:viewer``, ``fleet:operator`` or ``fleet:admin``. A certificate without one of these may do
 nothing, so that an authority which signs other things too gives nobody power over units by accident.
+A viewer reads only what :mod:`.viewer` lists.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ import struct
 from typing import Any, NamedTuple
 
 from ...common.unit.name import quote
+from . import viewer
 
 ORGANIZATION = "fleet:"
 
@@ -81,5 +83,5 @@ def role_of(certificate: dict[str, Any] | None) -> Role:
 def needed(method: str, resource: str) -> Role:
     """The role that a request needs."""
     if method in _READS:
-        return Role.VIEWER
+        return Role.VIEWER if resource in viewer.RESOURCES else Role.OPERATOR
     return Role.OPERATOR if resource in _OPERATORS_RESOURCES else Role.ADMIN

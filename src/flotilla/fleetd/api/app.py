@@ -31,7 +31,8 @@ from ..metrics import CONTENT_TYPE as METRICS_TYPE
 from ..metrics import Metrics
 from ..model import RecordError
 from ..services import ServiceRegistry
-from .access import NO_TLS, ORGANIZATION, needed
+from . import viewer
+from .access import NO_TLS, ORGANIZATION, Role, needed
 from .answers import ApiError, json_answer
 from .applications import Applications
 from .connections import CONNECTION, Connections, Listener
@@ -78,7 +79,11 @@ def _resource(name: str, refusal: tuple[int, str] | None = None, **methods: Hand
         if handler is None:
             raise ApiError(status, text)
         _check_role(request, name)
-        return await handler(request)
+        response = await handler(request)
+        # a stream has been sent by now, and was restricted line by line
+        if CONNECTION.get().client.role is Role.VIEWER and isinstance(response, web.Response):
+            response.body = viewer.restrict(name, cast(bytes, response.body))
+        return response
 
     return dispatch
 
@@ -100,6 +105,8 @@ async def _answer(request: web.Request, handler: Handler) -> tuple[web.StreamRes
     except Exception:
         log.exception("cannot answer %s %s", request.method, quote(request.path))
         status, message = 500, ""
+    if status >= 500 and CONNECTION.get().client.role is Role.VIEWER:  # it may quote a record or a program
+        message = f"the cluster cannot answer now {viewer.HIDDEN}"
     return json_answer({"error": {"code": status, "message": message}}, status), message
 
 

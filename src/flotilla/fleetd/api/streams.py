@@ -19,6 +19,8 @@ from ...common.unit.name import quote
 from ...etcd import EtcdError, WatchEvent
 from ..remote_exec import Answer
 from ..services import Announcement, AnnouncementError, ServiceRegistry, check
+from . import viewer
+from .access import Role
 from .answers import ApiError
 from .connections import CONNECTION
 from .records import KINDS, records_line
@@ -37,6 +39,8 @@ def _stream(content_type: str = "application/x-ndjson") -> web.StreamResponse:
 
 
 async def _send(response: web.StreamResponse, data: bytes) -> None:
+    if (connection := CONNECTION.get()).client.role is Role.VIEWER:
+        data = viewer.restrict(connection.resource, data)
     if data:
         async with asyncio.timeout(WRITE_TIMEOUT):
             await response.write(data)

@@ -49,6 +49,13 @@ class Notice:
     """Seconds since the epoch."""
     lasts: float = field(default=0.0, compare=False)
     """Seconds for which it has to be seen before anybody is told."""
+    public: bool = False
+    """Whether the text has only our own words, names and figures. What a program has printed may hold a password."""
+
+    @property
+    def summary(self) -> str:
+        """What viewers and metrics get in place of the text."""
+        return self.text if self.public else f"{self.key} needs attention: 'fleetctl notices' tells an operator why"
 
     @property
     def key(self) -> str:
@@ -87,7 +94,14 @@ def decode(text: bytes | str) -> Record:
     try:
         value = json.loads(text)
         notices = tuple(
-            Notice(one["kind"], one["subject"], _line(one["text"]), one["machine"], _moment(one["since"]))
+            Notice(
+                one["kind"],
+                one["subject"],
+                _line(one["text"]),
+                one["machine"],
+                _moment(one["since"]),
+                public=one.get("public") is True,
+            )
             for one in value["notices"]
         )
         answering = {url: answers is True for url, answers in value.get("etcd", {}).items()}
@@ -159,7 +173,7 @@ def of_machines(machines: Mapping[str, str], image: Image) -> Iterator[Notice]:
                 f"machine {_legend(machine_id, place)} is gone: switch it on, or if it does not come back, run "
                 f"'fleetctl drain {machine_id}', and it is missed no more"
             )
-            yield Notice("machine", f"{machine_id} gone", text, lasts=LATER)
+            yield Notice("machine", f"{machine_id} gone", text, lasts=LATER, public=True)
     for machine in (*image.presence.values(), *image.members.values()):
         legend = _legend(machine.id, _place(machine))
         for kind, text in machine.faults.items():
@@ -173,8 +187,8 @@ def _of_warning(machine_id: str, legend: str, warning: str) -> Notice:
     """What follows the first number changes from hour to hour. Whoever leads speaks for etcd, not for its machine."""
     subject = re.split(r"\s\d", warning)[0]
     if subject.startswith("etcd"):
-        return Notice("etcd", subject, warning)
-    return Notice("machine", f"{machine_id} {subject}", f"machine {legend}: {warning}", machine_id)
+        return Notice("etcd", subject, warning, public=True)
+    return Notice("machine", f"{machine_id} {subject}", f"machine {legend}: {warning}", machine_id, public=True)
 
 
 def of_units(image: Image) -> Iterator[Notice]:
@@ -268,7 +282,7 @@ def of_volumes(image: Image) -> Iterator[Notice]:
                 f"the standby copy of {one.application} is of {time_text(one.time)}, too old for a failover: see"
                 " 'flotilla volume ls'"
             )
-            yield Notice("release", f"{one.application} standby late", text)
+            yield Notice("release", f"{one.application} standby late", text, public=True)
     for (machine, name), volume in image.volumes.items():
         if volume.loss:
             yield Notice("release", f"{volume.application} failover", f"{volume.application} {volume.loss}")
@@ -285,9 +299,9 @@ def _of_state(state: UnitState, starts: bool, subject: str, legend: str) -> Iter
         what = "runs, but" if state.active in ("active", "reloading") else f"cannot run on {legend}:"
         yield Notice("unit", subject, f"unit {name} {what} {state.error}", lasts=SOON)
     elif state.active == "failed" or state.keeps_failing:
-        yield Notice("unit", subject, f"unit {name} has failed on {legend}: {hint}", lasts=SOON)
+        yield Notice("unit", subject, f"unit {name} has failed on {legend}: {hint}", lasts=SOON, public=True)
     elif starts or state.sub == "auto-restart":
-        yield Notice("unit", subject, f"unit {name} does not come up on {legend}: {hint}", lasts=LATER)
+        yield Notice("unit", subject, f"unit {name} does not come up on {legend}: {hint}", lasts=LATER, public=True)
 
 
 def of_etcd(answering: Mapping[str, bool], broken: Iterable[str]) -> Iterator[Notice]:
@@ -300,10 +314,10 @@ def of_etcd(answering: Mapping[str, bool], broken: Iterable[str]) -> Iterator[No
             f"etcd {member} does not answer, and {may}: start it ('systemctl start etcd'), or replace it with "
             "etcd_replace.yml"
         )
-        yield Notice("etcd", f"{member} silent", text, lasts=LATER)
+        yield Notice("etcd", f"{member} silent", text, lasts=LATER, public=True)
     for key in broken:
         text = f"the record {key} in etcd cannot be read: destroy its unit and submit it again, or remove the key"
-        yield Notice("etcd", key, text, lasts=LATER)
+        yield Notice("etcd", key, text, lasts=LATER, public=True)
 
 
 def of_command(machine: Machine, failures: int) -> Iterator[Notice]:
@@ -314,7 +328,7 @@ def of_command(machine: Machine, failures: int) -> Iterator[Notice]:
             f"fleet_notify_command has failed {failures} time{'s' * (failures > 1)} on {legend}, and is tried again: "
             "'journalctl -u fleet-notify' there tells why"
         )
-        yield Notice("command", "notify", text)
+        yield Notice("command", "notify", text, public=True)
 
 
 # -- from problems to notices ---------------------------------------------------
@@ -388,4 +402,4 @@ def unsent(record: Record) -> tuple[str, dict[str, str]]:
 
 def show(notice: Notice) -> dict[str, Any]:
     """A notice as the API gives it."""
-    return {"kind": notice.kind, "since": notice.since, "text": notice.text}
+    return {"kind": notice.kind, "since": notice.since, "summary": notice.summary, "text": notice.text}
