@@ -341,5 +341,5 @@ recordings: venv ## rewrite tests/recordings: the units and files that examples 
 site: venv ## build the documentation site in _site; fails on a dead link or anchor
 	@$(BIN)/python tools/build_site.py
 
-release: venv ## fold changelogs/fragments into the changelog (VERSION=2.1.0: begin that release, and set the version)
+release: venv ## fold changelogs/fragments into the changelog (VERSION=5.1.0: begin that release, and set the version)
 	@$(BIN)/python tools/release.py $(VERSION)

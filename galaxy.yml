@@ -50,7 +50,6 @@ build_ignore:
   - dist
   - changelogs/.plugin-cache.yaml
   - changelogs/fragments
-  - changelogs/previous-release.yml
   - findings
   - src/build
   - "src/*.egg-info"

@@ -77,7 +77,7 @@
               systemctl reset-failed "$unit" 2>/dev/null || true
           done
           systemctl daemon-reload
-          rm -rf /run/fleet.sock /run/flotilla-proxy-*
+          rm -f /run/fleet.sock
         removes: /run/fleet/units
       register: __reset_units
       changed_when: __reset_units.stdout is search('^stopping ')

@@ -2,11 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Makes a release in the working tree, and commits nothing: ``make release [VERSION=2.1.0]``.
+"""Makes a release in the working tree, and commits nothing: ``make release [VERSION=5.1.0]``.
 
 It folds changelogs/fragments/ into the changelog's entry for the version, which may exist already, and writes
-CHANGELOG.md. For a new version it first records the present one as the previous release, and sets the version of the
-collection and of fleet.
+CHANGELOG.md. For a new version it first sets the version of the collection and of fleet.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ class ReleaseError(Exception):
 def numbers(version: str) -> tuple[int, ...]:
     """The three numbers of a version. Raises ReleaseError for any other text."""
     if not re.fullmatch(r"\d+\.\d+\.\d+", version):
-        raise ReleaseError(f"VERSION is {version!r}: give three numbers, such as 2.1.0")
+        raise ReleaseError(f"VERSION is {version!r}: give three numbers, such as 5.1.0")
     return tuple(map(int, version.split(".")))
 
 
@@ -39,9 +38,8 @@ def set_value(path: Path, start: str, value: str) -> None:
 
 
 def begin(root: Path, version: str) -> None:
-    """Set a new version, and record the present one as the previous release. Does nothing for the present version.
+    """Set a new version. Does nothing for the present version.
 
-    The commit of a release is the last one that changed the changelog; this project has no tags.
     Raises ReleaseError for a version that is older, or if the present one is not committed.
     """
     present = yaml.safe_load((root / "galaxy.yml").read_text())["version"]
@@ -53,9 +51,6 @@ def begin(root: Path, version: str) -> None:
     changelog = ["--", "changelogs/changelog.yaml"]
     if subprocess.check_output([*git, "status", "--porcelain", *changelog]):
         raise ReleaseError(f"the changelog of {present} is not committed: commit it before you begin {version}")
-    commit = subprocess.check_output([*git, "log", "-1", "--format=%H", *changelog], text=True).strip()
-    set_value(root / "changelogs/previous-release.yml", "version: ", present)
-    set_value(root / "changelogs/previous-release.yml", "commit: ", f'"{commit}"')
     set_value(root / "galaxy.yml", "version: ", version)
     set_value(root / "src/flotilla/__init__.py", "__version__ = ", f'"{version}"')
 

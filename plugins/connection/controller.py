@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 name: controller
 short_description: Run tasks on the controller as the user who runs Ansible
-version_added: 2.0.0
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:

@@ -8,7 +8,6 @@ DOCUMENTATION = r"""
 ---
 name: cloud_config_machines
 short_description: The descriptions of many machines, from the inventory
-version_added: 1.0.0
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:

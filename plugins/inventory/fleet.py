@@ -8,7 +8,6 @@ DOCUMENTATION = r"""
 ---
 name: fleet
 short_description: The machines of a cluster, grouped by their metadata
-version_added: 1.0.0
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:

@@ -8,7 +8,6 @@ DOCUMENTATION = r"""
 ---
 name: vagrant
 short_description: Machines of a Vagrantfile, as this collection's playbooks want them
-version_added: 1.0.0
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:

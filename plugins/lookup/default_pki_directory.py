@@ -8,7 +8,6 @@ DOCUMENTATION = r"""
 ---
 name: default_pki_directory
 short_description: The folder in which hosts have keys and certificates by default
-version_added: 2.0.0
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:

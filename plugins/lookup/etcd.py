@@ -8,7 +8,6 @@ DOCUMENTATION = r"""
 ---
 name: etcd
 short_description: Values of keys of etcd
-version_added: 1.0.0
 description:
   - Returns the values of keys, in their order. All of them are read in one request, up to 128.
 extends_documentation_fragment:

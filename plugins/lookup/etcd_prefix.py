@@ -8,7 +8,6 @@ DOCUMENTATION = r"""
 ---
 name: etcd_prefix
 short_description: All keys of etcd that begin with a prefix
-version_added: 1.0.0
 description:
   - Returns a mapping of keys to values for each prefix. All keys below one are read as they were at one moment.
 extends_documentation_fragment:

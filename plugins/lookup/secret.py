@@ -8,7 +8,6 @@ DOCUMENTATION = r"""
 ---
 name: secret
 short_description: One of the cluster's secrets on the controller
-version_added: 2.0.0
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:

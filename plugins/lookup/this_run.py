@@ -8,7 +8,6 @@ DOCUMENTATION = r"""
 ---
 name: this_run
 short_description: Name this run of Ansible, so that a later one can tell that it has ended
-version_added: 1.0.0
 author:
   - flotilla.cluster contributors (@flotilla-cluster)
 description:

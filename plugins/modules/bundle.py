@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: bundle
 short_description: Install Python and the cluster's programs on a host that has no package manager
-version_added: 4.0.0
 description:
   - Sends the bundle that C(make bundle) has built over Ansible's connection, verifies it, unpacks it below
     C(/opt/flotilla/bundle), and makes it the current one in one step. Nothing is restarted.

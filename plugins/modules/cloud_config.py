@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: cloud_config
 short_description: Check, render and migrate what machines read at their first boot
-version_added: 1.0.0
 description:
   - Renders one description of a machine as a cloud-config for CoreOS and Flatcar, as an Ignition 3.3 configuration, or
     as the three documents of cloud-init.

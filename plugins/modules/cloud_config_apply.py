@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: cloud_config_apply
 short_description: Apply a first-boot description to a running host
-version_added: 1.0.0
 description:
   - Writes the files that CoreOS's agent would write for a cloud-config, makes the users, and enables and commands the
     units, on a host that has no such agent.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: cluster_plan
 short_description: Decide what each host of a cluster gets
-version_added: 2.0.0
 description:
   - Takes what M(flotilla.cluster.host_info) has returned for all hosts of the play, and decides for all of them at once
     which packages they lack, which certificates are due, how etcd starts, and how their services are described.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: decision
 short_description: Make one decision about a host, for the roles of this collection
-version_added: 2.0.0
 description:
   - Hands the variables of a host to a function of this collection, and returns what that decides. What all hosts of a
     cluster get together is decided by M(flotilla.cluster.cluster_plan).

@@ -8,7 +8,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: deploy
 short_description: Deploy an application from compose files and service descriptions
-version_added: 2.1.0
 description:
   - Plans a release on the controller, submits it through the host's fleetd, and waits until it is up. The cluster
     rolls it out, and rolls it back if it fails, also if the play is interrupted.
@@ -92,7 +91,6 @@ options:
       - It has no effect once the cluster runs the application.
     type: bool
     default: false
-    version_added: 3.1.0
   build:
     description:
       - Whether the images that the files describe with C(build) may be built. That happens on the task's host, if no

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: etcd_auth
 short_description: Users, roles and permissions of an etcd cluster
-version_added: 1.0.0
 description:
   - Creates, changes and removes roles and users, and enables etcd's own authentication, all in one call. Roles and
     users that are not named are left alone.

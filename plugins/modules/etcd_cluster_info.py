@@ -10,7 +10,6 @@ DOCUMENTATION = r"""
 ---
 module: etcd_cluster_info
 short_description: Report the health of an etcd cluster, and what a host knows of it
-version_added: 1.0.0
 description:
   - Asks for the member list and every member for its state, and judges both. Healthy means that
     every member of the list has started, answers under its own id, follows the same leader

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: etcd_discovery
 short_description: Make, check and remove tokens of etcd discovery
-version_added: 1.0.0
 description:
   - Speaks the discovery protocols by which the members of a new etcd cluster find each other. V(v2), with a service of
     its own, is for members up to etcd 3.6, V(v3), with any etcd as its registry, for members from 3.6 on.

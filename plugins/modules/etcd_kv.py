@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: etcd_kv
 short_description: Write, compare and delete many keys of etcd in one call
-version_added: 1.0.0
 description:
   - Sets etcd keys to the given values, or deletes them.
   - One call takes any number of keys. They are read and written in transactions of at most 128 keys and 1.4 MB,

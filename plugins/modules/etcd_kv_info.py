@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: etcd_kv_info
 short_description: Read keys of etcd
-version_added: 1.0.0
 description:
   - Returns the values of keys, and of all keys that begin with a prefix.
   - One call reads any number of keys, 128 to a request, and prefixes in pages of 1000 keys.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: etcd_maintenance
 short_description: Compact and defragment etcd, and disarm its alarms
-version_added: 1.0.0
 description:
   - Recovers a full database. Compacts old revisions, reclaims their space and disarms alarms, in that
     order.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: etcd_member
 short_description: Add, promote and remove members of an etcd cluster, and move its leadership
-version_added: 1.0.0
 description:
   - Changes the member list of a running cluster. It starts and stops no etcd.
   - A member is added as a learner by default. It has no vote, so a wrong URL or a host that never starts cannot cost

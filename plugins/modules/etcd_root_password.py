@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: etcd_root_password
 short_description: Set the password of etcd's user root without knowing the old one
-version_added: 2.0.0
 description:
   - Runs as root on the host of an etcd member that role P(flotilla.cluster.etcd#role) has set up. It is for a password
     that was lost, and for data restored from a snapshot that has an earlier one.

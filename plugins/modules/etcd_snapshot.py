@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: etcd_snapshot
 short_description: Save, verify and restore snapshots of etcd
-version_added: 1.0.0
 description:
   - Saves a snapshot through the members' own gateway, without any program of etcd. It asks the most up-to-date
     follower, so that the leader is left alone. The file is verified and written atomically.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: etcd_wait
 short_description: Wait for a key of etcd
-version_added: 1.0.0
 description:
   - Waits until a key exists, has a certain value, or is gone. It watches the key and does not poll, so it returns as
     soon as the condition holds.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: fleet_etcd_users
 short_description: Remove what etcd has of machines that left the fleet
-version_added: 1.0.0
 description:
   - Removes the users and roles C(fleet-machine-<id>), as M(flotilla.cluster.etcd_auth) makes them of what the filter
     M(flotilla.cluster.cluster_plan) decides, whose machine is not named and is not present in the fleet.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: fleet_file
 short_description: Store passwords and other files for units of a fleet
-version_added: 2.0.0
 description:
   - Stores files in the cluster, encrypted. A unit that names the path of one has it on whichever machine it runs, in
     memory, readable by root and by what the unit gives it to.

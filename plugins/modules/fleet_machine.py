@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: fleet_machine
 short_description: Drain a machine of a fleet, and set its metadata
-version_added: 1.0.0
 description:
   - Takes all units off a machine and waits until they run elsewhere, so that it can be switched off without loss, and
     lets it be used again. Sets metadata for units to choose by.
@@ -32,7 +31,6 @@ options:
       - Writable folders of the machine never move by themselves; see M(flotilla.cluster.volume).
     type: bool
     default: false
-    version_added: 3.1.0
   metadata:
     description:
       - Metadata to set. An empty value removes a key; keys that are not named stay.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: fleet_machine_info
 short_description: Read the machines of a fleet
-version_added: 1.0.0
 description: Returns the machines that are present, the same as C(fleetctl list-machines) shows.
 extends_documentation_fragment:
   - flotilla.cluster._attributes.info_module
@@ -45,7 +44,7 @@ machines:
       type: str
       sample: 4f1c0a5d9b1e4d0f8a2b3c4d5e6f7a8b
     name:
-      description: The name of its host, empty from an older fleetd.
+      description: The name of its host, empty from upstream's fleetd.
       type: str
       sample: core-01
     primary_ip:

@@ -8,7 +8,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: fleet_request
 short_description: Send requests to fleet's HTTP API, for the module deploy
-version_added: 2.1.0
 description:
   - M(flotilla.cluster.deploy) plans on the controller, and reaches the cluster through this module on one machine.
   - It sends the requests in their order, up to the first that is answered with an error.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: fleet_unit
 short_description: Store, start, stop and delete units of a fleet
-version_added: 1.0.0
 description:
   - Brings one or many units of a fleet to the content and the state asked for, and waits until they are there.
   - Nothing is sent for a unit that is as it should be. Contents are compared the way fleet keeps them, without comments

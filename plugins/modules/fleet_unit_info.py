@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: fleet_unit_info
 short_description: Read the units of a fleet
-version_added: 1.0.0
 description: Returns units with their content, their state, where they are, and what systemd says of them there.
 extends_documentation_fragment:
   - flotilla.cluster._attributes.info_module

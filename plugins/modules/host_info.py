@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: host_info
 short_description: Read what a cluster has to know about a host
-version_added: 1.0.0
 description:
   - Returns in one fast call what preflight checks and the roles of this collection need, and nothing else.
   - Nothing is changed on the host.
@@ -115,7 +114,6 @@ host:
         variant_id:
           description: For example V(coreos) with the id V(fedora); mostly empty.
           type: str
-          version_added: 4.0.0
         version_id:
           description: For example V(12); empty for a release without number.
           type: str
@@ -142,24 +140,19 @@ host:
         - Where roles put programs. With C(below_opt) nothing is written below C(/usr). C(has_bundle) is whether
           M(flotilla.cluster.bundle) has installed one.
       type: dict
-      version_added: 4.0.0
     folders:
       description: The folders C(commands), which has C(fleetctl), and C(library) of that layout.
       type: dict
-      version_added: 4.0.0
     usr_read_only:
       description: Whether C(/usr) is mounted read-only, so that no package can be installed.
       type: bool
-      version_added: 4.0.0
     bundled:
       description: The version of each Debian package that the host's bundle stands for.
       type: dict
-      version_added: 4.0.0
     engines:
       description: Those of V(dockerd) and V(podman) that the host has.
       type: list
       elements: str
-      version_added: 4.0.0
     arch:
       description: Architecture as the kernel names it, for example V(x86_64) or V(aarch64).
       type: str

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: host_service
 short_description: Make systemd services match their descriptions
-version_added: 1.0.0
 description:
   - Makes accounts, directories, files, links and versioned trees, enables and starts the unit, restarts it when what it
     runs is not what is on disk, and waits until it answers; all in one module call, for one service or for several.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: image_build
 short_description: Build a container image on one host from a folder of the controller
-version_added: 2.0.0
 description:
   - Sends the folder to the host, has docker build the image there, and fetches it as an archive for
     M(flotilla.cluster.image_load), which brings it to others.

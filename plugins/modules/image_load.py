@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: image_load
 short_description: Bring container images from an archive to hosts
-version_added: 1.0.0
 description:
   - Loads an archive into docker, or podman under docker's command, on hosts that do not have its images yet. A registry
     is not needed.

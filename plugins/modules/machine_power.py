@@ -10,7 +10,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: machine_power
 short_description: Kill or start test machines
-version_added: 2.0.0
 description:
   - Ends test machines as a power failure does, or starts them again with the disk and the address that they had.
   - Works on local hosts, and on containers that C(flotilla.cluster.molecule.prepare) has prepared. It refuses any

@@ -10,7 +10,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: molecule_cluster
 short_description: Create, prepare or destroy the machines of a Molecule scenario
-version_added: 2.0.0
 description:
   - Does the work of the playbooks C(flotilla.cluster.molecule.create), C(prepare) and C(destroy), which a scenario
     should use instead. C(docs/molecule.md) of the collection describes them.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: network_probe
 short_description: Test that machines reach one another at a UDP port
-version_added: 3.0.0
 description:
   - With O(listen), leaves a process behind that answers this module's datagrams for a short time. It ends at once when
     role P(flotilla.cluster.network#role) has written its settings, as the tunnels need the port then.

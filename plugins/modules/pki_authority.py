@@ -10,7 +10,6 @@ DOCUMENTATION = r"""
 ---
 module: pki_authority
 short_description: Make authorities on the controller, and sign requests with them
-version_added: 1.0.0
 description:
   - Creates missing authorities, each a key, encrypted when O(passphrase) is given, and a
     certificate signed with it, and signs any number of requests, all in one call.
@@ -42,13 +41,11 @@ options:
     description: Texts that take the place of files in O(directory), by their names.
     type: dict
     default: {}
-    version_added: 2.0.0
   read_only:
     description:
       - Whether to fail instead of creating or rotating an authority. One that is due for renewal stays as it is.
       - By default it does so with O(secrets), and in AWX, which deletes its copy of a project.
     type: bool
-    version_added: 2.0.0
   authority_days:
     description: Days that a new authority is valid.
     type: int

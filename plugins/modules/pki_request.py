@@ -10,7 +10,6 @@ DOCUMENTATION = r"""
 ---
 module: pki_request
 short_description: Keep the keys and certificates of a host, and ask for those that are missing
-version_added: 1.0.0
 description:
   - Does the host's side of a private PKI in one call, for any number of certificates.
     It makes missing private keys on the host, checks every installed certificate against its

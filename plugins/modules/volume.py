@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: volume
 short_description: Move, copy, restore or remove a volume of a cluster
-version_added: 3.1.0
 description:
   - Does what C(flotilla volume) does with C(move), C(cp), C(restore) and C(rm). Empty volumes are made by the units
     that use them.
@@ -35,7 +34,6 @@ options:
         is made as a copy of that. Otherwise it is ignored.
       - To bring a folder of the controller, first copy it to the machine.
     type: str
-    version_added: 4.0.0
   restore_from:
     description:
       - If the volume's machine is away, another one takes the volume over, with the data of its newest backup or its
@@ -43,7 +41,6 @@ options:
       - The playbook C(flotilla.cluster.volume_restore) restores a backup in place.
     type: str
     choices: [backup, standby]
-    version_added: 4.0.0
   state:
     description:
       - With V(absent), the volume is removed B(with its data). That is refused while a unit uses it.

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: volume_info
 short_description: Read where the volumes of a cluster are
-version_added: 3.1.0
 description: Returns the volumes and writable folders that the cluster knows, the same as C(flotilla volume ls) shows.
 options:
   application:

@@ -9,7 +9,6 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: with_progress
 short_description: Run a slow module, and show that it is still running
-version_added: 2.0.0
 description:
   - Runs another module on the host, and prints a line with the host, the task's name and the elapsed time to standard
     error every 20 seconds until it ends. The roles of this collection use it for downloads and package installations.

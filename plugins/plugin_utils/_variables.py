@@ -24,12 +24,11 @@ from ..module_utils._pki.directory import PKI_DIRECTORY
 ROLES = ("bootstrap", "pki", "etcd", "docker", "fleet", "network", "firewall")
 #: Roles beside it, whose variables are read only where they run.
 BESIDE = ("cloud_config", "discovery", "netboot")
-#: Variables that belong to no role, or to none any more, with default and type.
+#: Variables that belong to no role, with default and type.
 MORE = {
     "ansible_host": (None, "str"),
     "ansible_managed": ("Ansible managed", "str"),
     "fleet_group": ("machines", "str"),
-    "fleet_source": ("collection", "str"),
 }
 #: Folders and files on hosts, which have to be absolute paths.
 ON_HOSTS = ("docker_pki_directory", "etcd_data_dir", "etcd_pki_directory", "pki_host_directory")

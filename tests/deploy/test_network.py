@@ -123,7 +123,7 @@ def test_the_first_release_of_an_application_tries_the_way_to_the_resolver() -> 
     assert service_plan([WEB, DB], **after(first)).inspection.probe_image == ""
 
 
-@pytest.mark.parametrize("port", [61953, 61980, 62100, 62999])
+@pytest.mark.parametrize("port", [61953, 61979, 62100, 62999])
 def test_a_port_that_the_firewall_closes_cannot_be_published(port: int) -> None:
     (problem,) = service_plan([{**WEB, "ports": [f"{port}:80", f"{port}:80/udp"]}]).errors
     assert problem.startswith(f"service web: port {port} is reserved for the cluster")

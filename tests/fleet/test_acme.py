@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import base64
 import datetime
 import socket
 import sys
@@ -73,7 +72,7 @@ def test_a_host_that_gets_no_certificate_any_more_is_only_a_warning(
         "gone.example": Certificate("x", since=NOW - 91 * DAY, until=NOW - DAY),
     }
     for host in known:
-        (tmp_path / f"{host}.pem").write_text(pem(b"any"))
+        (tmp_path / f"{host}.pem").write_text(f"{acme.FROM}{acme.LETS_ENCRYPT}\n")
     asked: list[str] = []
 
     def obtain(_issuer: acme.Issuer, hosts: list[str]) -> dict[str, Certificate]:
@@ -94,10 +93,6 @@ def test_a_host_that_gets_no_certificate_any_more_is_only_a_warning(
     assert told == "the certificate of gone.example is not renewed: gone.example leads elsewhere\n"
 
 
-def pem(issuer: bytes) -> str:
-    return f"-----BEGIN CERTIFICATE-----\n{base64.encodebytes(b'x' * 50 + issuer).decode()}-----END CERTIFICATE-----\n"
-
-
 TESTS = "https://acme-staging-v02.api.letsencrypt.org/directory"
 
 
@@ -108,10 +103,7 @@ TESTS = "https://acme-staging-v02.api.letsencrypt.org/directory"
         (f"# from {TESTS}\n", TESTS, True),
         (f"# from {TESTS}\n", "", False),
         ("# from role service\n", "", False),
-        # of earlier releases
-        (pem(b"Let's Encrypt"), "", True),
-        (pem(b"(STAGING) Let's Encrypt"), TESTS, True),
-        (pem(b"(STAGING) Let's Encrypt"), "", False),
+        ("-----BEGIN CERTIFICATE-----\n", "", False),
     ],
 )
 def test_a_certificate_from_elsewhere_is_replaced_before_the_unit_is_up(

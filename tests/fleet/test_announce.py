@@ -34,7 +34,7 @@ from flotilla.fleetd.keys import Keys
 from flotilla.fleetd.services import Announcement, AnnouncementError, ServiceRegistry, check
 from flotilla.node import follow
 from flotilla.node.announce import Place, whereabouts
-from flotilla.node.follow import parse, read_template, render, services_of
+from flotilla.node.follow import parse, render, services_of
 
 KEYS = Keys("/f/")
 ME = "a" * 32
@@ -621,15 +621,6 @@ def test_a_line_for_machines_with_ipv6(tmp_path: Path, monkeypatch: pytest.Monke
 def test_templates_that_make_no_sense(text: str) -> None:
     with pytest.raises(CtlError, match="line 2 of the template"):
         parse(f"first\n{text}")
-
-
-def test_a_template_in_a_unit_file(tmp_path: Path) -> None:
-    unit = tmp_path / "front.service"
-    unit.write_text("[Service]\nExecStart=/bin/x\n[X-Template]\nLine=one\nLine=@each web $name = $port\n")
-    assert render(read_template(str(unit), True), COPIES[:1]) == "one\nweb-2-bbbbbbbb = 80\n"
-    unit.write_text("[Service]\nExecStart=/bin/x\n")
-    with pytest.raises(CtlError, match="has no section X-Template"):
-        read_template(str(unit), True)
 
 
 def follower(tmp_path: Path, *words: str) -> contextlib.AbstractContextManager[subprocess.Popen[str]]:

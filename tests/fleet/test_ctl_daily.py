@@ -76,7 +76,7 @@ def test_why_a_unit_is_nowhere_or_does_not_run() -> None:
 def test_explain_asks_the_machines(ctl: Ctl) -> None:
     ctl.store.answers = [Answer(json.dumps({"at": 1, "units": {"u.service": {"restarts": 1}}}), 0)]
     assert "systemd has restarted it 1 time, as it had ended" in ctl.ok("explain", "u")
-    ctl.store.answers = [Answer("a machine cannot be asked for 'usage'\n", 2)]  # an older one
+    ctl.store.answers = [Answer("a machine cannot be asked for 'usage'\n", 2)]
     assert "systemd says active/running.\n" in ctl.ok("explain", "u")
     assert ctl.ok("explain", "lost").endswith("What holds it up: no machine has disk=ssd.\n")
 

@@ -19,7 +19,7 @@ from flotilla.cli.fleetctl import watch
 from flotilla.cli.fleetctl.journal import Merger, Source
 from flotilla.cli.fleetctl.times import parse_time
 from flotilla.fleetd.model import Target, Unit
-from flotilla.fleetd.remote_exec import Answer, Request, RequestError
+from flotilla.fleetd.remote_exec import Answer, Request
 
 ONE, TWO = Source("web@1.service", F1), Source("web@2.service", F2)
 
@@ -152,21 +152,6 @@ def test_following_until_the_server_stays_away(ctl: Ctl, monkeypatch: pytest.Mon
     timer.join()
     assert (status, out) == (1, "a ●\nb\n")
     assert "there is no socket" in err
-
-
-def test_an_older_fleetd_that_knows_no_such_times(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(request: Request) -> list[str]:
-        if request.output == "short-unix":
-            raise RequestError("journal output 'short-unix' is unknown")
-        return []
-
-    monkeypatch.setattr("flotilla.fleetd.api.handlers.command", refuse)
-    ctl.store.answers, ctl.store.quiet = [Answer("a\n")], True
-    with ctl.process("journal", "-f", "g") as process:
-        assert sorted(lines(process, 3)) == [f"g.service@{machine[:8]}: a" for machine in (F1, F2, F3)]
-    ctl.store.quiet = False
-    move(ctl, ONE.unit, F1)
-    assert ctl.ok("journal", "web") == "web@1: a\n"
 
 
 def test_following_ends_with_ctrl_c(ctl: Ctl) -> None:

@@ -17,7 +17,7 @@ from flotilla.fleetd.model import Machine, Target, decode_machine, encode_machin
 
 @pytest.fixture(autouse=True)
 def named(ctl: Ctl) -> None:
-    """The third machine has an older fleetd, which tells no name."""
+    """The third machine tells no name."""
     for machine, name in ((F1, "core-01.example.com"), (F2, "core-02")):
         ctl.store.present[machine] = replace(ctl.store.present[machine], name=name)
 
@@ -26,7 +26,7 @@ def show_to_person(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
 
 
-def test_presence_has_the_name_and_an_older_one_is_understood() -> None:
+def test_presence_has_the_name_and_one_without_is_understood() -> None:
     named, unnamed = Machine(F1, name="core-01"), Machine(F1)
     assert decode_machine("k", F1, encode_machine(named)) == named
     assert "name" not in json.loads(encode_machine(unnamed))

@@ -534,7 +534,7 @@ def test_a_target_that_stalls_is_given_up(monkeypatch: pytest.MonkeyPatch, tmp_p
 # -- which backups are removed --------------------------------------------------
 
 
-@pytest.mark.parametrize("real", [["data:real"], []], ids=["tagged", "of an earlier release"])
+@pytest.mark.parametrize("real", [["data:real"], []], ids=["tagged", "without the tag"])
 def test_a_replica_that_started_empty_prunes_only_its_own_backups(machine: Machine, real: list[str]) -> None:
     machine.configure(restore=False)
     machine.add("real", NOON, ["machine:here", *real])
@@ -549,15 +549,6 @@ def test_a_replica_that_started_empty_prunes_only_its_own_backups(machine: Machi
     assert "does not have the data of 1 of its backups" in machine.record["warning"]
     machine.command("prune", "db@1.service")
     assert (machine.ids, machine.record.get("warning")) == (["saved-2", "saved-3"], None)
-
-
-def test_backups_of_an_earlier_release_are_pruned_by_the_data_that_they_are_of(machine: Machine) -> None:
-    machine.add("earlier", NOON, ["machine:here"])
-    (machine.folder / "db@1.service.json").write_text(json.dumps({"saved": NOON.isoformat()}))
-    machine.write("own")
-    machine.call("save")
-    machine.call("save")
-    assert (machine.ids, machine.record.get("warning")) == (["saved-0", "saved-1"], None)
 
 
 def test_restored_data_go_on_with_the_backups_that_they_are_from(saved: Machine) -> None:

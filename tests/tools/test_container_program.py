@@ -688,23 +688,9 @@ def test_one_that_ran_for_a_while_has_no_rest(program: ModuleType, monkeypatch: 
     program.Failures("web-1", "image").rest()
 
 
-def test_ports_for_the_cluster_come_from_the_range_that_the_firewall_closes(engine: Engine) -> None:
-    engine.looks(state("exited", 0))
-    asked = ["--publish=5432", "--publish=6379", "--publish=80/tcp", "--publish=50000:80"]
-    for _run in range(2):
-        engine.run("db-1", "started", *asked, "--label=flotilla.service=db", "image", "--publish=1")
-    form = r".* --publish=(\d+):5432 --publish=(\d+):6379 --publish=80/tcp --publish=50000:80 .* image --publish=1"
-    ports = {int(port) for call in engine.calls() if (match := re.fullmatch(form, call)) for port in match.groups()}
+def test_ports_for_the_cluster_come_from_the_range_that_the_firewall_closes() -> None:
     first, last = firewall.REPLICA_PORTS
-    assert len(ports) == 4
-    assert all(first <= port <= last for port in ports)
     assert range(first, last + 1) == arguments.REPLICA_PORTS
-
-
-def test_what_another_unit_publishes_is_left_to_the_engine(engine: Engine) -> None:
-    engine.looks(state("exited", 0))
-    engine.run("web-1", "started", "--publish=80", "image")
-    assert engine.calls() == ["run --detach --name web-1 --label=flotilla --publish=80 image"]
 
 
 class Network:

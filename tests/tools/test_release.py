@@ -21,7 +21,6 @@ FILES = (
     "galaxy.yml",
     "src/flotilla/__init__.py",
     "changelogs/changelog.yaml",
-    "changelogs/previous-release.yml",
 )
 
 
@@ -29,10 +28,9 @@ def test_fleet_has_the_version_of_the_collection() -> None:
     assert flotilla.__version__ == VERSION
 
 
-def test_the_changelog_ends_with_the_previous_release_and_this_one() -> None:
+def test_the_changelog_ends_with_this_version() -> None:
     releases = yaml.safe_load((ROOT / "changelogs/changelog.yaml").read_text())["releases"]
-    previous = yaml.safe_load((ROOT / "changelogs/previous-release.yml").read_text())["version"]
-    assert sorted(releases, key=release.numbers)[-2:] == [previous, VERSION], "run make release"
+    assert max(releases, key=release.numbers) == VERSION, "run make release"
 
 
 def git(folder: Path, *arguments: str) -> str:
@@ -42,22 +40,19 @@ def git(folder: Path, *arguments: str) -> str:
 
 @pytest.fixture
 def clone(tmp_path: Path) -> Path:
-    """A repository with the files that a release changes. One more commit follows that of the release."""
+    """A repository with the files that a release changes."""
     for name in FILES:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
     git(tmp_path, "init")
     git(tmp_path, "add", "--all")
     git(tmp_path, "commit", "--message", "The release")
-    git(tmp_path, "commit", "--message", "Later work", "--allow-empty")
     return tmp_path
 
 
-def test_a_new_version_is_set_and_the_release_before_is_recorded_once(clone: Path) -> None:
+def test_a_new_version_is_set_also_by_a_second_run(clone: Path) -> None:
     for _run in range(2):
         release.begin(clone, "99.0.0")
-        previous = yaml.safe_load((clone / "changelogs/previous-release.yml").read_text())
-        assert previous == {"version": VERSION, "commit": git(clone, "rev-parse", "HEAD~")}
     assert yaml.safe_load((clone / "galaxy.yml").read_text())["version"] == "99.0.0"
     assert '__version__ = "99.0.0"' in (clone / "src/flotilla/__init__.py").read_text()
 

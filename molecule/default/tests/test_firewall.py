@@ -13,23 +13,22 @@ from support.stranger import HOST4, HOST6, Stranger, beside
 from support.wait import wait
 
 IMAGE = "flotilla/busybox:1"
-# As a unit of version 2 starts a replica: 5432 is for the cluster, and 50001 is published in the ephemeral range.
+# PRIVATE is in the range that only the cluster reaches, and 50001 in the kernel's ephemeral range.
+PRIVATE = 62500
 START = (
     "systemd-run --quiet --collect --unit=private --service-type=notify --property=NotifyAccess=all"
-    " /usr/lib/flotilla/container private started --publish=5432 --publish=50001:5432 --label=flotilla.service=private"
+    f" /usr/lib/flotilla/container private started --publish={PRIVATE}:5432 --publish=50001:5432"
     f" {IMAGE} httpd -f -p 5432 -h /etc"
 )
 
 
 @pytest.fixture(scope="module")
 def private_port(machines: list[Machine]) -> Iterator[int]:
-    """The port of the first machine at which the cluster reaches a replica there."""
+    """The port of the first machine at which only the cluster reaches a container there."""
     host = machines[0].host
     try:
         host.check_output(START)
-        ports = {int(line.rpartition(":")[2]) for line in host.check_output("docker port private 5432").split()}
-        (port,) = ports - {50001}
-        yield port
+        yield PRIVATE
     finally:
         host.run("systemctl stop private; docker rm --force private")
 

@@ -70,8 +70,6 @@ class Layout(NamedTuple):
             USR.library: self.library,
             **{f"{USR.commands}/{name}": f"{self.commands}/{name}" for name in ("fleetctl", "flotilla")},
         }
-        # only as the command, since an image may have its own
-        text = re.sub(r"(?:^|(?<=--check=))/usr/sbin/haproxy(?= |$)", lambda match: self.program(match[0]), text)
         # not after a colon, where it is a path in a container
         return re.sub(rf"(?<![\w/.:])({'|'.join(places)})(?![\w.-])", lambda match: places[match[1]], text)
 

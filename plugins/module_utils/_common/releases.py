@@ -100,7 +100,7 @@ class Release:
 
     :ivar units: in the order in which they are stored or removed
     :ivar undo: the same for a rollback; empty if a failed release stays as it is
-    :ivar description: the deployment as JSON, without secrets; "" for a release that was adopted
+    :ivar description: the deployment as JSON, without secrets; "" for a removal
     :ivar files: names of the files that it needs, with their versions
     :ivar labels: metadata keys of machines that have its built images
     :ivar volumes: names of the volumes that belong to the application alone
@@ -166,7 +166,7 @@ class ReleaseStatus:
     """One line of an application's history.
 
     :ivar token: chosen by the client, so that a submission that is sent twice makes one release
-    :ivar created: seconds since the epoch; 0 for a release that was adopted
+    :ivar created: seconds since the epoch
     :ivar rollback_to: the number of the release that a person has rolled back to with this one, or 0
     :ivar changes: empty if it only waits for units that were not up
     :ivar monitor: seconds for which it is watched once it is up
@@ -210,7 +210,7 @@ class ReleaseStatus:
             f"{one.action} {one.service.removeprefix(f'{application}-')}" + (f" ({one.detail})" if one.detail else "")
             for one in self.changes
         ]
-        return ", ".join(changes) or ("waited for units that were not up" if self.created else "adopted")
+        return ", ".join(changes) or "waited for units that were not up"
 
     def in_progress(self, application: str) -> str:
         """Return the sentence with which a second deployment is refused while this release changes units."""

@@ -6,12 +6,9 @@
 
 from __future__ import annotations
 
-#: First and last host port at which machines get images, and reach replicas of version 2; node/container/arguments.py
-#: hands them out. They lie above the kernel's default range, from which the engine picks ports for anybody's
-#: containers.
+#: First and last host port at which machines receive images and volumes; node/container/arguments.py hands them out.
+#: They lie above the kernel's default range, from which the engine picks ports for anybody's containers.
 REPLICA_PORTS = (62100, 62999)
-#: Port of the proxy by which containers of version 2 reach services by name.
-NAMES_PORT = 61980
 #: What the process is called that listens at the port of the tunnels during the preflight.
 NETWORK_PROBE = "flotilla-probe"
 #: Port of 127.0.0.1 at which Zincati asks fleetd whether its machine may reboot.

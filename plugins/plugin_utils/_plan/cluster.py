@@ -392,9 +392,6 @@ def plan_cluster(
     at_rest = any(part.etcd is not None and part.etcd.at_rest for part in parts.values())
     together = _together(parts, cluster, users)
     warnings = [text for part in parts.values() if part.pki for text in part.pki.warnings]
-    warnings += [
-        text for part in parts.values() for one in (part.firewall, part.network) if one for text in one.warnings
-    ]
     warnings += [text for host in hosts if not current for text in _left(host, cluster, roles)]
     plans = {
         host.name: _host_plan(host, parts[host.name], cluster, controller, at_rest, together, base) for host in hosts

@@ -13,7 +13,7 @@ import re
 import typing as t
 
 from ...module_utils._common.network import BRIDGE, MESH
-from ...module_utils._common.reserved_ports import NAMES_PORT, REPLICA_PORTS
+from ...module_utils._common.reserved_ports import REPLICA_PORTS
 from .docker_values import OF_DOCKER
 from .hosts import Cluster, Controller, Host, address
 from .removal import removed
@@ -42,7 +42,6 @@ class FirewallPlan:
     :ivar service: the service, as ``flotilla.cluster.host_service`` takes it
     :ivar due: whether the rules on the host differ from those of the service
     :ivar admit: ``host`` outside of the play, and ``argv`` that lets this host through its firewall
-    :ivar warnings: what closes or opens on a host that is in the cluster already
     """
 
     problems: list[str]
@@ -50,7 +49,6 @@ class FirewallPlan:
     service: dict[str, t.Any]
     due: bool = True
     admit: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
-    warnings: list[str] = dataclasses.field(default_factory=list)
 
 
 def network(text: str) -> Network | None:
@@ -207,26 +205,6 @@ def _problems(settings: Firewall, hosts: t.Mapping[str, t.Sequence[str]]) -> t.I
         yield f'firewall_container_ports is "{span}": give the first and the last port, as 32768-60999, or "" for none'
 
 
-def _warnings(host: Host, settings: Firewall) -> list[str]:
-    """What the first run of this version changes for the clients of a host that is in the cluster already."""
-    present = host.path("firewall_rules")["text"]
-    if "replica_ports" in present or all(host.path(name)["kind"] == "absent" for name in ("etcd_role", "fleet_role")):
-        return []
-    if present:
-        return [
-            "The firewall no longer closes fleet_listen, docker_listen, and ports from 32768 to 60999 that you publish"
-            " yourself. To keep them closed, list them in firewall_ports and firewall_container_ports."
-        ]
-    ports = ", ".join(map(str, settings.ports or _etcd_ports(host)))
-    return [
-        f"The firewall is now on by default. Only the cluster's hosts still reach the TCP ports {ports} (etcd; the"
-        " controller does too, containers do not), the ports of replicas that have no fixed host port, the TCP ports"
-        f" {NAMES_PORT} and {REPLICA_PORTS[0]} to {REPLICA_PORTS[1]}, and containers at their own addresses. ssh, fixed"
-        " host ports, proxies, fleet_listen and docker_listen stay open. List other clients in firewall_allowed, or"
-        " set firewall_enabled to false."
-    ]
-
-
 def _rules(host: Host, cluster: Cluster, hosts: t.Mapping[str, list[str]], open_to_join: bool) -> dict[str, t.Any]:
     """The variables of the template firewall.nft.j2."""
     settings = Firewall.of(host.values)
@@ -243,10 +221,8 @@ def _rules(host: Host, cluster: Cluster, hosts: t.Mapping[str, list[str]], open_
             "cluster_ports": ("inet_service", sorted(set(settings.ports or _etcd_ports(host)))),
             "replica_ports": ("inet_service", spans),
         },
-        "program": _program(host),
-        "names_port": NAMES_PORT,
         "mesh": MESH,
-        "ssh_ports": _ssh_ports(host, [*own, NAMES_PORT], spans),
+        "ssh_ports": _ssh_ports(host, own, spans),
         "controller": host.facts.get("client_address", "") if needs_controller else "",
         "default_bridges": default_bridges,
         "bridges": [*default_bridges, "br-*"],
@@ -307,8 +283,6 @@ def plan_firewall(
             ],
             "ready": [
                 {"type": "command", "argv": ["nft", "list", "table", "inet", "flotilla"], "restart": True},
-                # a container may have started between the first load of the rules and the upgrade of "container"
-                {"type": "command", "argv": [_program(host), "older"]},
             ],
         },
         due=due,
@@ -317,5 +291,4 @@ def plan_firewall(
             for name in hosts
             if own and due and name not in cluster.playing
         ],
-        warnings=_warnings(host, settings),
     )

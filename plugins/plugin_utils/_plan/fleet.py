@@ -94,11 +94,6 @@ def problems_of(
         problems.append("fleet_coreos_compat writes below /usr, which roles leave alone on this host: set it to false")
     if host.values["fleet_python"] == "venv" and host.layout.has_bundle:
         problems.append("fleet_python is venv, but the bundle has fleet's libraries: remove the variable")
-    if host.values.get("fleet_source", "collection") != "collection":
-        problems.append(
-            f'fleet_source is "{host.values["fleet_source"]}", but upstream\'s fleet is no longer installed: remove'
-            " fleet_source and fleet_release_*, run the play again, and submit your units to the collection's fleet"
-        )
     return problems
 
 

@@ -89,7 +89,7 @@ def owned(keys: Keys, hosts: t.Collection[str]) -> dict[str, list[str]]:
 
 
 def mismatches(host: Host, cluster: Cluster, controller: Controller) -> list[Mismatch]:
-    """Return what is wrong with the controller's note. Members that version 1 has set up have no names without it."""
+    """Return what is wrong with the controller's note. It is needed if all members have lost their list."""
     path = note_path(host.values["pki_directory"])
     if parse_keys_by_host(controller.text(path)) is None:
         return [Mismatch(path, "is not a complete JSON object")]

@@ -52,7 +52,6 @@ class NetworkPlan:
 
     :ivar services: as ``flotilla.cluster.host_service`` takes them; [] if it gets no network
     :ivar probes: whether it takes part in the test of the port
-    :ivar warnings: about a cluster that stays without the network
     """
 
     problems: list[str]
@@ -60,7 +59,6 @@ class NetworkPlan:
     services: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     probe: Probe = Probe()
     probes: bool = False
-    warnings: list[str] = dataclasses.field(default_factory=list)
 
 
 def _has_network(host: Host) -> bool:

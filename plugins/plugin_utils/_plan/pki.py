@@ -37,7 +37,7 @@ TIMER = "flotilla-certificates.timer"
 ISSUER = "flotilla-issuer.socket"
 AT_BOOT = "/etc/systemd/system/multi-user.target.wants/flotilla-certificates.service"
 BY_HAND = (
-    "certificates expire if nobody runs site.yml for months, as older authorities ({}) do not let machines renew"
+    "certificates expire if nobody runs site.yml for months, as the CAs {} do not let machines renew"
     " them: run rotate_certs.yml with -e rotate_certs_authorities=true once; it restarts members of etcd one at a time"
 )
 NOT_RENEWED = (

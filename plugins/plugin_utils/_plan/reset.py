@@ -72,10 +72,7 @@ def _beside(discovery_data: str) -> list[dict[str, t.Any]]:
 
 
 def _without_secrets(fleet: Values) -> dict[str, t.Any]:
-    """fleet's service, whose secret files are removed and never restored.
-
-    On a machine that got fleet at its first boot, earlier releases took them for somebody else's and kept a copy.
-    """
+    """fleet's service, whose secret files are removed and never restored."""
     secrets = [file["path"] for file in fleet["files"] if file.get("sensitive")]
     others = [file for file in fleet["files"] if file["path"] not in secrets]
     gone = [*fleet["absent"], *secrets]

@@ -9,7 +9,7 @@ on each line, and NAME.next the value that a rotation is about to switch to. A h
 another value, a play would replace the only copy of it, and so is refused.
 
 The password of each machine is derived from root's, so that adding a machine adds no file. A machine keeps its password
-when root's is rotated. Files with the passwords of machines come from version 1, or from a recovery.
+when root's is rotated. Files with the passwords of machines come from a recovery.
 """
 
 from __future__ import annotations

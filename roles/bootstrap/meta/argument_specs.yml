@@ -2,7 +2,6 @@
 argument_specs:
   main:
     short_description: Check hosts and install what every role needs
-    version_added: 1.0.0
     description:
       - Runs preflight checks on all hosts of the play and reports every problem before anything is changed, then installs
         packages.

@@ -5,7 +5,6 @@ argument_specs:
     description:
       - Writes the documents from which a machine configures itself at its first boot, from the same inventory that plays
         use, or applies such a description to a running host.
-    version_added: 1.0.0
     author:
       - flotilla.cluster contributors
     options:
@@ -97,7 +96,6 @@ argument_specs:
       - Renders the documents of all machines at once, a thousand in seconds. Descriptions, addresses, packages and folders are
         what the machines have in the inventory under the names of the main entry point's variables; a play's own are not seen.
       - Members are refused, because what they run is computed for one host at a time.
-    version_added: 1.0.0
     options:
       cloud_config_machines:
         description: Names of the machines. The default is the group of machines.

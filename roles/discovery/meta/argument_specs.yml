@@ -5,7 +5,6 @@ argument_specs:
     description:
       - Runs the service through which members of new etcd clusters find each other, on one host, and verifies it with a test
         token.
-    version_added: 1.0.0
     author:
       - flotilla.cluster contributors
     options:

@@ -2,7 +2,6 @@
 argument_specs:
   main:
     short_description: Run docker, or podman in its place
-    version_added: 1.0.0
     description:
       - Installs docker, writes C(/etc/docker/daemon.json) before docker starts for the first time, and waits until docker
         answers and has run a container.

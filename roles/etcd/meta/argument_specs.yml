@@ -4,7 +4,6 @@ argument_specs:
     short_description: An etcd cluster with mutual TLS
     description:
       - Forms an etcd cluster from the hosts of a group, keeps its members as described, and restarts them one at a time.
-    version_added: 1.0.0
     author:
       - flotilla.cluster contributors
     options:
@@ -262,7 +261,6 @@ argument_specs:
     description:
       - Changes nothing on hosts. Run it first, and a play stops before any change when the release cannot be downloaded or
         fails verification.
-    version_added: 1.0.0
     author:
       - flotilla.cluster contributors
     options:

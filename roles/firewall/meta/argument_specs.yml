@@ -2,7 +2,6 @@
 argument_specs:
   main:
     short_description: Restrict the cluster's ports to its hosts
-    version_added: 1.0.0
     description:
       - Loads an nftables table that refuses connections to the cluster's ports from anywhere but its hosts and the
         addresses that are named. All other traffic is left alone.

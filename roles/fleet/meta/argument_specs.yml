@@ -3,7 +3,6 @@ argument_specs:
   main:
     short_description: The fleet daemon and its client
     description: Installs fleet on a machine and makes it part of the cluster that keeps its state in etcd.
-    version_added: 1.0.0
     author:
       - flotilla.cluster contributors
     options:
@@ -116,7 +115,6 @@ argument_specs:
         type: list
         elements: str
         default: [btrfs-progs, haproxy, iproute2, lego, nftables, restic, rsync, zstd]
-        version_added: 2.1.0
       fleet_ready_timeout:
         description: Seconds that fleet may take to start and to show this machine.
         type: int

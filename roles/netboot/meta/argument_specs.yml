@@ -5,7 +5,6 @@ argument_specs:
     description:
       - Serves what bare-metal machines boot from, over DHCP, TFTP and HTTP. Each machine of the inventory writes an image to
         its disk once, with the documents that role C(cloud_config) has made for it, and boots from the disk from then on.
-    version_added: 1.0.0
     author:
       - flotilla.cluster contributors
     options:

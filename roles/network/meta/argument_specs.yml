@@ -2,7 +2,6 @@
 argument_specs:
   main:
     short_description: Join the machines in one private network for containers
-    version_added: 3.0.0
     description:
       - Connects the machines by WireGuard, and runs the service that gives containers their addresses, resolves the names of
         services, keeps applications apart, and serves their ports.

@@ -5,7 +5,6 @@ argument_specs:
     description:
       - Creates certificate authorities (CAs) on the controller and keys on the hosts, issues certificates, and renews those
         that are about to expire.
-    version_added: 1.0.0
     author:
       - flotilla.cluster contributors
     options:
@@ -32,12 +31,10 @@ argument_specs:
           C(etcd-users/root).
         type: dict
         default: {}
-        version_added: 2.0.0
       pki_read_only:
         description: Whether plays refuse to create or rotate secrets. By default they do in AWX, which deletes its copy
           of a project, and with O(pki_secrets).
         type: bool
-        version_added: 2.0.0
       pki_ca_days:
         description: Days that a new CA is valid.
         type: int

@@ -2,7 +2,6 @@
 argument_specs:
   main:
     short_description: Deploy services made of containers
-    version_added: 1.0.0
     description:
       - Runs container images as replicated services, with rolling updates and automatic rollback.
       - An update moves to the next replica once the previous one is up. Services that are no longer listed are removed once all
@@ -68,18 +67,15 @@ argument_specs:
         type: str
         choices: ["", missing, always, never]
         default: ""
-        version_added: 2.1.0
       service_monitor:
         description: Seconds for which the cluster watches new replicas, for services that do not say so themselves. If one
           fails, the release is rolled back.
         type: int
         default: 30
-        version_added: 2.1.0
       service_wait:
         description: Whether the play waits for the end of that watch. It always waits until all replicas are up.
         type: bool
         default: true
-        version_added: 2.1.0
       service_rollback:
         description: Whether to roll back when a service does not come up.
         type: bool

@@ -148,7 +148,7 @@ class Waiter:
         grace = {UNTOLD: UNTOLD_GRACE}
         if self._attempts:
             grace[UNPLACED] = math.inf  # the user said how long
-        # An older fleetd does not say whether it has started a global unit, so the state may be that of before.
+        # Upstream's fleetd does not say whether it has started a global unit, so the state may be that of before.
         of_single, of_global = Patience({**grace, **(IN_ORDER if events.open else {})}), Patience(grace)
         started = self._noticed = time.monotonic()
         while True:

@@ -60,15 +60,11 @@ def scale(
 
 
 def described(state: ClusterState) -> Deployment:
-    """Return the description in an application's current release. Raises RefusedError for an adopted one."""
+    """Return the description in an application's current release. Raises RefusedError if it has none."""
     if deployment := Deployment.from_json(state.release.description):
         return deployment
-    if not state.own_units:
-        hint = "deploy it first; volumes that a failed release has left can be removed with 'flotilla volume rm'"
-        raise RefusedError([f"{state.application.name} has no services on the cluster: {hint}"])
-    raise RefusedError(
-        [f"{state.application.name} was deployed before the cluster kept descriptions: deploy it once more"]
-    )
+    hint = "deploy it first; volumes that a failed release has left can be removed with 'flotilla volume rm'"
+    raise RefusedError([f"{state.application.name} has no services on the cluster: {hint}"])
 
 
 def _target(state: ClusterState, number: int) -> ReleaseStatus:

@@ -18,7 +18,6 @@ from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, Imag
 from ..common.unit.file import runs_once
 from ..common.volumes import Volume
 from . import guards, network, ordering, ports, standby
-from .data import own_data
 from .render import files, proxy, replica, units
 from .spec.deployment import Deployment
 from .spec.service import Service
@@ -313,10 +312,7 @@ def _data_errors(target: Deployment | None, state: ClusterState) -> list[str]:
     if target and any(service.data for service in target.services):
         planner = VolumePlanner(target, state, None, new_volumes=False)
         return list(dict.fromkeys([*planner.plan().errors, *planner.replaced(planner.unknown())]))
-    has_data = target is None or any(map(own_data, target.services))
-    moved = [one.name for one in state.volumes if one.application == state.application.name and one.previous]
-    hint = "deploy that version from its files"
-    return [f"{moved[0]} has moved, and that release is too old to follow it: {hint}"] if has_data and moved else []
+    return []
 
 
 def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: ClusterState) -> ReleasePlan:

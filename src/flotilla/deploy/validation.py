@@ -13,7 +13,7 @@ from collections import Counter
 
 from ..common.network import ETCD_GATEWAY_PORT, RESOLVER_PORT
 from ..common.releases import APPLICATION_NAME
-from ..common.reserved_ports import NAMES_PORT, REPLICA_PORTS
+from ..common.reserved_ports import REPLICA_PORTS
 from ..common.volumes import VOLUME_NAME
 from . import network, standby
 from . import ports as _ports
@@ -298,10 +298,10 @@ def _reserved_ports(services: t.Sequence[Service], proxies: t.Sequence[Proxy]) -
         if protocol == "tcp"
     ]
     return [
-        f"{who}: port {port} is reserved for the cluster ({RESOLVER_PORT}, {ETCD_GATEWAY_PORT}, {NAMES_PORT}, and"
+        f"{who}: port {port} is reserved for the cluster ({RESOLVER_PORT}, {ETCD_GATEWAY_PORT}, and"
         f" {first} to {last}): publish another one"
         for who, port in published
-        if port in (RESOLVER_PORT, ETCD_GATEWAY_PORT, NAMES_PORT) or first <= port <= last
+        if port in (RESOLVER_PORT, ETCD_GATEWAY_PORT) or first <= port <= last
     ]
 
 

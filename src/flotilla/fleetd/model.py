@@ -104,7 +104,7 @@ class Unit:
     @property
     def has_final_backup(self) -> bool:
         """Whether it saves its volumes when it is stopped, so that another machine can restore them."""
-        stops = (option.value for option in self.options if option.name in ("ExecStop", "ExecStopPost"))
+        stops = (option.value for option in self.options if option.name == "ExecStopPost")
         return any("fleetctl volumes leave " in command for command in stops)
 
 
@@ -135,7 +135,7 @@ class Machine:
     draining: bool = False
     """Nothing is placed here and what is here goes away; kept apart from the presence record."""
     name: str = ""
-    """That of the host; "" from an older fleetd."""
+    """That of the host."""
     certificates_end: int = 0
     """When the first of its certificates ends, in seconds since the epoch; 0: not told."""
 
@@ -157,8 +157,7 @@ class Target:
     A reason beside a machine says what the unit waits for there. ``done`` is the revision of the unit that has run to
     completion (Type=oneshot), which is not run again; 0: none. ``leaves`` is the machine that was told to let go a unit
     that must not run twice (OnPartition=stop), until it has stopped it; ``data`` is where a unit that sticks keeps its
-    data, for when it comes again. The record outlives the unit for both. ``volumes`` is what version 3.0 noted of a
-    Quadlet's data, such as "volume db" and "path /srv/db"; the engine makes records of them, and then clears it.
+    data, for when it comes again. The record outlives the unit for both.
     """
 
     machine: str = ""
@@ -170,7 +169,6 @@ class Target:
     """Why it is not on the machine any more that it was on before, or ""; decides nothing."""
     kept: int = 0
     """While the unit is kept from leaving because its data are not saved: the revision of its :class:`BackupState`."""
-    volumes: tuple[str, ...] = ()
     failed: Failed = NOT_FAILED
 
     @property
@@ -365,7 +363,6 @@ def encode_target(target: Target, epoch: int = 0) -> str:
         kept=target.kept,
         leaves=target.leaves,
         moved=target.moved,
-        volumes=target.volumes,
     )
 
 
@@ -373,9 +370,9 @@ def decode_target(key: str, text: bytes | str) -> Target:
     record = _load(key, text)
     done = int(_number(key, record, "done"))
     texts = {name: _text(key, record, name) for name in ("machine", "reason", "leaves", "data", "moved")}
-    volumes, kept = _list(key, record, "volumes"), int(_number(key, record, "kept"))
+    kept = int(_number(key, record, "kept"))
     failed = Failed(_list(key, record, "failed_on"), int(_number(key, record, "failed_revision")))
-    return Target(**texts, done=done, volumes=volumes, kept=kept, failed=failed)
+    return Target(**texts, done=done, kept=kept, failed=failed)
 
 
 def decode_volume(key: str, machine: str, name: str, text: bytes | str) -> Volume:

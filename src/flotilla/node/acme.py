@@ -88,16 +88,6 @@ def renewal(certificate: Certificate) -> float:
     return (certificate.until - (certificate.until - certificate.since) / 3).timestamp()
 
 
-def is_from(directory: str, text: str) -> bool:
-    """Whether the authority of this directory has given the certificate with this text.
-
-    Earlier releases did not note it. Theirs are kept, but for those that Let's Encrypt gives for tests.
-    """
-    if text.startswith(FROM):
-        return text.startswith(f"{FROM}{directory}\n")
-    return "staging" in directory or b"(STAGING)" not in base64.b64decode(text.split("-----")[2])
-
-
 def _directory(session: Session) -> str:
     return session.options.text("directory") or LETS_ENCRYPT
 
@@ -105,7 +95,7 @@ def _directory(session: Session) -> str:
 def _held(path: Path, directory: str) -> Certificate:
     """The certificate that is there; one from elsewhere counts as none, and is served until it is replaced."""
     certificate = read_certificate(path)
-    if certificate.problem or is_from(directory, path.read_text("utf-8", "replace")):
+    if certificate.problem or path.read_text("utf-8", "replace").startswith(f"{FROM}{directory}\n"):
         return certificate
     return Certificate(str(path))
 

@@ -28,7 +28,6 @@ from ..client.session import Session, tell
 
 Json = dict[str, Any]
 
-SECTION = "X-Template"
 RETRY = 0.5  # seconds between two attempts to reach fleetd, or to reload
 RELOADS = 3  # attempts at a reload before the next sign of life of fleetd
 COMMAND_TIMEOUT = 60.0  # seconds that a check or a reload may take
@@ -108,22 +107,14 @@ def render(template: Sequence[Line], announced: Sequence[Json]) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def read_template(path: str, in_unit: bool) -> list[Line]:
+def read_template(path: str) -> list[Line]:
     try:
         with open(path, encoding="utf-8") as file:
             text = file.read()
     except (OSError, UnicodeDecodeError) as exc:
         raise CtlError(f"cannot read the template {path}: {exc}") from None
-    if in_unit:
-        from ..common.unit.file import UnitFileError, parse_unit
-
-        try:
-            options = parse_unit(text)
-        except UnitFileError as exc:
-            raise CtlError(f"{path} is not a unit file: {exc}") from None
-        text = "".join(f"{option.value}\n" for option in options if option.section == SECTION)
     if not text.strip():
-        raise CtlError(f"the template {path} is empty" + (f": it has no section {SECTION}" if in_unit else ""))
+        raise CtlError(f"the template {path} is empty")
     return parse(text)
 
 
@@ -239,7 +230,7 @@ def follow(session: Session, arguments: list[str]) -> int:
     options = session.options
     if len(arguments) != 2:
         raise UsageError("give TEMPLATE and FILE")
-    template = read_template(arguments[0], options.on("unit"))
+    template = read_template(arguments[0])
     target = Target(arguments[1], options.text("check"), options.text("reload"))
     if options.on("once"):
         return _once(session, template, target)

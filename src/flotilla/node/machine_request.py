@@ -250,7 +250,7 @@ def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) 
 
 def machine_request(session: Session, _arguments: list[str]) -> int:
     given = json.load(sys.stdin)
-    # the output is the report alone; the fleetd of an earlier version, during an upgrade, reads both streams as one
+    # the output is the report alone
     with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
         report = answer(session, codec.decode(MachineRequest, given["request"]), given["files"])
     out(json.dumps(codec.encode(report)))

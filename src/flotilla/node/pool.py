@@ -88,7 +88,7 @@ def mount(create: bool = False) -> None:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if _is_there() and not (UNIT.exists() and os.statvfs(POOL).f_flag & os.ST_RDONLY):
             return
-        if create or _is_there():  # the unit may be that of an older release
+        if create:
             _make(_image())
         done = run("systemctl", "restart", UNIT.name)
         if not _is_there():

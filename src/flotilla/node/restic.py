@@ -79,7 +79,7 @@ class Backup:
     """One snapshot of restic. ``machine`` is the id of the one that made it.
 
     ``lineage`` is the same in all backups of one set of data, on whichever machine it is restored. A replica that
-    starts empty begins another. It is "" in backups of earlier releases.
+    starts empty begins another. It is "" in a snapshot without that tag.
     """
 
     id: str

@@ -74,7 +74,7 @@ def _current(task: VolumeTask) -> list[Storage]:
             raise CtlError(f"{storage.name} is no plain volume, and can have no snapshots: use one in its place")
         if generation := task.volumes[storage.name]:
             volume_tasks.require_current(storage, generation)
-        if storage.subvolume:  # it may have entered the pool under version 3.1
+        if storage.subvolume:  # the disk may have been full when it entered the pool
             storage.note_entry()
     return [one for one in found if one.path is not None]
 
@@ -248,7 +248,7 @@ def receive_snapshot(task: VolumeTask) -> VolumeReport:
                 file.unlink()
         connection, said = _accept(task)
         with connection:
-            is_compressed = bool(said.get("zstd") and shutil.which("zstd"))  # version 3.1 has none
+            is_compressed = bool(said.get("zstd") and shutil.which("zstd"))
             _say(connection, snapshots=own, free=free, zstd=is_compressed)
             _folders_file(task.name, task.snapshot).write_text(json.dumps(said["folders"]))
             _stream(connection, lock, is_compressed, "receive", "-e", str(folder))

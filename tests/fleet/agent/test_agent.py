@@ -79,7 +79,7 @@ BY_ITSELF = "[Service]\nExecStart=/bin/one\nExecReload=/bin/true\n\n[X-Fleet]\nU
         (BY_ITSELF.replace("UpdateBy=reload", "RollingUpdate=1").replace("one", "two"), BY_ITSELF, Way.RESTART),
         (TEXT + "\n[X-Fleet]\nMachineMetadata=disk=ssd\n", TEXT, Way.REWRITE),
         (TEXT + "ExecReload=/bin/true\nTimeoutStopSec=5\n", TEXT, Way.REWRITE),
-        (TEXT + "\n[X-Template]\nLine=listen 80\n", TEXT, Way.RESTART),
+        (TEXT + "\n[X-Own]\nLine=listen 80\n", TEXT, Way.RESTART),
         (TEXT + "Environment=A=1\n", TEXT, Way.RESTART),
         (TEXT + "[a.network:Network]\nSubnet=10.1.0.0/24\n", TEXT + "[a.network:Network]\nLabel=a=b\n", Way.REWRITE),
         (TEXT + "[a.network:Network]\nNetworkName=a\n", TEXT + "[a.network:Network]\nNetworkName=b\n", Way.RESTART),
@@ -331,7 +331,6 @@ async def test_a_unit_that_updates_itself_is_never_stopped(tmp_path: Path, state
 
 
 async def test_what_was_started_before_it_could_update_itself_is_restarted_once(tmp_path: Path) -> None:
-    """Containers that the program of an earlier release runs."""
     rig = Rig(tmp_path)
     await rig.list(want(BY_ITSELF.replace("UpdateBy=reload", "RollingUpdate=1")))
     await rig.list(want(BY_ITSELF))

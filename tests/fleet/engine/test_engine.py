@@ -61,7 +61,7 @@ def test_the_takeover_limit(known: int, lost: int, copies: int, expected: int) -
         ([990.0, 100.0], 0.0, 1.0),  # one was up before, or its lease from before the cut is about to end
         ([990.0, 100.0], 2.0, -1.0),
         ([100.0, 200.0], 0.0, 0.0),
-        ([990.0, 0.0], 2.0, -1.0),  # an older fleetd does not tell
+        ([990.0, 0.0], 2.0, -1.0),  # one does not tell
         ([990.0, 9999.0], 2.0, -1.0),  # a clock that is wrong
         ([], 0.0, 0.0),
     ],

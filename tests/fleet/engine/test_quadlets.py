@@ -16,15 +16,11 @@ from flotilla.common.unit.quadlet import quadlet_options, sources
 from flotilla.fleetd.agent.local import Way, way_to
 from flotilla.fleetd.engine.rebalance import rebalance
 from flotilla.fleetd.model import (
-    Assignment,
     JobState,
     Machine,
-    Target,
     Unit,
     decode_machine,
-    decode_target,
     encode_machine,
-    encode_target,
 )
 from flotilla.fleetd.volumes.store import moved
 
@@ -372,13 +368,6 @@ def test_a_renamed_unit_finds_the_data_also_after_they_have_moved() -> None:
     assert w.where("a.container") == C
 
 
-def test_what_version_3_0_has_noted_of_a_destroyed_unit_becomes_a_record() -> None:
-    w = world()
-    w.targets["old.container"] = decode_target("k", encode_target(Target(data=C, volumes=("path /srv/db",))))
-    deploy(w, container("new", STORAGE[2]))
-    assert (w.where("new.container"), w.targets["old.container"].volumes) == (C, ())
-
-
 def test_a_volume_on_a_file_server_keeps_no_unit_on_its_machine() -> None:
     w = world(quadlet("far.volume", "Type=nfs", "Device=host:/"), container("a", "Volume=far.volume:/data"))
     w.lose(A)
@@ -432,23 +421,6 @@ def test_units_with_data_on_two_machines_are_not_brought_together(line: str) -> 
     w.volumes = {(A, one.name): replace(one, machine=A, previous=(B,)) for one in w.volumes.values()}
     w.settle()
     assert w.where("a.container") == w.where("b.container") == A
-
-
-def test_units_that_an_older_fleetd_has_put_on_different_machines_keep_their_volumes() -> None:
-    units = {A: container("a", STORAGE[0], "Network=lan"), B: container("b", STORAGE[0], "Network=lan")}
-    w = world()
-    w.units = {unit.name: unit for unit in units.values()}
-    w.snapshot()
-    for machine, unit in units.items():
-        w.targets[unit.name] = Target(machine)
-        w.assigns[machine, unit.name] = Assignment(
-            unit.name, unit.options, "launched", False, w.units[unit.name].revision
-        )
-    before = dict(w.assigns)
-    w.settle()
-    assert w.assigns == before
-    deploy(w, container("b", STORAGE[0], "Network=lan", "Label=new"))
-    assert (w.where("b.container"), w.why("b.container"), w.targets["b.container"].data) == (B, "", B)
 
 
 # -- names and ports -----------------------------------------------------------------

@@ -28,9 +28,9 @@ RUNS, FAILED = BackupState(unsaved_on=A, revision=1), BackupState(unsaved_on=A, 
 LEAVE = "/usr/local/bin/fleetctl volumes leave db@%i.service db-%i db:/data"
 
 
-def replica(option: str = "ExecStopPost", command: str = LEAVE, **fleet: str) -> Unit:
+def replica(**fleet: str) -> Unit:
     plain = unit(DB, "launched", **fleet)
-    return replace(plain, options=(*plain.options, UnitOption("Service", option, command)))
+    return replace(plain, options=(*plain.options, UnitOption("Service", "ExecStopPost", LEAVE)))
 
 
 def running(db: Unit | None = None) -> World:
@@ -81,7 +81,7 @@ def test_it_leaves_after_a_final_backup(move: Callable[[World], None]) -> None:
 
 
 def test_it_tries_again_after_its_next_backup_and_nothing_else_stays() -> None:
-    w = running(replica("ExecStop", f"-{LEAVE}"))  # as earlier releases have stored it
+    w = running()
     w.units["other.service"] = unit("other.service", MachineID=A)
     w.settle()
     drain(w)

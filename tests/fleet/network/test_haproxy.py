@@ -76,10 +76,10 @@ def test_a_route_is_served_only_where_the_metadata_fit() -> None:
     assert select(here, elsewhere) == ([BLOG, here], {})
 
 
-def test_servers_are_healthy_replicas_and_units_from_before() -> None:
+def test_servers_are_healthy_replicas_and_announced_units() -> None:
     sick = replica("api", "10.68.2.2", UNHEALTHY, 2)
     announced = (
-        Announcement("api", API.unit, "b", "192.0.2.2", 62100),  # has moved over
+        Announcement("api", API.unit, "b", "192.0.2.2", 62100),  # is in the network, too
         Announcement("api", sick.unit, "c", sick.address, 8080),
         Announcement("api", "api@3.service", "c", "2001:db8::3", 62100),
         Announcement("other", "other.service", "c", "192.0.2.3", 62101),

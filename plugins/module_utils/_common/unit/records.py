@@ -108,7 +108,7 @@ class UnitState(NamedTuple):
 class Machine(NamedTuple):
     """A machine that is present. ``draining``: units are being moved off it, or were; ``warnings``: what will fail.
 
-    ``name`` is that of the host, "" from an older fleetd. ``faults`` has the kind and the words of each.
+    ``name`` is that of the host, "" from upstream's fleetd. ``faults`` has the kind and the words of each.
     """
 
     id: str

@@ -219,7 +219,6 @@ COMMANDS = {
         "write a file of what is announced, by a template, and again whenever that changes",
         "TEMPLATE FILE",
         (
-            Flag("unit", False, "the template is in a unit file, in the values of its section X-Template"),
             Flag("check", "", "command that fails for a bad file, {} being its path: the old one stays then"),
             Flag("reload", "", "command to run when the file has changed"),
             Flag("once", False, "write it once; without etcd what is there stays, or nothing is announced"),

@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable, Collection
 from datetime import datetime
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ...client.api import ASK_TIMEOUT, Answer, Stream
 from ...client.errors import CtlError, UsageError
@@ -52,7 +52,6 @@ ALL_LINES = 100_000  # the most that fleetd gives
 QUICK = 1.0  # seconds in which a journal that ends has not been followed
 MOST_ENDS = 5  # such ends in a row before it is given up
 _STAMPED = re.compile(r"(\d+\.\d+) (.*)", re.DOTALL)
-T = TypeVar("T")
 
 
 class Source(NamedTuple):
@@ -212,16 +211,10 @@ def _command(session: Session, unit: Unit) -> RemoteCommand:
     return RemoteCommand("journal", words, max(session.client.timeout, ASK_TIMEOUT), query)
 
 
-def _with_times(session: Session, ask: Callable[[str], T]) -> T:
-    """What ``ask`` gives for the output that is wanted, with times that can be compared if it has any."""
+def _output(session: Session) -> str:
+    """Return the output that is wanted, with times that can be compared if it has any."""
     output = session.options.text("output")
-    if output == "short":
-        try:
-            return ask("short-unix")
-        except CtlError as exc:
-            if "short-unix" not in str(exc):  # else it is an older fleetd
-                raise
-    return ask(output)
+    return "short-unix" if output == "short" else output
 
 
 def _label(session: Session, choice: Choice, source: Source) -> str:
@@ -236,7 +229,7 @@ def _said(session: Session, source: Source) -> Answer | None:
     """What its machine says; None when this fleetd cannot ask machines."""
     ask, seconds = session.client.ask, max(session.client.timeout, ASK_TIMEOUT)
     query = {"lines": session.options.text("lines"), **_period(session)}
-    return _with_times(session, lambda output: ask("journal", *source, seconds, output=output, **query))
+    return ask("journal", *source, seconds, output=_output(session), **query)
 
 
 def _all_at_once(session: Session, choice: Choice) -> int:
@@ -379,7 +372,7 @@ class _Follower:
     def _read(self, source: Source, lines: int) -> None:
         try:
             query = {"lines": str(lines), **_period(self._session)}
-            stream = _with_times(self._session, lambda output: self._client.follow(*source, output=output, **query))
+            stream = self._client.follow(*source, output=_output(self._session), **query)
         except CtlError as exc:
             self._events.put(_Event("end", source, str(exc)))
             return

@@ -100,7 +100,7 @@ class Upstream:
                 # an answer that is no JSON gets the general message below
                 with contextlib.suppress(ValueError):
                     text = error_message(json.loads(response.read()))
-                raise CtlError(text or "this fleetd is too old for the page: run site.yml, which upgrades it")
+                raise CtlError(text or "this API does not serve the page: give that of a cluster that site.yml made")
 
 
 class Server(ThreadingHTTPServer):

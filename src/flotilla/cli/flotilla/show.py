@@ -71,7 +71,7 @@ def ps_command(context: Context) -> int:
 
 
 def _when(status: ReleaseStatus) -> str:
-    return time.strftime("%Y-%m-%d %H:%M", time.localtime(status.created)) if status.created else ""
+    return time.strftime("%Y-%m-%d %H:%M", time.localtime(status.created))
 
 
 def ls_command(context: Context) -> int:

@@ -18,8 +18,7 @@ from .container import Description
 from .report import Project, Report
 from .source import Source, inner
 
-#: Tells "container" to replace placeholders. An older one passes it to the engine, which refuses to start the container
-#: with a placeholder for its password.
+#: Tells "container" to replace placeholders.
 OPTION = "--secret-arguments"
 _VARIABLE = "FLOTILLA_ARGUMENT_"
 # Options of docker run for the keys of a service that are mappings.

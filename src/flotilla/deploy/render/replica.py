@@ -149,7 +149,6 @@ def _data(service: Service) -> list[tuple[str, str]]:
     options = [("Data", name) for name in service.data]
     options += [("SeparateData", "true")] if service.separate_data else []
     options += [("StandbySec", str(service.standby_seconds))] if service.standby_seconds else []
-    # true is for a leader of version 3.0, which knows no Data=
     return [*options, ("Sticky", "false" if service.may_leave_data else "true")]
 
 

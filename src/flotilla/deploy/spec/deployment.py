@@ -90,7 +90,7 @@ class Deployment:
 
     @classmethod
     def from_json(cls, text: str) -> Deployment | None:
-        """Return what :meth:`to_json` wrote; None for the empty description of an adopted release."""
+        """Return what :meth:`to_json` wrote; None for the empty description of a removal, or of no release."""
         return codec.decode(cls, json.loads(text)) if text else None
 
 

@@ -9,10 +9,9 @@ A record is written before the first unit that uses it is assigned, so no data a
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from ...common.unit.resources import data_of
 from ...common.volumes import Home, Volume, VolumeIndex, covers, overlaps
 from ..model import INACTIVE, Target, Unit
 from .host import Host, group_of
@@ -74,26 +73,11 @@ class Homes:
         return any(machine == one.target or machine in one.leftovers for one in found)
 
 
-def _of_earlier_versions(snapshot: Snapshot) -> Iterator[Change]:
-    """Yield the records for Quadlets that ran before version 3.1, also for those that were destroyed."""
-    made = set(snapshot.volumes)
-    for name, target in snapshot.targets.items():
-        names = {text.partition(" ")[2] for text in target.volumes if target.data}
-        if not target.data and (copy := snapshot.assigns.get((target.machine, name))):
-            names.update(data_of(name, copy.options))
-        machine = target.last_machine
-        if new := tuple(Volume(one, machine) for one in sorted(names) if (machine, one) not in made):
-            made.update(one.key for one in new)
-            yield Change(name, volumes=new)
-
-
 def record_changes(snapshot: Snapshot, homes: Homes, placed: Mapping[str, str]) -> tuple[Change, ...]:
     """Return the records that have to be written before units go to these machines; ``placed`` has ids by unit.
 
     Of units that share a new volume the first one decides, and the others follow in the next plan.
     """
-    if changes := tuple(_of_earlier_versions(snapshot)):
-        return changes
     units = [snapshot.units[name] for name in placed]
     staying = [unit for unit in snapshot.units.values() if unit.needs.data and not unit.needs.may_leave_data]
     new: list[Change] = []

@@ -165,7 +165,7 @@ def _resolved(view: View, route: Route) -> Route:
 
 
 def _servers(view: View, route: Route) -> frozenset[str]:
-    """The service's own replicas, and whatever else is announced under its name, such as units from before."""
+    """The service's own replicas, and whatever else is announced under its name, such as a user's own units."""
     route = _resolved(view, route)
     own = {_place(one.address, route.target) for one in view.ready(route.service)}
     units = {one.unit for one in view.ready(route.service)}

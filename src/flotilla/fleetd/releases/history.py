@@ -43,7 +43,7 @@ def with_new_release(application: Application, status: ReleaseStatus) -> Applica
     """
     latest, current = application.latest, application.current
     earlier = [replace(release, progress=(), logs=()) for release in application.releases]
-    if latest and latest.created and not latest.changes and not status.changes:
+    if latest and not latest.changes and not status.changes:
         earlier.pop()
     elif latest and latest.state == DEPLOYING:
         earlier[-1] = replace(earlier[-1], state=FAILED, message="a newer release was submitted")

@@ -11,12 +11,7 @@ from functools import lru_cache
 
 from ...common.network import Peer
 from ...common.releases import (
-    DEPLOYED,
-    Application,
     ClusterMachine,
-    Release,
-    ReleaseStatus,
-    ReleaseUnit,
     Replica,
     StoredUnit,
 )
@@ -25,7 +20,6 @@ from ...common.unit.actions import Action, Observation, judge
 from ...common.unit.file import serialize
 from ...common.unit.progress import DONE, ENDED
 from ..engine.image import Image
-from ..files import references
 from ..model import INACTIVE, LAUNCHED, LOADED, Target, Unit
 
 _text_of = lru_cache(1024)(serialize)
@@ -114,21 +108,3 @@ def cluster_machines(image: Image, peers: Mapping[str, Peer]) -> tuple[ClusterMa
         )
         for one in machines
     )
-
-
-def adopt(image: Image, name: str) -> tuple[Application, Release]:
-    """Return the history and release of an application that has no record.
-
-    Units that were deployed before fleet knew releases are release 1. Without units, the history is empty.
-    """
-    units = tuple(
-        ReleaseUnit(unit.name, unit.desired, _text_of(unit.options), service=unit.mark("Service"))
-        for unit in sorted(image.units.values(), key=lambda unit: unit.name)
-        if unit.application == name
-    )
-    if not units:
-        return Application(name), Release()
-    files = sorted({file for unit in units for file in references(unit.content) if not file.endswith("/")})
-    needs = (image.units[unit.name].needs for unit in units)
-    labels = sorted({key for one in needs for key, _values in one.metadata if key.startswith(records.BUILT)})
-    return Application(name, (ReleaseStatus(1, DEPLOYED),)), Release(units, files=tuple(files), labels=tuple(labels))

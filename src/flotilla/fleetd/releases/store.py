@@ -75,7 +75,7 @@ class ReleaseStore:
         if self.keys.application(name) in image.broken:
             await self.application(name)  # raises the error that says what is wrong with it
         if name not in image.applications:
-            return observe.adopt(image, name)
+            return Application(name), Release()
         application = image.applications[name]
         release = application.current and await self.release(name, application.current.number)
         return application, release or Release()
@@ -99,14 +99,14 @@ class ReleaseStore:
         )
 
     async def summaries(self) -> list[ApplicationSummary]:
-        """Return all applications by name, also those that have units and no record yet."""
+        """Return all applications by name."""
         image = await self._image()
-        names = {*image.applications, *(unit.application for unit in image.units.values())} - {""}
+        names = {*image.applications}
         launched = [unit for unit in observe.stored_units(image, names) if unit.state == LAUNCHED]
         summaries = []
         for name in sorted(names):
             own = [unit for unit in launched if unit.application == name]
-            if latest := (image.applications.get(name) or observe.adopt(image, name)[0]).latest:
+            if latest := image.applications[name].latest:
                 summaries.append(ApplicationSummary(name, latest, sum(unit.up for unit in own), len(own)))
         return summaries
 
@@ -150,14 +150,12 @@ class ReleaseStore:
             release = history.with_inherited_watch(submission.release, application, current)
             status = replace(submission.status, created=int(time.time()), monitor=release.monitor)
             new = history.with_new_release(application, status)
-            if stored := await self.write(new, self._release_writes(application, new, current, release)):
+            if stored := await self.write(new, self._release_writes(application, new, release)):
                 await self.prune(name)
                 return stored
 
-    def _release_writes(self, old: Application, new: Application, current: Release, release: Release) -> list[e.Json]:
+    def _release_writes(self, old: Application, new: Application, release: Release) -> list[e.Json]:
         writes = [e.op_put(self.keys.release(new.name, new.releases[-1].number), encode_record(release))]
-        if old.releases and not old.revision:
-            writes.append(e.op_put(self.keys.release(old.name, 1), encode_record(current)))
         dropped = [one.number for one in old.releases if not new.release(one.number)]
         return writes + [e.op_delete(self.keys.release(old.name, number)) for number in dropped]
 

@@ -20,8 +20,7 @@ JOINED, WRITABLE = "--joined-file=", "--writable-file="
 # An option of this program for a folder inside a volume; see subfolders.py.
 SUBFOLDER = "--subfolder="
 JOINED_FILES = f"{STATE}/joined"
-# Host ports at which other machines send images, and reach replicas of version 2. Role firewall closes them to
-# everybody else.
+# Host ports at which other machines send images and volumes. Role firewall closes them to everybody else.
 REPLICA_PORTS = range(62100, 63000)
 
 
@@ -33,7 +32,7 @@ def unit_of(arguments: list[str]) -> str:
 def next_replica_port() -> int:
     """Return a free port of REPLICA_PORTS. Raises OSError if there is none.
 
-    They are handed out in turn, so that containers which start at the same time get different ones.
+    They are handed out in turn, so that transfers which start at the same time get different ones.
     """
     os.makedirs(STATE, mode=0o755, exist_ok=True)
     with open(f"{STATE}/last-port", "a+") as file:
@@ -51,22 +50,9 @@ def next_replica_port() -> int:
             file.truncate(0)
             file.write(str(port))
             return port
-    raise OSError(f"all ports from {REPLICA_PORTS[0]} to {REPLICA_PORTS[-1]} are taken: run fewer replicas here")
-
-
-def with_replica_ports(arguments: list[str]) -> list[str]:
-    """Return a replica's arguments with a host port of REPLICA_PORTS in each "--publish=NUMBER".
-
-    Units of version 2 have that form, ahead of their label, for ports that only the cluster needs. The engine would
-    choose from the kernel's range, which differs between hosts and also holds ports that users publish.
-    """
-    end = next((n for n, word in enumerate(arguments) if word.startswith("--label=flotilla.service=")), 0)
-    words = list(arguments)
-    for number, word in enumerate(arguments[:end]):
-        option, _equals, port = word.partition("=")
-        if option == "--publish" and port.isdigit():
-            words[number] = f"--publish={next_replica_port()}:{port}"
-    return words
+    raise OSError(
+        f"all ports from {REPLICA_PORTS[0]} to {REPLICA_PORTS[-1]} are taken: end the programs that listen there"
+    )
 
 
 def with_secrets(arguments: list[str]) -> list[str]:

@@ -64,7 +64,7 @@ def ask(request: dict[str, str], patience: float = PATIENCE) -> dict[str, Any]:
 
 
 def joins(arguments: list[str]) -> bool:
-    """Whether a container with these arguments is in the network. Units of version 2 are not."""
+    """Whether a container with these arguments is in the network. Those of users' own units are not."""
     return bool(arguments) and arguments[0].startswith(JOIN)
 
 

@@ -20,7 +20,6 @@ from .arguments import (
     WRITABLE,
     make_missing_folders,
     with_labels,
-    with_replica_ports,
     with_secrets,
 )
 from .engines import SOCKET, Docker, Podman
@@ -153,7 +152,7 @@ class Container:
     def _make(self, arguments: list[str], how: tuple[str, ...]) -> str:
         """Why there is no container, "" when it runs."""
         try:
-            arguments = self.prepare(with_replica_ports(arguments))
+            arguments = self.prepare(arguments)
         except OSError as error:
             return f"Error: {error}\n"
         words = ["--name", self.name, "--label=flotilla", *arguments]
@@ -362,7 +361,7 @@ class Check:
         self._child = 0
 
     def has_passed(self, known: bytes) -> bool:
-        """Whether it has. "fleetctl announce" of older units is told, as docker goes on to say that it starts."""
+        """Whether it has. A "fleetctl announce" beside it is told, as docker goes on to say that it starts."""
         if not self._child:
             if time.monotonic() >= self._next and (command := check_of(self._name, known)):
                 self._child = spawn(command, [(os.POSIX_SPAWN_DUP2, 1, 2)])

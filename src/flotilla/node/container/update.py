@@ -107,15 +107,6 @@ def _gets_connections(container: Container) -> bool:
     return True
 
 
-def _replace_main_process(name: str) -> None:
-    """The one that version 2 has started would stay, and copy the output that the journal has already."""
-    follower = os.posix_spawn(sys.argv[0], [sys.argv[0], "--resume", name, ""], os.environ)
-    notify(f"MAINPID={follower}")
-    # systemd reads that message before it looks for processes that have ended
-    if os.environ.get("MAINPID"):
-        os.kill(int(os.environ["MAINPID"]), signal.SIGTERM)
-
-
 def _take_back(new: Container, name: str, volumes: list[Volume], way: str) -> None:
     """Remove a new version that has not come up, and have the container with this name run as before."""
     if not network.needs_no_process(new.look()):  # else the journal has them
@@ -171,8 +162,6 @@ def update(way: str, grace: str) -> int:
         return os.EX_UNAVAILABLE if way == "instead" else 1  # fleet does not stop it for another try
     for volume in volumes:
         volume.commit()
-    if network.joins(arguments) and not network.has_joined(before):
-        _replace_main_process(name)
     notify("STATUS=container runs its new version")
     # by a unit of its own, as nobody has to wait for that
     remove = f"docker stop --time={grace} {old}; docker rm --force --volumes {old}"

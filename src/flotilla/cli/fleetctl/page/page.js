@@ -340,7 +340,7 @@ async function showLoad(shown) {
       await new Promise((resolve) => { setTimeout(resolve, before ? 5000 : 1000); });
       before = now;
     } catch {
-      return; // an older fleetd, or nobody looks any more
+      return; // the machine has gone, or nobody looks any more
     }
   }
 }

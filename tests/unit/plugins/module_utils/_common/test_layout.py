@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._common.layout import BUNDLE, OPT, USR, Layout
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.layout import OPT, USR, Layout
 
 
 @pytest.mark.parametrize(
@@ -15,8 +15,6 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._common.layout im
     [
         ("-/usr/lib/flotilla/container --stop a", "-/opt/flotilla/libexec/container --stop a"),
         ('sh -c "/usr/local/bin/fleetctl acme"', 'sh -c "/opt/bin/fleetctl acme"'),
-        ("docker run proxy /usr/sbin/haproxy -q", "docker run proxy /usr/sbin/haproxy -q"),
-        ("--check=/usr/sbin/haproxy -q", f"--check={BUNDLE}/bin/haproxy -q"),
         (
             "--volume=/usr/local/bin/fleetctl:/usr/local/bin/fleetctl",
             "--volume=/opt/bin/fleetctl:/usr/local/bin/fleetctl",
@@ -29,5 +27,5 @@ def test_only_our_own_paths_are_relocated(text: str, relocated: str) -> None:
 
 
 def test_without_a_bundle_the_packages_stay() -> None:
-    assert (OPT.python, OPT.relocated("/usr/sbin/haproxy")) == ("/usr/bin/python3", "/usr/sbin/haproxy")
+    assert (OPT.python, OPT.program("/usr/sbin/haproxy")) == ("/usr/bin/python3", "/usr/sbin/haproxy")
     assert OPT.script("#!/bin/sh\nnft\n") == "#!/bin/sh\nPATH=/opt/bin:$PATH\nnft\n"

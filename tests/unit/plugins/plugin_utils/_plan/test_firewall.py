@@ -124,15 +124,6 @@ def test_a_first_boot_gets_the_rules_of_a_cluster_without_users_which_machines_c
     assert rules(firewall.plan_firewall(played, cluster(played), Memory())) == rules(booted)
 
 
-def test_an_upgraded_cluster_is_told_once_what_closes():
-    assert planned().warnings == []
-    (told,) = planned(having(fleet_role="")).warnings
-    assert "still reach the TCP ports 2379, 2380, 2382" in told
-    (told,) = planned(having(fleet_role="", firewall_rules="table inet flotilla")).warnings
-    assert "no longer closes fleet_listen" in told
-    assert planned(having(fleet_role="", firewall_rules=rules(planned()))).warnings == []
-
-
 @pytest.mark.parametrize("address", ["", "192.0.2.300", "192.0.2.1/24", "host", "192.0.2.1; drop", "0.0.0.0/33"])
 def test_what_is_no_address(address):
     (problem,) = planned(allowed=[address]).problems

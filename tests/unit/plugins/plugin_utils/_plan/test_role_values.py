@@ -112,10 +112,6 @@ def test_an_authority_that_nobody_has_is_named_once():
         ({"listen": "49153"}, "fleet_listen is '49153'; allowed is HOST:PORT"),
         ({"extra_settings": {"nonsense": 1}}, "fleet_extra_settings: unknown setting nonsense; allowed are "),
         (
-            {"source": "release"},
-            'fleet_source is "release", but upstream\'s fleet is no longer installed: remove fleet_source',
-        ),
-        (
             {"public_ip": "192.0.2.99"},
             "fleet_public_ip of core-01 is 192.0.2.99, which is not one of the host's addresses (192.0.2.11, ",
         ),

@@ -250,7 +250,7 @@ def test_a_key_that_a_host_shows_is_learned_unless_it_is_anothers(world):
     assert key in renewal(world)["revoked"]
 
 
-def test_members_of_version_1_need_the_note_or_a_recovery(world):
+def test_members_without_their_list_need_the_note_or_a_recovery(world):
     for name in NAMES:
         (world.folder / name / "etc/flotilla/host-keys.json").unlink()
     assert "keys.json is missing" in world.problems()
