@@ -35,7 +35,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 volumes:
-  description: The volumes, by name and machine.
+  description: The volumes, by name and machine. The old copies that moves have left come last.
   returned: success
   type: list
   elements: dict
@@ -91,6 +91,10 @@ volumes:
       sample: "2026-12-20T10:41:07+00:00"
     loss:
       description: What a failover of the last day has lost, or empty.
+      type: str
+      sample: ""
+    kept_until:
+      description: For the old copy that a move has left, when it is removed, in ISO 8601. Empty for all other volumes.
       type: str
       sample: ""
     error:

@@ -74,6 +74,8 @@ class ReleaseCluster:
         self.volumes: dict[str, set[str]] = {letter: set() for letter in "abc"}
         self.tasks: list[Task] = []
         self.failures: dict[Task, str] = {}
+        self.lacks_room = False
+        """Whether a machine that receives a volume removes its old copies."""
         self.held: set[Task] = set()
         self.unhealthy: tuple[str, ...] = ()
         self.built: dict[str, set[str]] = {letter: set() for letter in "abc"}
@@ -163,8 +165,14 @@ class ReleaseCluster:
             if task.action in (ENTER_POOL, PROMOTE, KEEP_ASIDE):
                 reports.append(self._with_snapshots(letter, task))
                 continue
+            if task.action == RECEIVE and self.lacks_room:
+                here.difference_update(task.old_copies)
             if task.action == MARK or (task.action == RECEIVE and task.final):
                 here.add(task.name)
+            elif task.action == DISCARD and task.keep_as:
+                here ^= {task.name, task.keep_as}
+                reports.append(VolumeReport(task.keep_as, exists=True))
+                continue
             elif task.action == DISCARD and task.generation:
                 here.discard(task.name)
             reports.append(VolumeReport(task.name, task.name in here, task.name not in here, 2**20))

@@ -18,6 +18,7 @@ from support.wait import wait
 from flotilla.cli.fleetctl.main import main as fleetctl
 from flotilla.common.volumes import MoveRequest, Volume
 from flotilla.fleetd.agent import agent
+from flotilla.fleetd.volumes import upkeep
 
 DB = "db: {image: db, volumes: ['data:/data', '/logs']}"
 UNIT = "shop-db@1.service"
@@ -60,12 +61,54 @@ def test_ls_says_where_volumes_are_and_what_would_be_lost(shop: Shop) -> None:
     assert "has no volume nothing" in shop.refused("volume", "inspect", "nothing")
 
 
-def test_all_volumes_of_a_unit_move_and_the_old_copies_go(shop: Shop) -> None:
+def old_copies(shop: Shop) -> list[Volume]:
+    return [one for one in records(shop).values() if one.kept_until]
+
+
+def move(shop: Shop, host: str) -> None:
+    shop.ok("volume", "move", "shop_data", host)
+    wait("no leftovers", SECONDS, lambda: not any(one.leftovers for one in records(shop).values()), pause=0.05)
+
+
+def test_the_source_keeps_old_copies_which_are_shown_as_such_and_block_no_move_back(shop: Shop) -> None:
+    move(shop, "core-c")
+    first = {one.name for one in old_copies(shop)}
+    assert (len(first), shop.cluster.volumes["a"]) == (2, first)
+    listed = json.loads(shop.ok("volume", "ls", "--format=json"))
+    assert [(one["machine"], bool(one["kept_until"]), one["units"]) for one in listed] == [
+        *[("core-c", False, [UNIT])] * 2,
+        *[("core-a", True, [])] * 2,
+    ]
+    assert shop.ok("volume", "ls").count("old copy") == 2
+    move(shop, "core-a")
+    assert (runs_on(shop), shop.cluster.volumes["a"]) == ("a", {"shop_data", "shop_db_logs", *first})
+    shop.cluster.lacks_room = True
+    move(shop, "core-c")
+    wait("no record of what made room", SECONDS, lambda: {one.machine[0] for one in old_copies(shop)} == {"a"})
+    shop.ok("down", "--volumes", "--yes")
+    assert (records(shop), shop.cluster.volumes) == ({}, {"a": set(), "b": set(), "c": set()})
+
+
+def test_an_old_copy_that_a_service_is_given_stays_for_good(shop: Shop) -> None:
+    move(shop, "core-c")
+    name = old_copies(shop)[0].name
+    shop.write(1, f"{DB}, reader: {{image: db, volumes: ['old:/old']}}")
+    file = shop.folder / "compose.yaml"
+    file.write_text(file.read_text().replace("{data: }", f"{{data: , old: {{external: true, name: {name}}}}}"))
+    shop.ok("up")
+    wait("no end of it", SECONDS, lambda: not records(shop)[name].kept_until, pause=0.05)
+
+
+def test_all_volumes_of_a_unit_move_and_the_old_copies_go_at_their_time(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(upkeep, "OLD_COPY_SECONDS", 2)
     said = shop.ok("volume", "move", "shop_data", "core-c", "--dry-run")
     assert ("shop_db_logs" in said, "up to 2 s" in said, runs_on(shop)) == (True, True, "a")
     assert "shop_data is on core-c, after a pause of" in shop.ok("volume", "move", "shop_data", "core-c")
     assert runs_on(shop) == "c"
     wait("no leftovers", SECONDS, lambda: not any(one.leftovers for one in records(shop).values()), pause=0.05)
+    wait("no old copies", SECONDS, lambda: not old_copies(shop), pause=0.05)
     assert shop.cluster.volumes == {"a": set(), "b": set(), "c": {"shop_data", "shop_db_logs"}}
     assert "is up to date" in shop.ok("up")
     assert "is on core-c already" in shop.ok("volume", "move", "shop_data", "core-c")

@@ -16,6 +16,8 @@ from support.lab import Lab, changes
 from support.shop_with_data import DESCRIBED, IDLE, LEDGER, ODD_FILES, Shop, gap, writing
 from support.wait import wait
 
+CURRENT_VOLUMES = "docker volume ls --quiet | sed /^old-/d"
+
 
 def test_a_database_moves_under_writes_through_docker_and_podman(shop: Shop, lab: Lab) -> None:
     shop.deploy({"db": LEDGER})
@@ -31,7 +33,12 @@ def test_a_database_moves_under_writes_through_docker_and_podman(shop: Shop, lab
         print(f"a move to {target}: no answer for {gap(times):.1f} s")
         assert shop.in_volume(target, DESCRIBED) == before
         left = {host: "shop_data\n" * (host == target) for host in lab.hosts}
-        wait("no other copy", 60, lambda left=left: lab.on_all("docker volume ls --quiet") == left)  # type: ignore[misc]
+        wait("no other copy in use", 60, lambda left=left: lab.on_all(CURRENT_VOLUMES) == left)  # type: ignore[misc]
+    wait("the old copies", 60, lambda: len(shop.volumes()) == 4)
+    old = {one["machine"]: name for name, one in shop.volumes().items() if one["kept_until"]}
+    assert {host: shop.in_volume(host, DESCRIBED, name) for host, name in old.items()} == dict.fromkeys(
+        lab.hosts, before
+    )
     assert set(lab.on_all("pgrep -c rsync || :").values()) == {"0\n"}
     assert "up to date" in shop.up()
 
@@ -153,7 +160,7 @@ def test_a_volume_that_is_removed_after_a_crash_is_not_made_anew(shop: Shop, lab
             "docker rm -f shop-db-1; timeout 20 sh -c 'until docker volume rm shop_data; do sleep 0.2; done'",
         )
         wait("the refusal", 60, lambda: "has had data on this machine, and is gone" in shop.flotilla("ps"), pause=1)
-        assert not lab.on(host, "docker volume ls --quiet")
+        assert not lab.on(host, CURRENT_VOLUMES)
         shop.flotilla("volume", "rm", "--yes", "data")
         wait("a new beginning", 90, lambda: lab.active("shop-db@1.service"))
 

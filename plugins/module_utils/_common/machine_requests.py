@@ -87,6 +87,8 @@ class VolumeTask:
     :ivar snapshot: the name of the one to send, receive or promote
     :ivar keep: names of older snapshots that have to stay
     :ivar command: for a shell in the container of the unit that the task names, as a JSON string
+    :ivar keep_as: the name under which the source of a move keeps its old copy
+    :ivar old_copies: those of earlier moves that the machine may remove to make room, the oldest first
     """
 
     action: str
@@ -106,6 +108,8 @@ class VolumeTask:
     snapshot: str = ""
     keep: tuple[str, ...] = ()
     command: str = ""
+    keep_as: str = ""
+    old_copies: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

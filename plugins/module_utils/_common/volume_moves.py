@@ -37,6 +37,10 @@ def choose(statuses: Sequence[VolumeStatus], name: str, machine: str, applicatio
     return found[0]
 
 
+def _iso_time(seconds: float) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(seconds))
+
+
 def describe(status: VolumeStatus) -> dict[str, Any]:
     """Return a volume as programs get it; the module ``volume_info`` documents the keys."""
     volume, standby = status.volume, status.standby or StandbyStatus()
@@ -52,9 +56,10 @@ def describe(status: VolumeStatus) -> dict[str, Any]:
         "last_backup": status.backup,
         "moving_to": volume.target,
         "standby": standby.host,
-        "last_standby_copy": time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime(standby.time)) * bool(standby.host),
+        "last_standby_copy": _iso_time(standby.time) if standby.host else "",
         "error": volume.error or standby.error,
         "loss": volume.loss,
+        "kept_until": _iso_time(volume.kept_until) if volume.kept_until else "",
     }
 
 

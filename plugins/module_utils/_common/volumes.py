@@ -26,6 +26,8 @@ _SLOW_COPY = 50e6
 STANDBY, BACKUP = "standby", "backup"
 #: The beginning of a token in ``Volume.leftovers`` for data that are kept, under their name and that token.
 ASIDE = "aside-"
+#: The beginning of a token there for the source of a move, which keeps its old copy for so many seconds.
+OLD, OLD_COPY_SECONDS = "old-", 86400
 #: Where a machine has the volumes with snapshots, and the unit that mounts a file there if no disk is.
 POOL_FOLDER, POOL_UNIT = "/var/lib/flotilla/pool", "flotilla-pool.service"
 #: Seconds after which the leader tries a standby copy again.
@@ -51,6 +53,7 @@ class Volume:
     :ivar until: for BACKUP, the time of the newest backup to take, in ISO 8601; "" for any
     :ivar loss: what its last failover has lost, for a day
     :ivar loss_time: when that was, in seconds since the epoch
+    :ivar kept_until: for the old copy that a move has left, when it is removed, in seconds since the epoch; else 0
     """
 
     name: str
@@ -70,6 +73,7 @@ class Volume:
     loss: str = ""
     loss_time: int = 0
     for_drain: bool = False
+    kept_until: int = 0
 
     @property
     def key(self) -> tuple[str, str]:
@@ -159,6 +163,8 @@ class VolumeStatus:
     @property
     def at_risk(self) -> str:
         """What would be lost with its machine, in a few words."""
+        if self.volume.kept_until:
+            return "nothing"
         if self.standby and self.standby.host:
             return f"changes since {time_text(self.standby.time)} (standby on {self.standby.host})"
         return f"changes since {self.backup[:16].replace('T', ' ')} UTC" if self.backup else "everything"
@@ -198,6 +204,19 @@ class MovePlan:
     def longest_pause(self) -> int:
         """Seconds that the last copy takes if all files have changed since the first one."""
         return 2 + int(sum(one.size for one in self.volumes) / _SLOW_COPY)
+
+
+def old_copy_name(name: str, token: str) -> str:
+    """Return the name of the copy of a volume that the move with this token leaves on its source.
+
+    It does not begin with the volume's name, which podman would take for an abbreviation of it.
+    """
+    return f"{OLD}{token[:8]}.{name}"[:255]
+
+
+def is_old_copy(name: str) -> bool:
+    """Whether :func:`old_copy_name` has made a name."""
+    return bool(re.match(rf"{OLD}[0-9a-f]{{8}}\.", name))
 
 
 def is_folder(name: str) -> bool:

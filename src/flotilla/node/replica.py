@@ -25,6 +25,7 @@ from ..common.atomic_file import write_atomic
 from ..common.backups import BackupState
 from ..common.sd_notify import notify
 from ..common.unit.records import FILES, SYSTEM_FOLDERS
+from ..common.volumes import is_old_copy
 from . import restic
 from .restic import GOES_ON, OLD, REPLACED, Backup, Repository
 from .storage import inspect_volume
@@ -170,6 +171,7 @@ def unsaved(containers: Iterable[str], volumes: Iterable[str], saved: Collection
     return sorted(
         f"{named.get(place, place)} ({users.get(place) or 'nothing uses it now'})"
         for place in {*named, *users}.difference(saved)
+        if place in users or not is_old_copy(named[place])
     )
 
 

@@ -95,7 +95,7 @@ def _copy_into(storage: Storage, subvolume: Path, final: bool) -> None:
         output("sync", "--file-system", str(storage.folder))
     volume_tasks.rsync(storage.name, f"{storage.folder}/", f"{copy}/", allowed=(0,) if final else (0, VANISHED))
     if not final:
-        volume_tasks.expect_changes(copy, since)
+        _require_space(volume_tasks.expect_changes(copy, since))
 
 
 def enter_pool(task: VolumeTask) -> VolumeReport:

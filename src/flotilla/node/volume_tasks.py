@@ -41,10 +41,11 @@ STATE = Path("/run/flotilla/transfers")
 RESERVE = 256 << 20
 MEASURE_SECONDS = 20
 BEFORE_MOVE_SECONDS = 300
-# --modify-window=-1 compares nanoseconds
+# --modify-window=-1 compares nanoseconds. Never add --inplace: with --sparse, rsync 3.2.7 then leaves the old bytes
+# where a file now ends in zeros, and ends with 0. A changed file is written anew beside the old one instead.
 _RSYNC = (
     *("rsync", "--archive", "--hard-links", "--acls", "--xattrs", "--sparse", "--numeric-ids"),
-    *("--no-devices", "--no-specials", "--delete", "--inplace", "--modify-window=-1", "--quiet"),
+    *("--no-devices", "--no-specials", "--delete", "--modify-window=-1", "--quiet"),
 )
 VANISHED = 24  # rsync's status when files have gone while it ran
 _DAEMON = """\
@@ -105,18 +106,27 @@ def rsync(name: str, *arguments: str, allowed: Sequence[int] = (0,)) -> None:
 
 
 def _unlink_shared(folder: Path) -> None:
-    """Leave one name of each file in a copy. rsync --inplace would write through links that the source has split."""
+    """Leave one name of each file in a copy. rsync would keep hard links that the source has split."""
     # a file whose other names are gone has one link, and stays
     output("find", str(folder), "-type", "f", "-links", "+1", "-delete")
 
 
-def _check_space(incoming: Storage, name: str, size: int) -> None:
-    free, needed = shutil.disk_usage(incoming.folder).free, size - incoming.size() + RESERVE
-    if free < needed:
+def _make_room(folder: Path, size: int, task: VolumeTask) -> None:
+    """Have so many bytes free at a folder, if need be by removing the task's old copies. Raises CtlError."""
+    free, needed = shutil.disk_usage(folder).free, size + RESERVE
+    if free >= needed:
+        return
+    copies = (one for one in map(Storage, task.old_copies) if one.path and not one.containers(writable=False))
+    sizes = {one: one.size() for one in copies if one.folder.stat().st_dev == folder.stat().st_dev}
+    if free + sum(sizes.values()) < needed:
         raise CtlError(
-            f"has {size_text(free)} free, and needs {size_text(needed)} for {name}: make room, or choose another"
+            f"has {size_text(free)} free, and needs {size_text(needed)} for {task.name}: make room, or choose another"
             " machine"
         )
+    for old_copy, freed in sizes.items():
+        if free < needed:
+            old_copy.remove()
+            free += freed
 
 
 def inspect(task: VolumeTask) -> VolumeReport:
@@ -245,14 +255,16 @@ def take_over_backups(units: Sequence[str], records: Mapping[str, str]) -> None:
         write_backup_record(unit, {**asdict(replica.Record()), **json.loads(records[unit]), "seen": seen})
 
 
-def expect_changes(folder: Path, since: int) -> None:
+def expect_changes(folder: Path, since: int) -> int:
     """Have the next copy compare the content of the files that were written to since a time, in seconds.
 
-    Size and time may stay as they are while such a file changes.
+    Size and time may stay as they are while such a file changes. Returns the bytes that the largest one takes, which
+    that copy needs a second time.
     """
-    changed = ("-type", "f", "-newermt", f"@{since}")
-    output("find", str(folder), *changed, "-exec", "touch", "--no-dereference", "--date=@0", "{}", "+")
+    changed = ("-type", "f", "-newermt", f"@{since}", "-printf", r"%k\n")
+    sizes = output("find", str(folder), *changed, "-exec", "touch", "--no-dereference", "--date=@0", "{}", "+")
     output("sync", "--file-system", str(folder))
+    return 1024 * max(map(int, sizes.split()), default=0)
 
 
 def receive(task: VolumeTask) -> VolumeReport:
@@ -267,7 +279,7 @@ def receive(task: VolumeTask) -> VolumeReport:
         incoming = storage.incoming()
         folder = incoming.create()
         if not task.final:
-            _check_space(incoming, task.name, task.size)
+            _make_room(folder, task.size - incoming.size(), task)
         password = _private_file(task.name, "password", f"{task.password}\n")
         options = (f"--password-file={password}", "--compress", "--compress-choice=lz4", "--contimeout=20")
         source = f"rsync://flotilla@{task.peer}:{task.port}/volume/"
@@ -276,7 +288,7 @@ def receive(task: VolumeTask) -> VolumeReport:
             take_over_backups(task.units, task.backups)
             storage.install(Marker(task.generation, task.token))
         else:
-            expect_changes(folder, task.since)
+            _make_room(folder, expect_changes(folder, task.since), task)
     return VolumeReport(task.name, exists=True)
 
 
@@ -289,7 +301,7 @@ def copy(task: VolumeTask) -> VolumeReport:
         storage.check_free()
         incoming = storage.incoming()
         origin, folder = source.folder, incoming.create()
-        _check_space(incoming, task.name, size := source.size())
+        _make_room(folder, (size := source.size()) - incoming.size(), task)
         rsync(task.name, "--ignore-times", f"{origin}/", f"{folder}/")
         storage.install(Marker(task.generation, task.token))
     return VolumeReport(task.name, exists=True, size=size)
@@ -302,11 +314,33 @@ def install(task: VolumeTask) -> VolumeReport:
         return VolumeReport(task.name, exists=True, size=storage.size(MEASURE_SECONDS))
 
 
+def _rename(storage: Storage, name: str) -> None:
+    """Give a volume another name; an empty one is only removed. The marker does not go with the data."""
+    if users := storage.containers(writable=False):
+        raise CtlError(f"still runs {', '.join(users)} with {storage.name}")
+    if not storage.is_empty():
+        (renamed := Storage(name)).check_free()
+        renamed.create(like=storage.folder)
+        exchange(storage.entry, renamed.entry)
+    Storage(storage.name).remove()
+
+
+def _report_kept(name: str) -> VolumeReport:
+    kept = Storage(name)
+    return VolumeReport(name, exists=kept.path is not None, size=kept.size(MEASURE_SECONDS))
+
+
+def _may_keep(storage: Storage, marker: Marker) -> bool:
+    """Whether a volume that has moved away is whole, and its disk has room for the new name."""
+    return marker.complete and not storage.is_empty() and shutil.disk_usage(storage.entry.parent).free >= RESERVE
+
+
 def discard(task: VolumeTask) -> VolumeReport:
     """End a move or copy on this machine, and remove what it has left here.
 
-    With a ``generation``, that of the record on another machine, the volume itself goes if it has the task's token. A
-    folder stays unless the move has made it: the machine's owner may have further uses for it.
+    With a ``generation``, that of the record on another machine, the volume itself goes if it has the task's token;
+    with ``keep_as`` it gets that name, and is reported. A folder stays unless the move has made it: the machine's owner
+    may have further uses for it.
     """
     _stop("serve", task.name)
     with _alone(task.name) as storage:
@@ -315,12 +349,14 @@ def discard(task: VolumeTask) -> VolumeReport:
         if task.generation and marker and marker.token == task.token:
             if _is_restoring(marker.restorer):
                 write_backup_record(marker.restorer, asdict(replica.Record()))
-            if not is_folder(task.name) or marker.generation > task.generation:
+            if task.keep_as and _may_keep(storage, marker):
+                _rename(storage, task.keep_as)
+            elif not is_folder(task.name) or marker.generation > task.generation:
                 storage.remove()
             storage.forget()
     for suffix in ("secrets", "conf", "password"):
         (STATE / f"{digest(task.name)}.{suffix}").unlink(missing_ok=True)
-    return VolumeReport(task.name)
+    return _report_kept(task.keep_as) if task.keep_as else VolumeReport(task.name)
 
 
 def restore(session: Session, task: VolumeTask) -> VolumeReport:
@@ -357,16 +393,8 @@ def keep_aside(task: VolumeTask) -> VolumeReport:
         if is_folder(task.name):
             storage.forget()
             return VolumeReport(task.name)
-        if users := storage.containers(writable=False):
-            raise CtlError(f"still runs {', '.join(users)} with {task.name}")
-        aside = Storage(f"{task.name}.{task.token}")
-        if not storage.is_empty():
-            aside.check_free()
-            aside.create(like=storage.folder)
-            exchange(storage.entry, aside.entry)
-        Storage(task.name).remove()
-        aside = Storage(aside.name)
-    return VolumeReport(aside.name, exists=aside.path is not None, size=aside.size(MEASURE_SECONDS))
+        _rename(storage, name := f"{task.name}.{task.token}")
+    return _report_kept(name)
 
 
 def actions(session: Session) -> dict[str, Callable[[VolumeTask], VolumeReport]]:

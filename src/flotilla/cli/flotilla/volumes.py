@@ -18,7 +18,7 @@ from ...client.session import err, out, tell
 from ...common.machine_requests import INSPECT, MachineRequest, VolumeReport, VolumeTask
 from ...common.unit.progress import Goal
 from ...common.volume_moves import MoveFailedError, choose, describe, follow
-from ...common.volumes import MovePlan, MoveRequest, StandbyStatus, VolumeStatus, is_folder, size_text
+from ...common.volumes import MovePlan, MoveRequest, StandbyStatus, VolumeStatus, is_folder, size_text, time_text
 from ...deploy.follow import await_network
 from ..fleetctl import change
 from ..fleetctl.commands import COMMANDS
@@ -73,6 +73,8 @@ def _state(context: Context, status: VolumeStatus) -> str:
         return "machine away"
     if volume.target:
         return f"moving to {context.session.short_name(volume.target)}"
+    if volume.kept_until:
+        return f"old copy, kept until {time_text(volume.kept_until)}"
     return "in use" if status.units else "unused"
 
 
@@ -180,6 +182,8 @@ def _follow_move(context: Context, plan: MovePlan, status: VolumeStatus) -> int:
     out(f"{name} is on {plan.host}{pause}.")
     for folder in filter(is_folder, (one.name for one in plan.volumes)):
         out(f"{status.host} keeps its files in {folder}, which the cluster no longer uses.")
+    if not plan.by_snapshots and not all(is_folder(one.name) for one in plan.volumes):
+        out(f"{status.host} keeps the old copy for a day, unless it needs the room: see 'flotilla volume ls'.")
     return 0
 
 

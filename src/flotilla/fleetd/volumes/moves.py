@@ -90,7 +90,7 @@ class Move:
         next_generations = {one.name: one.generation + 1 for one in group}
         last = [one for one in stored if group and one.machine in (self._source, self._target) and one.is_of(group)]
         turned = [replace(one, source=self._target, generations=next_generations) for one in last]
-        await self._write(moved, remove=True, snapshots=turned)
+        await self._write(lambda group: moved(group, keeps_copy=not turned), remove=True, snapshots=turned)
 
     async def _catch_up(self) -> Sequence[VolumeReport]:
         """Copy while the units run, for as long as that makes the last copy much shorter."""
@@ -243,6 +243,7 @@ class Move:
             for name, one in own.items()
         ]
         served = await self._do(self._source, serves)
+        old_copies = tuple(one.name for one in users.old_copies() if one.machine == self._target)
         receives = [
             replace(
                 common,
@@ -254,6 +255,7 @@ class Move:
                 size=one.size,
                 since=one.since,
                 backups=one.backups,
+                old_copies=old_copies,
             )
             for one in served
             if one.exists

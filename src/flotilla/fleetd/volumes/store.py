@@ -16,7 +16,7 @@ from dataclasses import replace
 
 from ... import etcd as e
 from ...common.machine_requests import INSPECT, MachineReport, MachineRequest, VolumeTask
-from ...common.volumes import ASIDE, MovePlan, MoveRequest, StoredSnapshot, Volume, VolumeStatus, is_folder
+from ...common.volumes import ASIDE, OLD, MovePlan, MoveRequest, StoredSnapshot, Volume, VolumeStatus, is_folder
 from ..engine.image import Image
 from ..keys import Keys
 from ..model import encode_record
@@ -59,6 +59,7 @@ async def record_volumes(client: e.Etcd, keys: Keys, volumes: Iterable[Volume]) 
     """Make records of data that are on machines. One that exists only gets the application, if that is given."""
     for volume in volumes:
         first = Volume(volume.name, volume.machine, volume.application, used=volume.used, size=volume.size)
+        first = replace(first, kept_until=volume.kept_until)
         while True:
             image = Image(keys, filter(None, [await client.get(keys.volume(*volume.key))]))
             known = image.volumes.get(volume.key)
@@ -99,10 +100,11 @@ class VolumeStore:
         return Image(self._keys, (kv for kvs in result.ranges for kv in kvs))
 
     async def statuses(self) -> list[VolumeStatus]:
-        """Return all volumes, by name and machine."""
+        """Return all volumes, by name and machine; the old copies that moves have left come last."""
         image = await self._image()
         users = Users(image)
-        return sorted(map(users.status, image.volumes.values()), key=lambda one: (one.volume.name, one.host))
+        found = map(users.status, image.volumes.values())
+        return sorted(found, key=lambda one: (bool(one.volume.kept_until), one.volume.name, one.host))
 
     async def record(self, volume: Volume) -> None:
         await record_volumes(self._etcd, self._keys, [volume])
@@ -266,10 +268,11 @@ def aborted(group: Iterable[Volume], error: str) -> list[Volume]:
     ]
 
 
-def moved(group: Iterable[Volume], now: float = 0.0, loss: str = "") -> list[Volume]:
+def moved(group: Iterable[Volume], now: float = 0.0, loss: str = "", keeps_copy: bool = False) -> list[Volume]:
     """Return the records of a move whose target has its data. What was not copied from the source is kept there.
 
     :param now: seconds since the epoch
+    :param keeps_copy: whether the source keeps what was copied, too, for a while
     """
     aside = ASIDE + time.strftime("%Y%m%dT%H%M%S", time.gmtime(now))
     return [
@@ -281,7 +284,7 @@ def moved(group: Iterable[Volume], now: float = 0.0, loss: str = "") -> list[Vol
             one.used,
             one.size,
             tuple(sorted({*one.previous, one.machine} - {one.target})),
-            leftovers={**one.leftovers, one.machine: aside if one.origin else one.token},
+            leftovers={**one.leftovers, one.machine: aside if one.origin else OLD * keeps_copy + one.token},
             loss=loss or one.loss,
             loss_time=int(now) if loss else one.loss_time,
         )

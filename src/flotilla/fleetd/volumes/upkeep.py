@@ -17,7 +17,8 @@ from typing import Any
 
 from ... import etcd as e
 from ...common.machine_requests import DISCARD, INSPECT, KEEP_ASIDE, MARK, MachineRequest, VolumeReport, VolumeTask
-from ...common.volumes import ASIDE, STANDBY_RETRY, Volume
+from ...common.unit.faults import DISK
+from ...common.volumes import ASIDE, OLD, OLD_COPY_SECONDS, STANDBY_RETRY, Volume, is_folder, old_copy_name
 from ..engine.engine import Engine
 from .leader import Leader, WorkError
 from .moves import Move
@@ -42,7 +43,7 @@ class VolumeUpkeep:
         self._leader = Leader(engine, client, ask)
         self._standbys = Standbys(self._leader)
         self._next_look = math.inf
-        """When a standby needs attention although nothing has changed (monotonic)."""
+        """When a standby or an old copy needs attention although nothing has changed (monotonic)."""
         self._rests: dict[Hashable, float] = {}
         """For each piece of work that was done or has failed, when it may be done again (monotonic)."""
 
@@ -90,7 +91,8 @@ class VolumeUpkeep:
         image = self._engine.image
         is_new = any(not one.used and not image.is_gone(one.machine) for one in image.volumes.values())
         has_standby = bool(image.snapshots) or any(one.needs.standby for one in image.units.values())
-        users, self._next_look = Users(image) if is_new or has_standby else None, math.inf
+        has_old_copy = any(one.kept_until for one in image.volumes.values())
+        users, self._next_look = Users(image) if is_new or has_standby or has_old_copy else None, math.inf
         if users and has_standby:
             yield from self._standby_work(users)
         for key, volume in list(image.volumes.items()):
@@ -102,10 +104,29 @@ class VolumeUpkeep:
                     yield key, (key, machine, token), RETRY_SECONDS, partial(self._discard, volume, machine)
             if image.is_gone(volume.machine):
                 continue
+            if volume.kept_until and users:
+                yield from self._old_copy_work(volume, users)
             if volume.used or users is None:
                 yield ("measure", volume.machine), key, MEASURE_SECONDS, partial(self._measure, key)
             elif (started := self._started(users, volume)) is not None:
                 yield key, (key, started), RETRY_SECONDS, partial(self._confirm, volume, bool(started))
+
+    def _old_copy_work(self, volume: Volume, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+        """An old copy goes at its time, or when its machine's disk is full. One that a unit uses stays for good."""
+        key, left = volume.key, volume.kept_until - time.time()
+        machine = self._engine.image.presence.get(volume.machine)
+        if users.of([volume]):
+            yield key, (key, "used"), 1.0, partial(self._change, key, lambda known: replace(known, kept_until=0))
+        elif left <= 0 or (machine and DISK in machine.faults):
+            yield key, (key, "expired"), RETRY_SECONDS, partial(self._remove_old_copy, volume)
+        else:
+            self._next_look = min(self._next_look, time.monotonic() + left)
+
+    async def _remove_old_copy(self, volume: Volume) -> None:
+        report = await self._ask(volume.machine, MachineRequest(remove_volumes=(volume.name,)))
+        if report.failure:
+            raise WorkError(f"machine {volume.machine}: {report.failure}")
+        await self._change(volume.key, lambda _known: None)
 
     def _standby_work(self, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         image, standbys, now = self._engine.image, self._standbys, time.time()
@@ -156,6 +177,9 @@ class VolumeUpkeep:
             # counting their files on the target would slow the start of their units down
             self._rests |= {(one.target, one.name): time.monotonic() + MEASURE_SECONDS for one in group}
             await Move(self._leader, token).run()
+            for one in self._engine.image.volumes.values():
+                if one.kept_until and one.machine == group[0].target:  # it may have had to make room
+                    self._rests.pop(one.key, None)
 
     async def _task(self, machine: str, task: VolumeTask) -> VolumeReport | None:
         report = await self._ask(machine, MachineRequest(volume_tasks=(task,)))
@@ -188,6 +212,8 @@ class VolumeUpkeep:
 
     async def _measure(self, key: Key) -> None:
         report = await self._task(key[0], VolumeTask(INSPECT, key[1]))
+        if report and not report.exists:
+            await self._change(key, lambda known: None if known.kept_until else known)
         if size := report.size if report else 0:
             await self._change(key, lambda known: replace(known, size=size))
         limit = time.time() - LOSS_SECONDS
@@ -197,11 +223,13 @@ class VolumeUpkeep:
         token = volume.leftovers[machine]
         is_in_use = (machine, volume.name) in self._engine.image.volumes
         action = KEEP_ASIDE if token.startswith(ASIDE) and not is_in_use else DISCARD
-        if report := await self._task(
-            machine, VolumeTask(action, volume.name, 0 if is_in_use else volume.generation, token)
-        ):
+        task = VolumeTask(action, volume.name, 0 if is_in_use else volume.generation, token.removeprefix(OLD))
+        if token.startswith(OLD) and not is_folder(volume.name):
+            task = replace(task, keep_as=old_copy_name(volume.name, task.token))
+        if report := await self._task(machine, task):
             if report.exists:
-                kept = Volume(report.name, machine, volume.application, used=True, size=report.size)
+                until = int(time.time()) + OLD_COPY_SECONDS if task.keep_as else 0
+                kept = Volume(report.name, machine, volume.application, used=True, size=report.size, kept_until=until)
                 await record_volumes(self._etcd, self._engine.keys, [kept])
             await self._change(
                 volume.key,

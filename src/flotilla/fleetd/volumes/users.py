@@ -82,6 +82,11 @@ class Users:
         """Return the names of the units that use one of these volumes."""
         return tuple(sorted({name for one in volumes for name in self._of_volume.get(one.key, ())}))
 
+    def old_copies(self) -> list[Volume]:
+        """Return the copies that moves have left, and that nobody has put to use, the oldest first."""
+        unused = (one for one in self._image.volumes.values() if one.kept_until and not (one.target or self.of([one])))
+        return sorted(unused, key=lambda one: (one.kept_until, one.key))
+
     def group(self, volume: Volume) -> list[Volume]:
         """Return a volume with all that have to be on its machine, as a unit uses both or one lies in the other."""
         here = [one for one in self._image.volumes.values() if one.machine == volume.machine]
