@@ -98,6 +98,12 @@
         path: /run/reboot-required
       register: __reboot_asked_now
 
+    # The drain and the upgrade may have outlasted it. This fails if another run or machine has it by now.
+    - name: reboot_machine | Renew the reboot lock
+      flotilla.cluster.etcd_kv:
+        keys: ["{{ __reboot.lock }}"]
+      when: not ansible_check_mode
+
     # A container has the kernel's boot id, so its first process is looked at as well.
     - name: reboot_machine | Reboot
       ansible.builtin.reboot:

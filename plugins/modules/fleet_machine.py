@@ -47,7 +47,7 @@ options:
     description:
       - Whether to succeed although units are down, such as those that stick to a machine which is drained for a reboot.
         They are returned in RV(homeless).
-      - A drained machine has to be empty in any case.
+      - A drained machine has to be empty in any case, and a unit that is still on its way at O(timeout) is a failure.
     type: bool
     default: false
   timeout:

@@ -607,6 +607,14 @@ def test_a_machine_that_a_global_unit_does_not_come_to_is_named(ctl: Ctl, monkey
     assert (result.status, result.err) == (0, f"Unit glob.service is not on machine {F3}\n")
 
 
+def test_a_machine_that_has_not_got_a_global_unit_in_time_is_a_failure(
+    ctl: Ctl, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(wait, "UNTOLD_GRACE", 3600.0)
+    monkeypatch.setattr(ctl.cluster, "_machines_for", lambda _unit: [F1, F2])
+    assert ctl("start", "--block-attempts=1", "glob.service").status == 1
+
+
 def test_block_attempts_bounds_the_wait_for_an_engine(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(wait, "ROUND", 0.1)
     ctl.store.watchers = lambda event: None

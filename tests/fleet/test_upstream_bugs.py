@@ -9,8 +9,10 @@ import asyncio
 import socket
 import time
 from collections.abc import Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from fakes import FakeMachine, FakeSystemd
@@ -233,6 +235,15 @@ async def test_a_stop_drains_and_a_restart_does_not(
     daemon.systemd = manager  # type: ignore[assignment]
     monkeypatch.setattr("flotilla.fleetd.daemon.read_own_cgroup", lambda: cgroup)
     assert await daemon._is_final_stop() is final
+
+
+@pytest.mark.parametrize("have_stopped", [True, False])
+async def test_a_stop_that_leaves_units_running_fails_and_keeps_the_lease(have_stopped: bool) -> None:
+    daemon = AsyncMock(_gives_last_copy=lambda: False)
+    daemon.agent.drain.return_value, daemon.agent.local = have_stopped, ["db.service"]
+    with nullcontext() if have_stopped else pytest.raises(TimeoutError, match=r"db\.service"):
+        await Daemon._shut_down(daemon)
+    assert daemon.presence.withdraw.called is have_stopped
 
 
 def test_the_own_unit_of_a_process() -> None:

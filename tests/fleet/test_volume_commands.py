@@ -21,6 +21,8 @@ from flotilla.fleetd.agent import agent
 from flotilla.fleetd.volumes import upkeep
 
 DB = "db: {image: db, volumes: ['data:/data', '/logs']}"
+MIGRATION = "migrate: {image: db, volumes: ['data:/data']}"
+WAITS_FOR_MIGRATION = "depends_on: {migrate: {condition: service_completed_successfully}}"
 UNIT = "shop-db@1.service"
 pytestmark = pytest.mark.usefixtures("deployed")
 
@@ -164,6 +166,30 @@ def test_the_next_leader_finishes_a_move(shop: Shop) -> None:
 def test_a_drain_takes_volumes_along(shop: Shop, flags: list[str], status: int, places: tuple[str, ...]) -> None:
     assert fleetctl(["drain", *flags, "core-a"]) == status
     assert runs_on(shop) in places
+
+
+def test_a_drain_for_a_reboot_does_not_wait_for_a_finished_migration(
+    shop: Shop, capfd: pytest.CaptureFixture[str]
+) -> None:
+    shop.up(1, f"{DB}, {MIGRATION}", WAITS_FOR_MIGRATION)
+    assert fleetctl(["drain", "--keep-volumes", f"--block-attempts={int(2 * SECONDS)}", "core-a"]) == 1
+    told = [line for line in capfd.readouterr().err.splitlines() if line.startswith("Unit ")]
+    assert [line.split()[1] for line in told] == [UNIT]
+    assert fleetctl(["undrain", "core-a"]) == 0
+    assert shop.starts("shop-migrate.service") == 1
+
+
+def test_a_drain_waits_for_a_volume_that_only_a_finished_job_uses(shop: Shop) -> None:
+    shop.ok("down", "--volumes", "--yes")
+    shop.write(1, MIGRATION, WAITS_FOR_MIGRATION)
+    shop.ok("up")
+    wait("its volume", SECONDS, lambda: records(shop)["shop_data"].used, pause=0.05)
+    host = f"core-{records(shop)['shop_data'].machine[0]}"
+    shop.cluster.held |= {(letter, "receive", True) for letter in "abc"}
+    assert fleetctl(["drain", "--block-attempts=6", host]) == 1
+    shop.cluster.held.clear()
+    assert fleetctl(["drain", host]) == 0
+    assert f"core-{records(shop)['shop_data'].machine[0]}" != host
 
 
 @pytest.mark.parametrize(("is_last", "flags", "places"), [(False, [], ("b", "c")), (True, ["--keep-volumes"], ("",))])

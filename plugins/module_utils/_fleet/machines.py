@@ -140,7 +140,7 @@ def carry_out(params: t.Mapping[str, t.Any], check_mode: bool) -> dict[str, t.An
 def failure(machine: Machine, outcome: Outcome, allow_downtime: bool) -> str:
     """The error message for a change that has left units on a drained machine or down; "" if there is none."""
     left = outcome.left.get(machine.id)
-    if not left and (allow_downtime or not outcome.pending):
+    if outcome.has_succeeded(allow_downtime):
         return ""
     texts = [printable(step.text, 1000) for step in outcome.pending.values()]
     more = [f"and {len(texts) - _MOST_TOLD} more"] if len(texts) > _MOST_TOLD else []

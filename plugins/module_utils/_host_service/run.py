@@ -213,11 +213,9 @@ class Service:
     def _settle(self) -> None:
         """Wait until the unit has started; one that ends by itself and well has done so, too."""
         unit = units.look([self.name])[self.name]
-        while (
-            unit.active in ("activating", "reloading")
-            and unit.sub != "auto-restart"
-            and time.monotonic() < self.deadline
-        ):
+        while unit.active in ("activating", "reloading") and unit.sub != "auto-restart":
+            if time.monotonic() >= self.deadline:
+                raise NotUp(self.name, f"{self.name} is still {unit.active} after {self.timeout:g} s.")
             time.sleep(0.1)
             unit = units.look([self.name])[self.name]
         if not unit.running and not (unit.active == "inactive" and unit.succeeded):

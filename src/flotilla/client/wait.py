@@ -163,7 +163,8 @@ class Waiter:
                     self._reached(name, seen.units.get(name))
                 left = (of_global if seen.is_global(name) else of_single).left(name, step, now)
                 if step.kind == DONE or out_of_time or left == 0:
-                    outcomes.append(self._outcome(goal, step))
+                    is_cut_short = step.kind == UNTOLD and left != 0
+                    outcomes.append(self._outcome(goal, step._replace(kind=WAITING) if is_cut_short else step))
                     del pending[name]
                 else:
                     pause, last = min(pause, LOOK if left is None else left), step.text

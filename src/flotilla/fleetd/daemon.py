@@ -53,7 +53,7 @@ from .remote_exec import Executor
 from .services import LEASE_SECONDS, ServiceRegistry
 from .state_files import StateFiles
 from .systemd import ActiveState, Ended, Systemd, SystemdError
-from .upgrade_turn import give_turn, prepare
+from .upgrade_turn import NoTurnError, give_turn, prepare
 from .volumes.upkeep import VolumeUpkeep
 
 log = logging.getLogger(__name__)
@@ -456,7 +456,10 @@ class Daemon:
             return
         log.info("draining: stopping all units of this machine")
         if not await self.agent.drain(DRAIN_SECONDS):
-            log.warning("some units did not stop in %.0f s: %s", DRAIN_SECONDS, ", ".join(sorted(self.agent.local)))
+            # it does not withdraw, which would let other machines start them at once
+            raise TimeoutError(
+                f"some units did not stop in {DRAIN_SECONDS:.0f} s: {', '.join(sorted(self.agent.local))}"
+            )
         with contextlib.suppress(e.EtcdError):  # the lease ends by itself
             await self.presence.withdraw()
 
@@ -491,13 +494,18 @@ async def _without_units(config: Config, turn: str | None) -> None:
             await client.close()
 
 
-def run(config: Config, options: argparse.Namespace) -> None:
-    """Do what the command line asks for. Raises ConfigError and OSError."""
+def run(config: Config, options: argparse.Namespace) -> int:
+    """Do what the command line asks for, and return the exit status. Raises ConfigError and OSError."""
     if options.accept_registry:
         accept(StateFiles(Path(config.state_directory)))
     elif options.upgrade_turn or options.member:
-        asyncio.run(_without_units(config, options.upgrade_turn))
+        try:
+            asyncio.run(_without_units(config, options.upgrade_turn))
+        except NoTurnError as error:
+            log.warning("%s", error)
+            return os.EX_TEMPFAIL  # the only status for which apt-daily-upgrade.service installs nothing
     else:
         gc.collect()
         gc.freeze()  # what is imported stays: looking through it at each collection is a waste
         asyncio.run(Daemon(config, Path(options.config)).run())
+    return 0

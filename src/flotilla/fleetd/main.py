@@ -95,7 +95,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         else:
             from . import daemon  # fencing must neither wait for its libraries nor fail with them
 
-            daemon.run(config, options)
+            return daemon.run(config, options)
     except (ConfigError, OSError) as exc:
         print(f"fleetd: {exc}", file=sys.stderr)
         return 1

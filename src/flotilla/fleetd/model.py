@@ -25,6 +25,7 @@ from ..common.unit.file import Requirements, requirements, serialize, unit_hash
 from ..common.unit.name import expand, is_part, is_quadlet
 from ..common.unit.option import UnitOption
 from ..common.unit.quadlet import dependencies, implied_by, own_options, references
+from ..common.unit.records import HAS_RUN
 from ..common.volumes import Volume, covers
 
 if TYPE_CHECKING:  # fleetctl loads this module, and has no aiohttp
@@ -175,6 +176,11 @@ class Target:
     def last_machine(self) -> str:
         """Where it has had data, else where it is, or ""."""
         return self.data or self.machine
+
+    def reason_for(self, unit: Unit) -> str:
+        """Return the reason to show for a unit. Until the engine has planned again, it may be of the version before."""
+        has_run_before = self.reason == HAS_RUN and self.done != unit.revision
+        return "" if unit.desired == INACTIVE or has_run_before else self.reason
 
 
 @dataclass(frozen=True)

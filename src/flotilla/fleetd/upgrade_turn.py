@@ -26,17 +26,26 @@ log = logging.getLogger(__name__)
 
 WHO = "upgrade"
 LOOK_SECONDS = 5.0
-PATIENCE = 1800.0  # then a machine installs its updates without its turn
+PATIENCE = 1800.0  # then a machine leaves its updates for the next day, unless etcd does not answer
 LONGEST = 3600  # seconds after which the turn of a machine that died with it ends
 SETTLES = 60  # how many seconds a member of etcd may take to be back
 HELD = Path(ETCD_WAITS)
 PROGRAMS = (Path("/usr/bin/etcd"), Path("/usr/bin/unattended-upgrade"))  # without both, nothing waits
 TOLD_AFTER_DAYS = 2  # one morning without a turn heals by itself
 
+NO_TURN = "this machine got no turn"
+
+
+class NoTurnError(Exception):
+    """Another machine has held the lock for all the time that this one has waited."""
+
 
 async def take_turn(client: e.Etcd, machine: Machine, patience: float = PATIENCE) -> bool:
-    """Wait for the lock that reboots take, too; False when it was not to be had in time."""
-    end, problem = now() + patience, ""
+    """Wait for the lock that reboots take, too. Raises :class:`NoTurnError`.
+
+    Returns False if etcd has never answered: the updates may be what mends it.
+    """
+    end, problem, holder = now() + patience, "", ""
     while now() < end:
         try:
             kv = await client.get(LOCK)
@@ -48,10 +57,12 @@ async def take_turn(client: e.Etcd, machine: Machine, patience: float = PATIENCE
                 if (await client.txn([e.if_mod(LOCK, 0)], [put])).succeeded:
                     return True
                 await client.lease_revoke(lease)
-            problem = "another machine has its turn"
+            holder = kv.value.decode("utf-8", "replace") if kv else "another machine"
         except e.EtcdError as exc:
             problem = str(exc)
         await asyncio.sleep(LOOK_SECONDS)
+    if holder:
+        raise NoTurnError(f"no updates are installed, as {holder} still has {LOCK} after {patience:.0f} s")
     log.warning("updates are installed without a turn: %s", problem)
     return False
 
@@ -59,11 +70,16 @@ async def take_turn(client: e.Etcd, machine: Machine, patience: float = PATIENCE
 async def prepare(client: e.Etcd, machine: Machine, members: Members, patience: float = PATIENCE) -> None:
     """Take the turn, and have unattended-upgrades leave etcd alone unless all other members are well then.
 
-    So a package that breaks one member reaches no second one, and the one that mends it reaches the first.
+    So a package that breaks one member reaches no second one, and the one that mends it reaches the first. Raises
+    :class:`NoTurnError`.
     """
     others = Members([url for url in members.urls if urlsplit(url).hostname != machine.ip], members.connect)
-    problems = await others.problems() if await take_turn(client, machine, patience) else ["this machine got no turn"]
-    _hold(problems)
+    problems = [NO_TURN]
+    try:
+        if await take_turn(client, machine, patience):
+            problems = await others.problems()
+    finally:
+        _hold(problems)
 
 
 def _hold(problems: list[str]) -> None:
@@ -77,15 +93,16 @@ def _hold(problems: list[str]) -> None:
 
 
 def held_warnings() -> list[str]:
-    """What people are told when updates of etcd have waited for long."""
+    """What people are told when updates have waited for long."""
     try:
         days, reason = int(time.time() - HELD.stat().st_mtime) // 86400, HELD.read_text().partition("\n")[0][3:]
     except OSError:
         return []
-    if days < TOLD_AFTER_DAYS or not all(path.exists() for path in PROGRAMS):
+    what, programs = ("updates", PROGRAMS[-1:]) if reason == NO_TURN else ("updates of etcd", PROGRAMS)
+    if days < TOLD_AFTER_DAYS or not all(path.exists() for path in programs):
         return []
     hint = "check that all members are healthy, then run 'systemctl start apt-daily-upgrade' on this machine"
-    return [f"updates of etcd have waited for {days} days ({reason}): {hint}"]
+    return [f"{what} have waited for {days} days ({reason}): {hint}"]
 
 
 async def give_turn(client: e.Etcd, machine: Machine, members: Members, patience: int = SETTLES) -> None:

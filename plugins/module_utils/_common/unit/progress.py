@@ -87,11 +87,12 @@ def progress(goal: Goal, unit: Unit | None, states: Sequence[UnitState]) -> Prog
         if goal.state == "loaded" and goal.stops and not unit.reason.endswith("is not present"):
             return _gone(name, None, [state for state in states if state.active not in _STOPPED])
         return Progress(UNPLACED, f"Unit {name} cannot be scheduled: {unit.reason}")
-    if not unit.machine_id:
-        if unit.reason == HAS_RUN:
-            return Progress(ENDED, f"Unit {name} ran to its end and is inactive now", reached=True)
-        return _because(Progress(WAITING, f"unit {name} has no machine yet"), unit)
     here = next((state for state in states if state.machine_id == unit.machine_id), None)
+    # A finished job keeps the machine of its data, which tells nothing of it while it is drained or away.
+    if unit.reason == HAS_RUN and here is None:
+        return Progress(ENDED, f"Unit {name} ran to its end and is inactive now", True, unit.machine_id)
+    if not unit.machine_id:
+        return _because(Progress(WAITING, f"unit {name} has no machine yet"), unit)
     step = _on_machine(goal, unit, here)._replace(machine=unit.machine_id)
     elsewhere = [state for state in states if state is not here and state.active not in _STOPPED]
     if step.kind == DONE and goal.state == "loaded" and elsewhere:

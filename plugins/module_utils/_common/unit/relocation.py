@@ -32,11 +32,17 @@ REPLAN_SECONDS = 10.0  # for which a unit may have no place after a machine has 
 
 class Outcome(NamedTuple):
     """How far a change is: the names of units ``left`` on each machine that is drained, by its id, and the verdicts
-    on the ``pending`` units, which have not moved or are not up, by name.
+    on the ``pending`` units, which have not moved or are not up, by name. ``timed_out``: the wait has ended before
+    these verdicts were final.
     """
 
     left: dict[str, list[str]]
     pending: dict[str, Progress]
+    timed_out: bool = False
+
+    def has_succeeded(self, allow_downtime: bool = False) -> bool:
+        """Whether the change is complete; with ``allow_downtime`` also if units are known to stay down."""
+        return not (self.timed_out or any(self.left.values()) or (self.pending and not allow_downtime))
 
 
 def _depends_on(unit: Unit, keys: Collection[str] | None) -> bool:
@@ -183,9 +189,12 @@ class Relocation:
                 # The units that it needs stay with it, so there is no point in waiting for them.
                 pending = {name: step for name, step in steps.items() if step.kind not in (POSSIBLE, WAITING)}
                 return outcome._replace(pending=pending)
-            if now >= end or all(self._is_hopeless(name, failed) for name in steps):
+            is_leaving = not steps and any(outcome.left.values())
+            if not is_leaving and all(self._is_hopeless(name, failed) for name in steps):
                 pending = {name: step for name, step in {**steps, **failed}.items() if step.kind != POSSIBLE}
                 return outcome._replace(pending=pending)
+            if now >= end:
+                return outcome._replace(pending={**steps, **failed}, timed_out=True)
             events = events or listen()
             events.pause({"target", "state", "machine"}, min([end - now, *filter(None, left.values())]))
 

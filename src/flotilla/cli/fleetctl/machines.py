@@ -120,7 +120,7 @@ def _wait(session: Session, relocation: Relocation) -> int:
     for machine, names in outcome.left.items():
         if names:
             err(f"Gave up on machine {session.machine_legend(machine)}: {left_text(names)}")
-    return 1 if outcome.pending else 0
+    return 0 if outcome.has_succeeded() else 1
 
 
 def undrain(session: Session, arguments: list[str]) -> int:

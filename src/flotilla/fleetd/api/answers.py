@@ -53,7 +53,7 @@ def unit_json(view: UnitView, listed: bool = False) -> Json:
             "moved": view.target.moved if unit.desired != INACTIVE else "",
             "name": unit.name,
             "options": [filled(option._asdict()) for option in unit.options],
-            "reason": view.target.reason if unit.desired != INACTIVE else "",
+            "reason": view.target.reason_for(unit),
         }
     )
 

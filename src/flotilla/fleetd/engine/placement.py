@@ -137,6 +137,9 @@ class Placement:
             # those that share its data follow it there, also when the machine comes back
             if home := self.homes.get(unit.name, Home()).machine:
                 self._fix(unit, home)
+                # a drain is over only when its volumes have arrived, also those that nothing else uses
+                if home in self.hosts and any(one.target for one in self.homes[unit.name].volumes):
+                    self.hosts[home].kept.add(unit.name)
             elif target.machine in self.hosts or (target.machine and unit.needs.sticky):
                 self._fix(unit, target.machine)
             return True

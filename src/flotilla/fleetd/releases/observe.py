@@ -28,9 +28,7 @@ _text_of = lru_cache(1024)(serialize)
 def _record(image: Image, unit: Unit) -> records.Unit:
     target = image.targets.get(unit.name, Target())
     state = image.states.get((target.machine, unit.name))
-    # until the engine has planned again, the target is that of the version before
-    has_run_before = target.reason == records.HAS_RUN and target.done != unit.revision
-    reason = "" if unit.desired == INACTIVE or has_run_before else target.reason
+    reason = target.reason_for(unit)
     return records.Unit(unit.name, unit.options, unit.desired, state.job if state else INACTIVE, target.machine, reason)
 
 

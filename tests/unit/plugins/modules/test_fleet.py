@@ -794,6 +794,28 @@ def test_a_drain_that_does_not_end_names_the_units(run_module, api):
     assert "machine f1000000 still has a.service: unit a.service is still deactivating/stop;" in result["msg"]
 
 
+@pytest.mark.parametrize(
+    "seen",
+    [
+        pytest.param(look([MOVED], state("a.service", "activating", "start-pre", M2)), id="it is still starting"),
+        pytest.param(look([MOVED]), id="its new machine has not said anything"),
+    ],
+)
+def test_a_timeout_is_no_downtime_that_could_be_allowed(run_module, api, seen):
+    server = api(one_machine(draining=True), NONE_KEPT, *seen)
+    result = run_module(
+        "fleet_machine", endpoint=server.url, machine=M1, drained=True, allow_downtime=True, timeout=1e-6
+    )
+    assert (result.get("failed"), "a.service" in result["msg"]) == (True, True)
+
+
+def test_a_drain_does_not_wait_for_a_job_that_has_finished(run_module, api):
+    job = {**HERE, "currentState": "inactive", "reason": "has run to completion"}
+    server = api(one_machine(), DRAIN, *look([job]))
+    result = run_module("fleet_machine", endpoint=server.url, machine=M1, drained=True, timeout=1e-6)
+    assert (result.get("failed"), result["homeless"]) == (None, {})
+
+
 def test_metadata_are_set_in_one_request(run_module, api):
     sent = [
         {"op": "add", "path": f"/{M1}/metadata/rack", "value": "12"},

@@ -696,6 +696,18 @@ def test_a_unit_that_dies_is_reported_with_its_journal(world: World) -> None:
     assert result["journal"] == ["the last thing it said"]
 
 
+def test_a_unit_that_is_still_starting_at_the_timeout_is_not_up(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def run(*arguments: t.Any, **options: t.Any) -> t.Any:
+        answer = world.systemd.run(*arguments, **options)
+        if world.unit.active == "active":
+            world.unit.active, world.unit.sub = "activating", "start"
+        return answer
+
+    monkeypatch.setattr(command, "run", run)
+    result = world.run(timeout=1)
+    assert (result.get("failed"), "still activating" in result.get("msg", "")) == (True, True)
+
+
 def test_who_else_has_changed_the_settings_of_a_unit_that_dies_is_named(world: World) -> None:
     world.systemd.dies_after_start = True
     world.systemd.drop_ins = ["/usr/lib/systemd/system/service.d/a.conf", "/etc/systemd/system/web.service.d/b.conf"]
