@@ -26,5 +26,5 @@
                 {{ before | default("") }}rm -rf /copy/data && chown postgres /copy &&
                 su postgres -c 'pg_basebackup --pgdata=/copy/data --checkpoint=fast'
               copies: {/var/lib/postgresql/data: /copy/data}
-              keep: 3
+              keep: 1h
               restore: true

@@ -18,5 +18,5 @@
               password: "{{ password }}"
               before: test -L /copy/data || { rm -rf /copy/data && cp -a /data /copy/data; }
               copies: {/data: /copy/data}
-              keep: 2
+              keep: 1h
               restore: true

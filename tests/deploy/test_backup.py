@@ -5,14 +5,17 @@
 from __future__ import annotations
 
 import json
+import re
 import typing as t
 
 import pytest
-from support.planning import service_plan
+from support.compose_files import Files
+from support.planning import report, service_plan
 
 from flotilla.common.unit import file as _unit_file
 
 BACKUP = {"target": "rest:http://192.0.2.1/shop/", "password": "correct horse", "environment": {"TOKEN": "battery"}}
+DISK = "--mount=source=disk,target=/disk,volume-opt=device=/dev/sdb"
 DB = {
     "name": "db",
     "image": "postgres:17",
@@ -87,6 +90,63 @@ def test_the_password_is_in_no_unit_and_another_one_restarts_nothing() -> None:
     assert named == [("db@.service", "X-Flotilla"), ("db@1.service", "X-Flotilla")]
 
 
+@pytest.mark.parametrize(("keep", "seconds"), [(None, 14 * 86400), ("48h", 172800), ("2w", 1209600), ("forever", 0)])
+def test_backups_are_kept_for_a_time(keep: str | None, seconds: int) -> None:
+    (file,) = service_plan([{**DB, "backup": {**BACKUP, "keep": keep}}], [], "shop").files
+    assert json.loads(file["content"])["keep_seconds"] == seconds
+
+
+@pytest.mark.parametrize(
+    ("change", "saved", "leaves"),
+    [
+        ({"arguments": ["--mount=type=volume,source=more,target=/more"]}, ["more:/more"], True),
+        ({"arguments": ["--mount=type=bind,source=/srv/more/,target=/more"]}, ["/srv/more:/more"], True),
+        ({"arguments": ["-v", "more:/more"]}, ["more:/more"], True),
+        ({"volumes": ["db:/data", "/more"]}, ["shop_db_more:/more"], True),
+        ({"arguments": ["--subfolder=db:inner:/more"]}, [], True),
+        ({"arguments": ["--subfolder=more:inner:/more"]}, ["more/inner:/more"], False),
+        ({"volumes": ["db:/data", "more:/more:ro"]}, [], False),
+        ({"arguments": ["--mount=source=more,target=/more,volume-opt=type=nfs"]}, [], True),
+    ],
+)
+def test_a_replica_leaves_its_machine_only_if_its_backups_have_all_of_its_data(
+    change: dict[str, t.Any], saved: list[str], leaves: bool
+) -> None:
+    found = units(**change, backup={**BACKUP, "restore": True})
+    replica = found["db@1.service"]
+    assert found["db-backup@1.service"]["Service", "ExecStart"][0].split()[5:] == ["db:/data", *saved]
+    assert replica["X-Fleet", "Sticky"] == [str(not leaves).lower()]
+    assert (replica["X-Flotilla", "Saves"] == replica["X-Fleet", "Data"]) is leaves
+
+
+COMPOSE = """
+services:
+  db:
+    image: x
+    volumes: [plain:/a, local:/b, bound:/c, theirs:/d, named:/e, /anonymous, ./own:/f, /srv/host:/g, share:/h]
+volumes:
+  plain:
+  local: {driver: local}
+  bound: {driver: local, driver_opts: {type: none, o: bind, device: "${FOLDER:-/srv/100%}/bound"}}
+  theirs: {external: true}
+  named: {name: other}
+  share: {driver_opts: {type: nfs, device: ":/share"}}
+"""
+
+
+def test_backups_and_placement_have_the_same_volumes_of_a_compose_file(files: Files) -> None:
+    ours, reports = f"x-flotilla: {{db: {{backup: {json.dumps(BACKUP)}}}}}", [report("one", volumes=("theirs",))]
+    planned = files.read(COMPOSE, ours, reports=reports).planned
+    assert planned.errors == []
+    (content,) = (one["content"] for one in planned.units if one["name"] == "shop-db@1.service")
+    (command,) = re.findall(r"(?m)^ExecStartPre=(.*)", content)
+    saved = sorted(word.partition(":")[0] for word in command.split()[5:])
+    assert saved == re.findall(r"(?m)^Data=(.*)", content) == re.findall(r"(?m)^Saves=(.*)", content)
+    assert len(saved) == 8
+    (settings,) = (json.loads(one["content"]) for one in planned.files if one["name"].endswith("-backup"))
+    assert sorted(settings["volume_options"]["shop_bound"]) == ["device=/srv/100%/bound", "o=bind", "type=none"]
+
+
 @pytest.mark.parametrize(
     ("change", "sentence"),
     [
@@ -97,7 +157,8 @@ def test_the_password_is_in_no_unit_and_another_one_restarts_nothing() -> None:
             {"constraints": {"sticky": True}, "backup": {**BACKUP, "restore": True}},
             "are mutually exclusive: with the first",
         ),
-        ({"backup": {**BACKUP, "keep": -1}}, "backup.keep is -1: give 1 or more"),
+        *(({"backup": {**BACKUP, "keep": keep}}, f'backup.keep is "{keep}"') for keep in (7, 0, "0d", "-1d", "1m")),
+        ({"arguments": [f"{DISK},volume-opt=type=ext4"]}, "backup cannot save disk"),
         ({"backup": {**BACKUP, "times": "at noon;"}}, 'backup.times is "at noon;": give a calendar event'),
         (
             {"backup": {**BACKUP, "copies": {"/x": "/data/x"}}},

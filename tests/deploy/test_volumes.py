@@ -200,6 +200,7 @@ def test_a_standby_has_all_data_of_its_application_and_fences_their_services() -
     [
         ({"standby": "5s"}, "from 10s to 24h"),
         ({"volumes": ["/srv/notes:/data"]}, "is a folder of the machine"),
+        ({"arguments": ["--mount=source=more,target=/more,volume-opt=device=/srv"]}, "remove its driver_opts"),
         ({"volumes": []}, "no service has a volume"),
         ({"external_volumes": ["notes"]}, "is external"),
         ({"constraints": {"machine_id": "one"}}, "no other machine"),

@@ -225,3 +225,14 @@ def test_a_unit_waits_for_a_dead_machine_until_its_volumes_are_given_up(shop: Sh
     assert runs_on(shop).replace("a", "") == ""
     shop.ok("volume", "rm", "--yes", "shop_data", "shop_db_logs")
     wait("the unit", SECONDS, lambda: runs_on(shop).replace("a", ""), pause=0.05)
+
+
+def test_ls_shows_a_backup_only_for_volumes_that_were_in_it(shop: Shop) -> None:
+    shop.write(1, "db: {image: db, volumes: ['data:/data', '/logs', 'new:/new']}")
+    text = (file := shop.folder / "compose.yaml").read_text().replace("{data: }", "{data: {driver: local}, new: }")
+    file.write_text(f"{text}\nx-flotilla: {{db: {{backup: {{target: 'sftp:b@b:/b', password: word}}}}}}")
+    shop.ok("up")
+    made = {"time": "2026-12-20T03:30:00+00:00", "volumes": "shop_data\nshop_db_logs"}
+    shop.cluster.run(shop.cluster.api.patch_backup(UNIT, made))
+    listed = {one["name"]: one["last_backup"] for one in json.loads(shop.ok("volume", "ls", "--format=json"))}
+    assert listed == {"shop_data": made["time"], "shop_db_logs": made["time"], "shop_new": ""}

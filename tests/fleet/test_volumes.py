@@ -28,6 +28,7 @@ from flotilla.node.restic import Backup, ProgramError, read_backups
 
 NOON = datetime(2026, 12, 20, 12, tzinfo=UTC)
 HOUR = timedelta(hours=1)
+DAY = timedelta(days=1)
 RUN = restic.run
 FIRST = Backup("first", NOON - 2 * HOUR, "a")
 SECOND = Backup("second", NOON - HOUR, "b")
@@ -88,10 +89,12 @@ def test_what_was_restored_is_known_when_its_backup_is_gone() -> None:
 
 def test_a_copy_is_saved_in_place_of_what_changes() -> None:
     volumes = {"/var/lib/postgresql/data": "/v/db", "/copy": "/v/copy", "/srv": "/v/srv"}
-    data, copied = with_copies(volumes, {"/var/lib/postgresql/data": "/copy/data"})
+    data, copied, holders = with_copies(volumes, {"/var/lib/postgresql/data": "/copy/data"})
+    assert (data, copied, holders) == (volumes, {**volumes, "/var/lib/postgresql/data": "/v/copy/data"}, {"/copy"})
+    data, copied, holders = with_copies(volumes, {"/var/lib/postgresql/data": "/copy/"})
     assert data == {"/var/lib/postgresql/data": "/v/db", "/srv": "/v/srv"}
-    assert copied == {"/var/lib/postgresql/data": "/v/copy/data", "/srv": "/v/srv"}
-    assert with_copies(volumes, {}) == (volumes, volumes)
+    assert copied == {"/var/lib/postgresql/data": "/v/copy", "/srv": "/v/srv"}
+    assert with_copies(volumes, {}) == (volumes, volumes, set())
 
 
 def test_errors_of_restic_are_one_readable_line() -> None:
@@ -155,7 +158,7 @@ class Machine:
         self.jobs = "7 db@1.service stop running"
         self.containers = ""
         self.settings = {"target": "rest:http://me:secret@r/", "environment": {}, "before": "", "copies": {}}
-        self.configure(**{"keep": 2, "restore": True, "global": False})
+        self.configure(**{"keep_seconds": DAY.total_seconds(), "restore": True, "global": False, "volume_options": {}})
         patch.setattr(replica, "_SETTINGS", re.compile("Backup=(.*)"))
         (folder / "db@1.service").write_text(f"Backup={folder}/settings")
         for name in ("UNITS", "RECORDS", "STATE"):
@@ -203,6 +206,16 @@ class Machine:
 
     def add(self, name: str, time: datetime, tags: list[str]) -> None:
         self.snapshots.append({"short_id": name, "time": time.isoformat(), "tags": tags})
+
+    def let_pass(self, span: timedelta) -> None:
+        """Make all backups that much older."""
+        for one in (*self.snapshots, *[self.record] * ("time" in self.record)):
+            one["time"] = (datetime.fromisoformat(one["time"]) - span).isoformat()
+
+    def save_after(self, span: timedelta, times: int = 1) -> None:
+        for _ in range(times):
+            self.let_pass(span)
+            self.call("save")
 
     @property
     def ids(self) -> list[str]:
@@ -415,7 +428,7 @@ def test_only_a_final_backup_that_succeeds_lets_the_replica_go(saved: Machine) -
     saved.call("save")
     assert (saved.record["unsaved_on"], saved.record.get("error")) == ("here", None)
     saved.call("leave")
-    assert sorted(saved.record) == ["repository", "saved_by", "time"]
+    assert sorted(saved.record) == ["repository", "saved_by", "time", "volumes"]
     assert "secret" not in str(saved.record)
 
 
@@ -543,8 +556,7 @@ def test_a_replica_that_started_empty_prunes_only_its_own_backups(machine: Machi
     machine.call("prepare")
     assert "has started with empty volumes" in machine.record["warning"]
     machine.write("anew")
-    for _ in range(4):
-        machine.call("save")
+    machine.save_after(2 * DAY, times=4)
     assert machine.ids == ["real", "saved-2", "saved-3"]
     assert "does not have the data of 1 of its backups" in machine.record["warning"]
     machine.command("prune", "db@1.service")
@@ -554,18 +566,45 @@ def test_a_replica_that_started_empty_prunes_only_its_own_backups(machine: Machi
 def test_restored_data_go_on_with_the_backups_that_they_are_from(saved: Machine) -> None:
     saved.become_another()
     saved.call("prepare")
-    saved.call("save")
-    saved.call("save")
+    saved.save_after(2 * DAY, times=2)
     assert saved.ids == ["saved-1", "saved-2"]
+
+
+def test_no_number_of_backups_pushes_out_one_that_is_young_enough(saved: Machine) -> None:
+    for _reboot in range(20):
+        saved.call("leave")
+        saved.call("prepare")
+        saved.save_after(HOUR)
+    assert len(saved.ids) == 41
+    saved.save_after(6.5 * HOUR)
+    assert saved.ids[0] == "saved-5", "the newest of those that are older than a day"
+
+
+def test_the_backup_before_a_long_pause_stays(saved: Machine) -> None:
+    saved.save_after(HOUR)
+    saved.add("not its data", datetime.now(UTC), [*saved.snapshots[-1]["tags"], "replaced"])
+    saved.save_after(300 * DAY)
+    assert saved.ids == ["saved-1", "not its data", "saved-2"]
+
+
+def test_restores_remove_no_backup_however_old(saved: Machine) -> None:
+    saved.save_after(HOUR, times=2)
+    saved.let_pass(30 * DAY)
+    for guess in ("saved-2", "saved-1", "saved-0"):
+        saved.command("choose", "db@1.service", guess)
+        assert saved.call("prepare") == guess
+        saved.save_after(HOUR, times=2)
+    assert "forget" not in saved.done
+    saved.save_after(2 * DAY)
+    assert len(saved.ids) == 2, "they expire again"
 
 
 def test_an_append_only_target_takes_every_backup(saved: Machine) -> None:
     saved.broken, saved.error = "forget", ProgramError("restic", 1, "403 Forbidden")
-    saved.call("save")
-    saved.call("save")
-    assert "set backup.keep to 0" in saved.record["warning"]
-    saved.configure(keep=0)
-    saved.call("save")
+    saved.save_after(2 * DAY, times=2)
+    assert "keep: forever" in saved.record["warning"]
+    saved.configure(keep_seconds=0)
+    saved.save_after(2 * DAY)
     assert (len(saved.ids), saved.record.get("warning")) == (4, None)
 
 

@@ -55,6 +55,14 @@ def test_a_drain_moves_volumes_and_a_reboot_does_not(shop: Shop, lab: Lab) -> No
     assert lab.active("shop-reader@1.service") == [shop.host()]
 
 
+def test_a_reboot_does_not_wait_for_a_finished_migration(shop: Shop, lab: Lab) -> None:
+    waits = {"depends_on": {"migrate": {"condition": "service_completed_successfully"}}}
+    migrate = {**IDLE, "command": "sh -c 'echo ran >>/d/runs'", "volumes": ["data:/d"]}
+    shop.deploy({"db": {**IDLE, "volumes": ["data:/d"], **waits}, "migrate": migrate})
+    lab.play("reboot.yml", reboot_always=True, more=[f"--limit={shop.host()}"])  # a time-out would fail it
+    assert shop.sh("db", "cat /d/runs") == "ran"
+
+
 def test_edits_keep_data_or_are_refused(shop: Shop, lab: Lab) -> None:
     """The cases V1, V3 and V4."""
     shop.write({"image/Dockerfile": "FROM flotilla/busybox:1\nVOLUME /var/lib/rows\n"})
@@ -235,6 +243,25 @@ def test_modules_and_backups(shop: Shop, lab: Lab) -> None:
     shop.flotilla("start", fails=True)
     shop.flotilla("volume", "restore", "--yes", "data")
     assert shop.sh("db", "cat /d/file") == "saved"
+
+
+def test_volumes_with_a_driver_are_restored_also_after_a_wrong_guess(shop: Shop, lab: Lab) -> None:
+    lab.on_all("mkdir -p /srv/shop/bound")
+    bound = {"driver_opts": {"type": "none", "o": "bind", "device": "${FOLDER:-/srv/shop}/bound"}}
+    db = {**IDLE, "volumes": ["data:/a", "more:/b"]}
+    file = {"services": {"vault": db}, "volumes": {"data": {"driver": "local"}, "more": bound}}
+    backup = {"target": "/srv/shop/backups", "password": "word", "keep": "1h"}
+    shop.write({"compose.yaml": json.dumps({**file, "x-flotilla": {"vault": {"backup": backup}}})})
+    shop.up()
+    host, times = shop.host(), []
+    for row in ("good", "bad"):
+        shop.sh("vault", f"echo {row} | tee /a/file /b/file")
+        times.append(lab.on(host, "systemctl restart shop-vault-backup@1.service; date --iso-8601=ns").strip())
+    assert [bool(one["last_backup"]) for one in shop.volumes().values()] == [True, True]
+    for moment, row in zip(reversed(times), ("bad", "good"), strict=True):
+        shop.flotilla("volume", "restore", "--yes", "data", f"--time={moment}")
+        assert shop.sh("vault", "cat /a/file /b/file").split() == [row, row]
+    assert lab.on(host, "cat /srv/shop/bound/file") == "good\n"
 
 
 def test_the_module_fills_a_volume_and_restores_it_on_another_machine(shop: Shop, lab: Lab) -> None:

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, fields
 
+from .volumes import covers
+
 
 @dataclass(frozen=True)
 class BackupState:
@@ -21,6 +23,8 @@ class BackupState:
     """When the newest backup was made, in ISO 8601."""
     saved_by: str = ""
     """Id of the machine that made it."""
+    volumes: str = ""
+    """Names of the volumes and folders that are in it as a whole, one on each line."""
     unsaved_on: str = ""
     """Id of the machine on which the replica has run since its last final backup, or ""."""
     error: str = ""
@@ -29,6 +33,10 @@ class BackupState:
     """What the last scheduled backup or start has found that needs attention."""
     revision: int = field(default=0, compare=False)
     """The revision of etcd at which it was written; 0: there is no record."""
+
+    def time_of(self, volume: str) -> str:
+        """Return ``time`` if the newest backup has a volume or folder, else ""."""
+        return self.time if any(covers(name, volume) for name in self.volumes.splitlines()) else ""
 
     @property
     def failure(self) -> str:

@@ -223,6 +223,11 @@ def is_folder(name: str) -> bool:
     return name.startswith("/")
 
 
+def is_bind(options: Iterable[str]) -> bool:
+    """Whether a volume with these options of the driver ``local``, as ``KEY=VALUE``, is a folder of the machine."""
+    return any(one.startswith("o=") and {"bind", "rbind"}.intersection(one[2:].split(",")) for one in options)
+
+
 def covers(outer: str, inner: str) -> bool:
     """Whether the data of the second name are part of those of the first."""
     return outer == inner or (is_folder(outer) and inner.startswith(f"{outer}/"))

@@ -259,9 +259,10 @@ argument_specs:
             type: dict
           keep:
             description: >-
-              How many backups to keep. V(0) removes none, as an append-only target requires.
-            type: int
-            default: 7
+              How far back it can be restored, such as V(48h), V(30d) or V(8w). Older backups are removed, but for the
+              newest of them. V(forever) removes none, as an append-only target requires.
+            type: str
+            default: "14d"
           restore:
             description: >-
               Whether a replica that starts without its data, or with older data, restores the newest backup first. It

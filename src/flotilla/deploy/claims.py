@@ -140,13 +140,31 @@ def _mounted(option: str, value: str) -> tuple[str, bool]:
 class Mount(NamedTuple):
     """A volume or a path of the machine, and the folder at which a container sees it.
 
-    :ivar is_local: whether its data are on the machine's own disk, and not in memory or on a file server
+    :ivar subfolder: the folder inside the volume that is mounted; "" for all of it
+    :ivar options: of the volume's driver, each as ``KEY=VALUE``
     """
 
     source: str
     target: str
     read_only: bool
-    is_local: bool = True
+    subfolder: str = ""
+    driver: str = "local"
+    options: tuple[str, ...] = ()
+
+    @property
+    def is_on_machine(self) -> bool:
+        """Whether only containers of one machine see the same files in it: it is on no file server."""
+        return self.driver == "local" and not any(f"type={kind}" in self.options for kind in REMOTE_TYPES)
+
+    @property
+    def is_local(self) -> bool:
+        """Whether its data are on the machine's own disk, and not in memory or on a file server."""
+        return self.is_on_machine and "type=tmpfs" not in self.options
+
+    @property
+    def has_device(self) -> bool:
+        """Whether its driver mounts a folder or a disk, and only while a container runs."""
+        return any(one.startswith("device=") for one in self.options)
 
 
 def mounts_of(volumes: Iterable[str], arguments: Iterable[str]) -> Iterator[Mount]:
@@ -155,16 +173,16 @@ def mounts_of(volumes: Iterable[str], arguments: Iterable[str]) -> Iterator[Moun
         if option == "--mount":
             pairs = mount_fields(value)
             fields = dict(pairs)
-            is_remote = any(("volume-opt", f"type={kind}") in pairs for kind in (*REMOTE_TYPES, "tmpfs"))
-            is_local = not is_remote and fields.get("volume-driver", "local") == "local"
+            options = tuple(text for name, text in pairs if name == "volume-opt")
             target = next((fields[name] for name in ("target", "destination", "dst") if name in fields), "")
             source, read_only = _mounted(option, value)
-            yield Mount(source, target.rstrip("/"), read_only, is_local)
+            subfolder, driver = fields.get("volume-subpath", ""), fields.get("volume-driver", "local")
+            yield Mount(source, target.rstrip("/"), read_only, subfolder, driver, options)
         elif option in (*_MOUNTS, "--tmpfs"):
             source, read_only = ("", False) if option == "--tmpfs" else _mounted(option, value)
             parts = value.split(":")
             target = parts[min(len(parts) - 1, {"--tmpfs": 0, "--volume": 1}.get(option, 2))]
-            yield Mount(source, target.rstrip("/"), read_only)
+            yield Mount(source, target.rstrip("/"), read_only, "".join(parts[1:2]) * (option == "--subfolder"))
 
 
 def network_mode(arguments: Iterable[str], is_guest: bool) -> str:

@@ -4,6 +4,7 @@
 
 """Which data each service has, and which services have to be on one machine for them. Pure.
 
+Placement, moves, standby copies and backups all take a service's data from :func:`data_mounts`.
 It depends on the description alone, so a unit's text is the same wherever its volumes are.
 """
 
@@ -32,33 +33,63 @@ def word_of(path: str) -> str:
     return re.sub("[^A-Za-z0-9]+", "-", path).strip("-") or "folder"
 
 
-def local_mounts(service: Service) -> list[Mount]:
-    """Return the mounts of volumes on the machine's disk, and of its folders that are not the system's own."""
+def machine_mounts(volumes: Iterable[str], arguments: Iterable[str]) -> list[Mount]:
+    """Return a container's mounts of volumes that only its machine has, and of folders that are not the system's."""
     found = (
         one._replace(source=posixpath.normpath(one.source)) if is_folder(one.source) else one
-        for one in mounts_of(service.volumes, service.arguments)
-        if one.source and one.is_local
+        for one in mounts_of(volumes, arguments)
+        if one.source and one.is_on_machine
     )
     return [one for one in found if not re.fullmatch(SYSTEM_FOLDERS, one.source)]
 
 
+def local_mounts(service: Service) -> list[Mount]:
+    """Return those of a service's :func:`machine_mounts` that are on a disk."""
+    return [one for one in machine_mounts(service.volumes, service.arguments) if one.is_local]
+
+
+def holds_data(mount: Mount) -> bool:
+    """Whether a mount is a volume, or a folder that is written to."""
+    return not (mount.read_only and is_folder(mount.source))
+
+
+def data_mounts(service: Service) -> list[Mount]:
+    """Return the mounts with a service's data."""
+    return list(filter(holds_data, local_mounts(service)))
+
+
 def own_data(service: Service) -> list[str]:
-    """Return the volumes that a service mounts, and the folders that it writes to."""
-    return [one.source for one in local_mounts(service) if not (one.read_only and is_folder(one.source))]
+    """Return the names of the volumes and folders with a service's data."""
+    return [one.source for one in data_mounts(service)]
+
+
+def saved_mounts(service: Service) -> list[Mount]:
+    """Return the mounts that a service's backups have: the data that it writes to. A restore replaces no others."""
+    written = [one for one in data_mounts(service) if not one.read_only]
+    whole = {one.source for one in written if not one.subfolder}
+    return [one for one in written if not (one.subfolder and one.source in whole)]
+
+
+def saved_data(service: Service) -> list[str]:
+    """Return the names of the volumes and folders that are in a service's backups as a whole."""
+    return sorted({one.source for one in saved_mounts(service) if not one.subfolder}) if service.backup else []
 
 
 def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> tuple[Deployment, list[str]]:
-    """Return the deployment with a volume for each ``VOLUME`` of its images, and warnings where there can be none.
+    """Return the deployment with a name for each anonymous volume, and warnings where there can be none.
 
-    docker compose hands such a volume on to the next container. Without a name it would go with the first one.
+    These are each ``VOLUME`` of its images, and each entry of ``volumes`` that is only a folder. docker compose
+    hands such a volume on to the next container. Without a name it would go with the first one.
     """
     services, warnings = [], []
     for service in deployment.services:
         mounted = {one.target for one in mounts_of(service.volumes, service.arguments)}
         borrows = any(name == "--volumes-from" for name, _value in docker_options(service.arguments))
         folders = [one.rstrip("/") for one in images.get(service.image, Image("")).volumes]
-        folders = [one for one in folders if one not in mounted and not SCRATCH.fullmatch(one)]
-        if service.ends or borrows:
+        nameless = {one.rstrip("/").replace("%%", "%"): one for one in service.volumes if re.fullmatch("/[^:]+", one)}
+        folders = [*(one for one in folders if one not in mounted and not borrows), *nameless]
+        folders = [one for one in folders if not SCRATCH.fullmatch(one)]
+        if service.ends:
             folders = []
         elif service.is_global or (service.replicas or 1) > 1:
             hint = "mount a volume there if it is to last"
@@ -68,7 +99,8 @@ def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> t
             folders = []
         prefix = f"{deployment.name}_{service.name.removeprefix(f'{deployment.name.lower()}-')}"
         added = [f"{prefix}_{word_of(one)}:{one.replace('%', '%%')}" for one in folders]
-        services.append(replace(service, volumes=[*service.volumes, *added]) if added else service)
+        others = [one for one in service.volumes if one not in map(nameless.get, folders)]
+        services.append(replace(service, volumes=[*others, *added]) if added else service)
     return replace(deployment, services=services), warnings
 
 
@@ -100,8 +132,11 @@ def groups(services: Iterable[Service]) -> list[list[Service]]:
     return list({id(group): group for group in group_of.values()}.values())
 
 
-def _may_leave(service: Service) -> bool:
-    return service.constraints.sticky is False or bool(service.backup and service.backup.restore)
+def _may_leave(service: Service) -> list[str]:
+    """Return the data that a service may leave on its machine: all that it gives up, or those that it restores."""
+    if service.constraints.sticky is False:
+        return own_data(service)
+    return saved_data(service) if service.backup and service.backup.restore else []
 
 
 def with_data(services: Sequence[Service]) -> list[Service]:
@@ -112,7 +147,7 @@ def with_data(services: Sequence[Service]) -> list[Service]:
     found, seconds = {}, standby.interval(one for one in services if not one.is_global)
     for group in groups(services):
         own = {one.name: own_data(one) for one in group}
-        given_up = {name for one in group if _may_leave(one) for name in own[one.name]}
+        given_up = {name for one in group for name in _may_leave(one)}
         may_leave = all(given_up.issuperset(names) for names in own.values())
         for service in group:
             others = (name.replace("%i", "1") for key, names in own.items() if key != service.name for name in names)

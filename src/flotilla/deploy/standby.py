@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from ..common.releases import ClusterState
 from ..common.volumes import is_folder
-from .data import own_data, with_data
+from .data import data_mounts, with_data
 from .spec import standby
 from .spec.deployment import Deployment
 from .spec.service import Service
@@ -18,9 +18,11 @@ from .stored import placement_of
 
 
 def _service_errors(service: Service, external: set[str]) -> Iterator[str]:
-    for name in own_data(service):
-        if is_folder(name):
+    for mount in data_mounts(service):
+        if is_folder(name := mount.source):
             yield f"{name} is a folder of the machine: mount a volume, and fill it with 'flotilla volume cp'"
+        elif mount.has_device:
+            yield f"{name} is a folder or disk of the machine: remove its driver_opts, and use 'flotilla volume cp'"
         elif name in external:
             yield f"{name} is external: remove that, so that the volume belongs to this application"
         elif "%" in name:

@@ -66,11 +66,10 @@ def _copies(deployment: Deployment, report: MachineReport) -> Iterator[tuple[str
     for container in report.containers:
         service = deployment.service(service_name(deployment.name, container.service))
         mounts = local_mounts(service) if service and container.project == deployment.name else []
-        # a folder inside a volume comes with that
-        whole = {text.split(":")[1].rstrip("/") for text in service.volumes if ":" in text} if service else set()
         for mount in mounts:
             source = container.mounts.get(mount.target, mount.source)
-            if source != mount.source and not is_folder(mount.source) and mount.target in whole:
+            # a folder inside a volume comes with that
+            if source != mount.source and not (is_folder(mount.source) or mount.subfolder or mount.has_device):
                 yield source, mount.source
 
 

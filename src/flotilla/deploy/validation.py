@@ -17,7 +17,7 @@ from ..common.reserved_ports import REPLICA_PORTS
 from ..common.volumes import VOLUME_NAME
 from . import network, standby
 from . import ports as _ports
-from .data import own_data
+from .data import machine_mounts, own_data
 from .render import backup as _backup
 from .render import command_line as _command_line
 from .render import files as _files
@@ -178,7 +178,7 @@ def _file_errors(service: Service) -> list[str]:
         if size > _files.JOINED_MAX:
             hint = "put it into the image"
             errors.append(f"file {file.path} has {size} bytes, and {_files.JOINED_MAX} are allowed: {hint}")
-        folders = (volume.split(":")[1].rstrip("/") for volume in service.data_volumes)
+        folders = (one.target for one in machine_mounts(service.volumes, ()) if not one.read_only)
         if file.writable and not any(file.path.startswith(f"{folder}/") for folder in folders):
             errors.append(f"file {file.path} is writable, and lies in none of volumes: add one for its folder")
     return errors

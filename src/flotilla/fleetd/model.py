@@ -99,8 +99,15 @@ class Unit:
 
     def writes(self, volume: str) -> bool:
         """Whether it belongs to an application, and its container writes to a volume or folder."""
-        written = (one.value for one in self.options if one.name == "Volume" and one.section == SECTION)
-        return any(covers(expand(name, self.name), volume) for name in written)
+        return self._names("Volume", volume)
+
+    def saves(self, volume: str) -> bool:
+        """Whether its backups are to have all of a volume or folder."""
+        return self._names("Saves", volume)
+
+    def _names(self, mark: str, volume: str) -> bool:
+        values = (one.value for one in self.options if one.name == mark and one.section == SECTION)
+        return any(covers(expand(name, self.name), volume) for name in values)
 
     @property
     def has_final_backup(self) -> bool:

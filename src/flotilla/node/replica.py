@@ -24,10 +24,12 @@ from ..client.session import Session, local_machine_id, tell
 from ..common.atomic_file import write_atomic
 from ..common.backups import BackupState
 from ..common.sd_notify import notify
+from ..common.unit.name import expand
 from ..common.unit.records import FILES, SYSTEM_FOLDERS
-from ..common.volumes import is_old_copy
+from ..common.volumes import is_bind, is_folder, is_old_copy
 from . import restic
-from .restic import GOES_ON, OLD, REPLACED, Backup, Repository
+from .container.subfolders import open_below
+from .restic import GOES_ON, OLD, REPLACED, RESTORED, Backup, Repository
 from .storage import inspect_volume
 
 UNITS = Path("/run/fleet/units")
@@ -69,6 +71,8 @@ class Record:
     """That of the backups of the data here: see :class:`~.restic.Backup`."""
     final_backup_due: bool = False
     """Whether the replica was stopped here, and no backup has succeeded since."""
+    restored_by_hand: bool = False
+    """Whether a person has had them restored since their last backup."""
 
 
 def needed(backups: Sequence[Backup], record: Record, machine: str, empty: bool) -> Backup | None:
@@ -88,9 +92,20 @@ def remembered(state: BackupState) -> list[Backup]:
     return [Backup("", datetime.fromisoformat(state.time), state.saved_by)] if state.time else []
 
 
-def expired(backups: Sequence[Backup], lineage: str, keep: int) -> list[Backup]:
-    """The backups of one lineage but for the newest ``keep``; none when that is 0."""
-    return [backup for backup in backups if backup.lineage == lineage][:-keep]
+def expired(backups: Sequence[Backup], lineage: str, seconds: int, now: datetime) -> list[Backup]:
+    """Return the backups of one lineage that no restore to a time within the last ``seconds`` needs; none for 0.
+
+    The newest one before that span stays, so there is always an earlier one than the last. None expires for that long
+    after a restore by hand, which may have chosen the wrong one.
+
+    :arg backups: the oldest first
+    """
+    limit = now - timedelta(seconds=seconds)
+    if not seconds or any(backup.restored and backup.time > limit for backup in backups):
+        return []
+    before = [backup for backup in backups if backup.lineage == lineage and backup.time <= limit]
+    last_good = next((backup for backup in reversed(before) if not backup.replaced), None)
+    return [backup for backup in before if last_good and backup.time < last_good.time]
 
 
 def other_data(unit: str, backups: Sequence[Backup], lineage: str) -> str:
@@ -137,18 +152,21 @@ def described(backup: Backup, now: datetime) -> str:
     return f"the backup of {backup.time:%Y-%m-%d %H:%M:%S %Z}, {age((now - backup.time).total_seconds())} old"
 
 
-def with_copies(folders: Mapping[str, str], copies: Mapping[str, str]) -> tuple[dict[str, str], dict[str, str]]:
-    """Folders with data and where they are on the machine, and the same with copies in place of what was copied.
-
-    A volume for copies has no data of its own.
+def with_copies(
+    folders: Mapping[str, str], copies: Mapping[str, str]
+) -> tuple[dict[str, str], dict[str, str], set[str]]:
+    """Return the folders to save with their places on the machine, the same with copies in place of what was copied,
+    and the folders that hold the copies. Those may have other files, and are saved too unless they are a copy.
     """
     places = {}
     for folder, copy in copies.items():
         holder = next(one for one in sorted(folders, key=len, reverse=True) if f"{copy}/".startswith(f"{one}/"))
         places[folder] = holder, folders[holder] + copy.rstrip("/")[len(holder) :]
     holders = {holder for holder, _place in places.values()}
-    data = {folder: place for folder, place in folders.items() if folder not in holders}
-    return data, {**data, **{folder: place for folder, (_holder, place) in places.items()}}
+    data = {
+        folder: place for folder, place in folders.items() if folder not in {one.rstrip("/") for one in copies.values()}
+    }
+    return data, {**data, **{folder: place for folder, (_holder, place) in places.items()}}, holders
 
 
 def unsaved(containers: Iterable[str], volumes: Iterable[str], saved: Collection[str]) -> list[str]:
@@ -233,20 +251,27 @@ class Replica:
         self.copied: dict[str, str] = {}
         """What to save while the container runs."""
         self.places: list[str] = []
+        self.names: list[str] = []
+        """Of the volumes and folders that are saved as a whole."""
 
     def find_volumes(self, volumes: Sequence[str]) -> None:
-        """:arg volumes: ``SOURCE:FOLDER`` of each; those that are missing are created"""
+        """Find out where its volumes are; those that are missing are created.
+
+        :arg volumes: ``SOURCE:FOLDER`` of each, or ``VOLUME/SUBFOLDER:FOLDER``
+        """
         sources = {folder.rstrip("/"): source for source, _colon, folder in (text.partition(":") for text in volumes)}
         _refuse_links([source for source in sources.values() if source.startswith("/")])
+        options = {expand(name, self.unit): one for name, one in self.settings["volume_options"].items()}
         folders, lost = {}, False
         for folder, source in sources.items():
-            folders[folder], is_new = _place(source)
+            folders[folder], is_new = _place(source, options)
             # An empty folder may be meant, as that of a queue.
             lost |= is_new and folders[folder] in self.record.folders.values()
         resolved = {folder: os.path.realpath(place) for folder, place in folders.items()}
-        self.folders, self.copied = with_copies(resolved, self.settings["copies"])
+        self.folders, self.copied, holders = with_copies(resolved, self.settings["copies"])
         self.places = list(folders.values())
-        data = {folder: folders[folder] for folder in self.folders}
+        self.names = sorted({source for source in sources.values() if is_folder(source) or "/" not in source})
+        data = {folder: place for folder, place in folders.items() if folder not in holders}
         self.keep(container=self.container, folders=data, **({"lost": True} if lost else {}))
 
     def keep(self, **changes: Any) -> None:
@@ -312,8 +337,11 @@ class Replica:
         if date:
             tell(f"the last backup is from the future, so this one is dated {date:%Y-%m-%d %H:%M:%S %Z}: check clocks")
         marks = [restic.MACHINE + local_machine_id(), restic.LINEAGE + self.record.lineage, *tags]
+        marks += [RESTORED] if self.record.restored_by_hand and REPLACED not in tags else []
+        # a restore removes the copies too, and they may be all that is left
+        copies = [] if REPLACED in tags else [one.rstrip("/") for one in self.settings["copies"].values()]
         try:
-            self.repository.save(folders, marks, date)
+            self.repository.save(folders, marks, date, copies)
         except restic.IncompleteError as exc:
             tell(f"removes the backup, which would be restored without some files: {exc}")
             ids = {backup.id for backup in known}
@@ -331,7 +359,7 @@ class Replica:
         tell(f"restores {said}")
         notify(f"STATUS=restores {said}\n{GOES_ON}")
         self.keep(restore=backup.id)
-        if self.record.removed != backup.id and not self.is_empty():
+        if self.record.removed != backup.id and any(map(children, self.folders.values())):
             self.save(self.folders, known, REPLACED, *([OLD] if is_old else []))
         self.keep(removed=backup.id)
         for place in self.folders.values():
@@ -381,8 +409,11 @@ def _refuse_links(sources: Sequence[str]) -> None:
                 )
 
 
-def _place(source: str) -> tuple[str, bool]:
-    """Where a volume or folder is on this machine, and whether it was missing: then it is made, as docker does."""
+def _place(source: str, options: Mapping[str, Sequence[str]]) -> tuple[str, bool]:
+    """Return where a volume or folder is on this machine, and whether it was missing: then it is made, as docker does.
+
+    :arg options: for the driver of each volume that has any
+    """
     if source.startswith("/"):
         if os.path.isdir(source):
             return source, False
@@ -390,7 +421,24 @@ def _place(source: str) -> tuple[str, bool]:
             raise CtlError(f"{source} is a file, and backups take folders: mount its folder, or add :ro")
         os.makedirs(source, exist_ok=True)
         return source, True
-    if known := inspect_volume(source):
-        return known["Mountpoint"], False
-    restic.run(["docker", "volume", "create", source])
-    return inspect_volume(source)["Mountpoint"], True
+    name, _slash, subfolder = source.partition("/")
+    if is_new := not (known := inspect_volume(name)):
+        restic.run(["docker", "volume", "create", *(f"--opt={one}" for one in options.get(name, ())), name])
+    place = _folder_of(known or inspect_volume(name))
+    if subfolder:
+        os.close(open_below(place, subfolder))
+    return os.path.join(place, subfolder) if subfolder else place, is_new
+
+
+def _folder_of(volume: Mapping[str, Any]) -> str:
+    """Return the folder that has the files of an inspected volume, also while no container runs. Raises CtlError."""
+    options = volume.get("Options") or {}
+    if volume.get("Driver", "local") == "local" and "device" not in options:
+        return str(volume["Mountpoint"])
+    if not is_bind(f"{key}={value}" for key, value in options.items()):
+        raise CtlError(
+            f"{volume['Name']} is mounted only while a container runs, and cannot be saved: mount its disk or share on"
+            " the machine, and give that folder; or declare its driver and driver_opts, which leaves a share out"
+        )
+    _refuse_links([options["device"]])
+    return _place(options["device"], {})[0]

@@ -26,6 +26,8 @@ REPLACED = "replaced"
 """Tag of a backup of what a restore has removed: it is there for people."""
 OLD = "old"
 """Beside it: the data were old already, as the replica has been elsewhere since."""
+RESTORED = "restored"
+"""Tag of the first backup after a restore that a person has asked for."""
 MACHINE, LINEAGE = "machine:", "data:"
 """Beginnings of the tags for :attr:`Backup.machine` and :attr:`Backup.lineage`."""
 ALIVE = 2.0  # seconds between two signs for systemd that a program goes on, and two looks whether it may
@@ -88,6 +90,7 @@ class Backup:
     replaced: bool = False
     old: bool = False
     lineage: str = ""
+    restored: bool = False
 
 
 def read_backups(text: str) -> list[Backup]:
@@ -99,7 +102,9 @@ def read_backups(text: str) -> list[Backup]:
             next((tag.removeprefix(kind) for tag in tags if tag.startswith(kind)), "") for kind in (MACHINE, LINEAGE)
         )
         made = datetime.fromisoformat(snapshot["time"])
-        backups.append(Backup(snapshot["short_id"], made, machine, REPLACED in tags, OLD in tags, lineage))
+        backups.append(
+            Backup(snapshot["short_id"], made, machine, REPLACED in tags, OLD in tags, lineage, RESTORED in tags)
+        )
     return sorted(backups, key=lambda backup: backup.time)
 
 
@@ -253,10 +258,16 @@ class Repository:
         self.restic("unlock")
         self.restic("snapshots", "--json")
 
-    def save(self, folders: Mapping[str, str], tags: Sequence[str], date: datetime | None) -> None:
-        """Make a snapshot, with this date in place of the time now. May raise :class:`IncompleteError`."""
+    def save(
+        self, folders: Mapping[str, str], tags: Sequence[str], date: datetime | None, without: Sequence[str]
+    ) -> None:
+        """Make a snapshot, with this date in place of the time now. May raise :class:`IncompleteError`.
+
+        :arg without: paths in the container to leave out
+        """
         self.restic("unlock")  # removes locks of those that are dead, or have not renewed them for half an hour
         options = [f"--tag={tag}" for tag in tags] + ([f"--time={date.astimezone():%Y-%m-%d %H:%M:%S}"] if date else [])
+        options += ["--exclude=" + re.sub(r"[][*?\\]", r"\\\g<0>", f"{MOUNTS}{path}") for path in without]
         try:
             self.restic("backup", "--quiet", *options, ".", folders=folders)
         except ProgramError as exc:

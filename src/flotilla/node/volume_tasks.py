@@ -165,7 +165,7 @@ def require_current(storage: Storage, generation: int) -> None:
 def check(task: VolumeTask) -> VolumeReport:
     """Fail unless the data are there, and not older than the record; or the unit is about to restore.
 
-    :param task: is ``final`` if the unit writes to the volume, and so has it in its backups
+    :param task: is ``final`` if the unit has the volume in its backups
     """
     with locked(task.name) as storage:
         if restorer := next(filter(_is_restoring, task.units), ""):

@@ -130,6 +130,7 @@ def _restore_if_needed(replica: Replica, state: BackupState) -> None:
         raise replica.missing(state, "has only older backups" if backups else "is empty")
     if backup is not None:
         with replica.alone():
+            replica.keep(restored_by_hand=replica.record.restored_by_hand or bool(record.restore))
             replica.restore(backup, _with_remembered(backups, state), is_old=newer is not None)
     elif empty:
         replica.begin_lineage()
@@ -210,8 +211,11 @@ def _back_up(replica: Replica, at_rest: bool) -> list[Backup]:
     backups = replica.save(replica.folders if at_rest else replica.copied, known)
     if not backups or backups[-1].id in {backup.id for backup in known}:
         raise CtlError(f"restic has reported success, but {replica.repository.address} does not show the new backup")
-    replica.keep(saved=datetime.now(UTC).isoformat(), places=replica.places, final_backup_due=False)
-    replica.state(repository=replica.repository.address, time=backups[-1].time.isoformat(), saved_by=local_machine_id())
+    replica.keep(
+        saved=datetime.now(UTC).isoformat(), places=replica.places, final_backup_due=False, restored_by_hand=False
+    )
+    made = {"time": backups[-1].time.isoformat(), "saved_by": local_machine_id(), "volumes": "\n".join(replica.names)}
+    replica.state(repository=replica.repository.address, **made)
     tell("saved")
     return backups
 
@@ -219,9 +223,10 @@ def _back_up(replica: Replica, at_rest: bool) -> list[Backup]:
 def _prune(replica: Replica, backups: Sequence[Backup]) -> str:
     """Remove the backups that ``keep`` does not cover; returns a warning, or "". The new backup is good either way."""
     try:
-        replica.repository.remove(expired(backups, replica.record.lineage, replica.settings["keep"]))
+        seconds, now = replica.settings["keep_seconds"], datetime.now(UTC)
+        replica.repository.remove(expired(backups, replica.record.lineage, seconds, now))
     except CtlError as exc:
-        return f"it is saved, but old backups cannot be removed (set backup.keep to 0 for an append-only target): {exc}"
+        return f"it is saved, but old backups cannot be removed (an append-only target needs keep: forever): {exc}"
     return ""
 
 
@@ -393,7 +398,7 @@ def _act(session: Session, arguments: list[str]) -> None:
         case ["release", unit]:
             _give_up(session, unit, ["unsaved_on", "error"], "unsaved data")
         case ["forget", unit]:
-            _give_up(session, unit, ["time", "repository", "saved_by", "warning"], "backups")
+            _give_up(session, unit, ["time", "repository", "saved_by", "volumes", "warning"], "backups")
         case ["find", unit, moment]:
             _find(Replica(session, unit), moment)
         case ["choose", unit, backup]:

@@ -12,10 +12,9 @@ import os
 import re
 import typing as t
 
-from ...common.unit.records import REMOTE_TYPES, SYSTEM_FOLDERS
 from ...common.volumes import covers
 from .. import validation
-from ..data import SCRATCH, word_of
+from ..data import SCRATCH, holds_data, machine_mounts, word_of
 from ..render.files import JOINED_MAX
 from . import options
 from .report import Model, Project, Report
@@ -39,7 +38,6 @@ class UnfitError(Exception):
 class Mounts:
     """What a container gets to see, in the terms of ``service_list``.
 
-    :ivar data: volumes and folders of its machine in which it keeps data
     :ivar origins: names of its volumes, each with what it stands for
     :ivar uncopied: for each volume whose folder has files that cannot be brought to it, the error that says so
     """
@@ -47,14 +45,17 @@ class Mounts:
     volumes: list[str] = dataclasses.field(default_factory=list)
     arguments: list[str] = dataclasses.field(default_factory=list)
     files: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
-    data: set[str] = dataclasses.field(default_factory=set)
     origins: list[tuple[str, str]] = dataclasses.field(default_factory=list)
     uncopied: dict[str, str] = dataclasses.field(default_factory=dict)
+
+    @property
+    def data(self) -> set[str]:
+        """The volumes and folders of its machine in which it keeps data, also those in memory."""
+        return {one.source for one in machine_mounts(self.volumes, self.arguments) if holds_data(one)}
 
     def keep(self, volume: str, target: str, origin: str) -> None:
         """Mount a volume that the file does not declare; ``origin`` is what it stands for, for errors."""
         self.volumes.append(f"{volume}:{target}")
-        self.data.add(volume)
         self.origins.append((volume, origin))
 
 
@@ -135,8 +136,6 @@ def _absolute(mount: Model, place: str, project: Project, mounts: Mounts, report
         hint = f"write .{source.removeprefix(project.folder)} to use the path on the controller"
         report.warn(place, f"{source} is a path on the machine that runs the service: {hint}")
     mounts.volumes.append(f"{source}:{target}{':' if extra else ''}{extra}")
-    if not read_only and not re.fullmatch(SYSTEM_FOLDERS, os.path.normpath(source)):
-        mounts.data.add(source)
 
 
 def _tell_not_copied(source: str, path: str, names: list[str], place: str, project: Project, report: Report) -> None:
@@ -182,7 +181,6 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
         _own_folder(mount, _volume_of(holder or source, project), place, project, mounts, report)
         return
     volume, mode = _volume_of(holder, project), ":ro" * read_only
-    mounts.data.add(volume)
     if below == ".":
         mounts.volumes.append(f"{volume}:{target}{mode}")
     else:
@@ -261,16 +259,13 @@ def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report
     )
     mounts.origins.append((name, "the volume of that name"))
     flags = ["ro"] * bool(mount.get("read_only")) + ["nocopy"] * bool(extra.get("nocopy"))
-    if driver or driver_opts:
+    if driver not in (None, "local") or driver_opts:
         texts = ["type=volume", f"source={name}", f"target={target}", f"volume-driver={driver or 'local'}"]
         texts += [f"volume-opt={key}={value}" for key, value in (driver_opts or {}).items()]
         texts += [{"ro": "readonly", "nocopy": "volume-nocopy"}[flag] for flag in flags]
         mounts.arguments.append(f"--mount={options.fields(*texts)}")
     else:
         mounts.volumes.append(":".join([name, target, *([",".join(flags)] if flags else [])]))
-    is_local = driver in (None, "local") and (driver_opts or {}).get("type") not in REMOTE_TYPES
-    if is_local:
-        mounts.data.add(name)
 
 
 def _memory(mount: Model) -> str:

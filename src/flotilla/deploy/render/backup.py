@@ -13,6 +13,8 @@ from __future__ import annotations
 import re
 
 from ...common.machine_requests import BackupCheck
+from ...common.volumes import is_bind
+from ..data import saved_mounts
 from ..spec.service import Service
 from .replica import FINAL_BACKUP_SECONDS, volumes_command
 from .unit_file import Sections
@@ -74,8 +76,16 @@ def errors(service: Service) -> list[str]:
         for key, value in {"schedule": service.schedule, "once": service.once}.items()
         if value
     ]
-    if not service.data_volumes:
+    mounts = saved_mounts(service)
+    if not mounts:
         errors.append("backup needs volumes in which the service keeps data")
+    errors += [
+        f"backup cannot save {one.source}, a disk that is mounted only while the container runs: mount the disk on the"
+        " machine, and give its folder"
+        for one in mounts
+        if one.has_device and "type=none" not in one.options and not is_bind(one.options)
+    ]
+    errors += [f'backup cannot save {one.source}: give a path without ":"' for one in mounts if ":" in one.source]
     if service.constraints.sticky and backup.restore:
         errors.append(
             "backup.restore and constraints.sticky are mutually exclusive: with the first the service moves and takes"
@@ -85,9 +95,9 @@ def errors(service: Service) -> list[str]:
         errors.append(
             f'backup.times is "{backup.times}": give a calendar event of systemd, such as hourly or *-*-* 03:30:00'
         )
-    if backup.keep < 0:
-        errors.append(f"backup.keep is {backup.keep}: give 1 or more, or 0 to keep all backups")
-    folders = [volume.partition(":")[2].rstrip("/") for volume in service.data_volumes]
+    if backup.keep_seconds is None:
+        errors.append(f'backup.keep is "{backup.keep}": give hours, days or weeks, such as 48h, 30d or 8w, or forever')
+    folders = [one.target for one in mounts]
     for folder, copy in backup.copies.items():
         if folder not in folders:
             errors.append(f'backup.copies holds "{folder}", which is no volume: give one of {", ".join(folders)}')

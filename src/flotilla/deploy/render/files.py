@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from ...common.network import certificate_file
 from ...common.releases import certificates_group
 from ...common.unit.records import FILE_MAX
+from ..data import saved_mounts
 from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy, obtained
 from ..spec.service import File, Service
@@ -76,6 +77,15 @@ def parts_of(application: str, service: Service, file: File) -> list[ClusterFile
     ]
 
 
+def _revealed(service: Service, argument: str) -> str:
+    """Return an argument of ``docker run`` as the engine gets it: see ``compose/secret_arguments.py``."""
+    hidden = {f"@{name}@": str(value) for name, value in service.secret_environment.items()}
+    plain = argument.replace("%%", "%")
+    return re.sub(
+        r"@FLOTILLA_ARGUMENT_\d+@", lambda one: json.loads(hidden[one[0]]) if one[0] in hidden else one[0], plain
+    )
+
+
 def backup_file(application: str, service: Service) -> ClusterFile | None:
     """Return the file with the settings of a service's backup, which has its password; None without a backup."""
     backup = service.backup
@@ -89,7 +99,12 @@ def backup_file(application: str, service: Service) -> ClusterFile | None:
         },
         "before": backup.before,
         "copies": {key: str(value) for key, value in backup.copies.items()},
-        "keep": backup.keep,
+        "keep_seconds": backup.keep_seconds,
+        "volume_options": {
+            one.source: [_revealed(service, text) for text in one.options]
+            for one in saved_mounts(service)
+            if one.options
+        },
         "restore": backup.restore,
         # each machine has data of its own then
         "global": service.is_global,

@@ -14,6 +14,7 @@ from ...common.network import ETCD_ENDPOINT
 from ...common.unit.records import UNLIMITED_LINES
 from .. import claims
 from ..claims import Claims
+from ..data import saved_data, saved_mounts
 from ..spec.service import Health, PlacedFile, Service
 from . import command_line as _command_line
 from .unit_file import FLEETCTL, NO_START_LIMIT, Sections, own_section, serialize
@@ -25,7 +26,8 @@ START_SECONDS = 300
 
 def volumes_command(action: str, service: Service) -> str:
     """Return the command line that saves or restores the volumes of a replica."""
-    words = [FLEETCTL, "volumes", action, service.unit("%i"), service.container, *service.data_volumes]
+    mounts = (f"{one.source}{'/' * bool(one.subfolder)}{one.subfolder}:{one.target}" for one in saved_mounts(service))
+    words = [FLEETCTL, "volumes", action, service.unit("%i"), service.container, *mounts]
     return _command_line.command(words)
 
 
@@ -221,6 +223,7 @@ def render(service: Service, application: str) -> str:
     leaves = [("ExecStopPost", volumes_command("leave", service))] if service.backup and service.backup.restore else []
     update = ("ExecReload", f"{PROGRAM} --update {'instead' if alone else 'beside'} {grace}")
     marks = [("Backup", service.backup_file)] if service.backup_file else []
+    marks += [("Saves", name) for name in saved_data(service)]
     # what a standby machine has to have
     marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]

@@ -13,7 +13,6 @@ import dataclasses
 import re
 from collections.abc import Mapping, Sequence
 
-from ...common.unit.records import SYSTEM_FOLDERS
 from .keys import key
 
 # address:host:container/protocol, of which only the third is needed
@@ -81,12 +80,23 @@ class Backup:
         default_factory=dict,
         guard=True,
     )
-    keep: int = key("How many backups to keep. V(0) removes none, as an append-only target requires.", default=7)
+    keep: str = key(
+        "How far back it can be restored, such as V(48h), V(30d) or V(8w). Older backups are removed, but for the"
+        " newest of them. V(forever) removes none, as an append-only target requires.",
+        default="14d",
+    )
     restore: bool = key(
         "Whether a replica that starts without its data, or with older data, restores the newest backup first. It"
         " then moves to another machine when its own dies, and loses what was written since that backup.",
         default=False,
     )
+
+    @property
+    def keep_seconds(self) -> int | None:
+        """The seconds that ``keep`` stands for; 0 for ever, None if it is invalid."""
+        if match := re.fullmatch(r"([1-9][0-9]{0,3})([hdw])", self.keep):
+            return int(match[1]) * {"h": 3600, "d": 86400, "w": 7 * 86400}[match[2]]
+        return 0 if self.keep == "forever" else None
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -390,15 +400,6 @@ class Service:
             for port in self.published
             if port["host"]
         )
-
-    @property
-    def data_volumes(self) -> list[str]:
-        """``SOURCE:FOLDER`` of each volume in which it keeps data."""
-        return [
-            f"{part[0]}:{part[1]}"
-            for part in (volume.split(":") for volume in self.volumes)
-            if len(part) > 1 and "ro" not in "".join(part[2:]).split(",") and not re.fullmatch(SYSTEM_FOLDERS, part[0])
-        ]
 
     @property
     def sticks(self) -> bool:

@@ -75,9 +75,9 @@ class VolumeGuard:
         prefix = self._keys.volume(self._machine_id)
         kvs = (await self._etcd.prefix(prefix)).kvs
         records = (decode_volume(kv.key, self._machine_id, kv.key.removeprefix(prefix), kv.value) for kv in kvs)
-        writes = Unit(want.name, want.options).writes
+        saves = Unit(want.name, want.options).saves
         tasks = tuple(
-            VolumeTask(CHECK, one.name, one.generation, final=writes(one.name), units=(want.name,))
+            VolumeTask(CHECK, one.name, one.generation, final=saves(one.name), units=(want.name,))
             for one in records
             if one.used and any(overlaps(one.name, name) for name in names)
         )

@@ -153,9 +153,10 @@ class Users:
         """Return what is shown of a volume."""
         image, units = self._image, self.of([volume])
         writers = tuple(name for name in units if self.units[name].writes(volume.name))
-        saving = {name: image.backups.get(name, BackupState()) for name in writers if self.units[name].mark("Backup")}
-        saver = max(saving, key=lambda name: saving[name].time, default="")
-        backup = datetime.fromisoformat(saving[saver].time).astimezone(UTC) if saver and saving[saver].time else None
+        savers = (name for name in units if self.units[name].saves(volume.name))
+        times = {name: image.backups.get(name, BackupState()).time_of(volume.name) for name in savers}
+        saver = max(times, key=times.__getitem__, default="")
+        backup = datetime.fromisoformat(times[saver]).astimezone(UTC) if times.get(saver) else None
         host, is_present = image.host_name(volume.machine), not image.is_gone(volume.machine)
         saved = backup.isoformat() if backup else ""
         return VolumeStatus(volume, host, is_present, units, writers, saver, saved, self._standby(volume))

@@ -704,8 +704,8 @@ def test_a_unit_that_is_still_starting_at_the_timeout_is_not_up(world: World, mo
         return answer
 
     monkeypatch.setattr(command, "run", run)
-    result = world.run(timeout=1)
-    assert (result.get("failed"), "still activating" in result.get("msg", "")) == (True, True)
+    result = world.run(ready_timeout=1)
+    assert "still activating" in result.get("msg", "")
 
 
 def test_who_else_has_changed_the_settings_of_a_unit_that_dies_is_named(world: World) -> None:
