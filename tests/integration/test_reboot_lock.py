@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import platform
 import subprocess
@@ -82,3 +83,23 @@ def test_the_next_run_goes_on_where_one_was_killed(etcd: EtcdProcess, tmp_path: 
         killed.kill()
     assert "failed=0" in reboot(etcd, tmp_path)
     assert run_module("etcd_kv_info", endpoints=[etcd.url], keys=[LOCK, MARK])["data"] == {}
+
+
+def test_a_run_that_has_lost_the_lock_does_not_go_on(etcd: EtcdProcess, tmp_path: Path, run_module: Run) -> None:
+    """As when it has expired during a long upgrade: another run takes it before the first module that follows."""
+    key, value = (base64.b64encode(text.encode()).decode() for text in (LOCK, "another"))
+    exists = {"key": key, "target": "VERSION", "result": "GREATER", "version": "0"}
+    take = json.dumps({"compare": [exists], "success": [{"request_put": {"key": key, "value": value}}]})
+    (python := tmp_path / "python").write_text(
+        f"#!{sys.executable}\nimport os, sys, urllib.request\n"
+        f"urllib.request.urlopen('{etcd.url}/v3/kv/txn', {take.encode()!r})\n"
+        "os.execv(sys.executable, [sys.executable, *sys.argv[1:]])\n"
+    )
+    python.chmod(0o755)
+    run_module("etcd_kv", endpoints=[etcd.url], keys={MARK: "earlier"})
+    try:
+        assert "failed=1" in reboot(etcd, tmp_path, ansible_python_interpreter=str(python))
+        held = run_module("etcd_kv_info", endpoints=[etcd.url], keys=[LOCK, MARK])["data"]
+        assert held == {LOCK: "another", MARK: "earlier"}
+    finally:
+        run_module("etcd_kv", endpoints=[etcd.url], keys=[LOCK, MARK], state="absent")
