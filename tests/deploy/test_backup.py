@@ -90,9 +90,9 @@ def test_the_password_is_in_no_unit_and_another_one_restarts_nothing() -> None:
     assert named == [("db@.service", "X-Flotilla"), ("db@1.service", "X-Flotilla")]
 
 
-@pytest.mark.parametrize(("keep", "seconds"), [(None, 14 * 86400), ("48h", 172800), ("2w", 1209600), ("forever", 0)])
-def test_backups_are_kept_for_a_time(keep: str | None, seconds: int) -> None:
-    (file,) = service_plan([{**DB, "backup": {**BACKUP, "keep": keep}}], [], "shop").files
+@pytest.mark.parametrize(("keep", "seconds"), [("", 14 * 86400), ("48h", 172800), ("3w", 1814400), ("forever", 0)])
+def test_backups_are_kept_for_a_time(keep: str, seconds: int) -> None:
+    (file,) = service_plan([{**DB, "backup": {**BACKUP, "keep": keep} if keep else BACKUP}], [], "shop").files
     assert json.loads(file["content"])["keep_seconds"] == seconds
 
 
