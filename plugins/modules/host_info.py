@@ -262,6 +262,8 @@ host:
         - What the host has of docker, whether it runs or not.
         - C(in_use) says whether it had containers or a swarm before role P(flotilla.cluster.docker#role)
           came, and C(settings) what was in its C(daemon.json) then, with those values only that decide something.
+        - C(snapshotter) says whether it uses containerd's image store, and C(snapshotter_setting) what C(daemon.json)
+          says of that now. C(images) are listed only while it runs.
       type: dict
       sample:
         containers: 2
@@ -272,6 +274,8 @@ host:
         drivers: [overlay2]
         remapped: false
         snapshotter: false
+        snapshotter_setting: null
+        images: ["postgres:17"]
         flags: [containerd]
         settings:
           data-root: /srv/docker

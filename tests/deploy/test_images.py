@@ -7,6 +7,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
+from flotilla.common.image_names import kept_name
 from flotilla.common.machine_requests import Image
 from flotilla.deploy.images import resolve
 
@@ -31,7 +34,7 @@ def pinned(*found: Image, before: Image | None = None, pulled: Image | None = No
 def test_a_digest_is_taken_only_from_the_repository_of_the_tag() -> None:
     """No machine could pull one that podman has made up for an image that it has loaded."""
     assert pinned(OLD, OLD) == (OLD.digests[0], "")
-    assert pinned(image(1, "localhost/shop/web", "other")) == (OLD.id, "")
+    assert pinned(image(1, "localhost/shop/web", "other")) == ("shop/web:flotilla-1", "")
 
 
 def test_architectures_share_a_digest() -> None:
@@ -59,10 +62,50 @@ def test_an_image_that_one_machine_has_replaced_changes_nothing_and_is_reported(
 
 def test_of_different_images_the_newest_is_taken_if_all_machines_can_run_it() -> None:
     assert pinned(NEW, OLD) == (NEW.digests[0], "")
-    assert pinned(image(1), image(2)) == (image(2).id, "")
+    assert pinned(image(1), image(2)) == ("shop/web:flotilla-2", "")
     runs, warning = pinned(image(1), replace(image(2), architecture="arm64"))
     assert (runs, warning.endswith("until then replicas may differ")) == ("", True)
 
 
-def test_what_each_machine_has_imported_by_itself_runs_by_its_tag() -> None:
-    assert pinned(image(1, content="same"), image(2, content="same")) == ("", "")
+def test_what_each_machine_has_imported_by_itself_has_one_name_that_no_tag_moves() -> None:
+    assert pinned(image(1, content="same"), image(2, content="same")) == ("shop/web:flotilla-same", "")
+
+
+def inspected(engine: str, layer: str = "sha256:1a", **config: object) -> Image:
+    """One image that is in no registry, as docker's own store, containerd's and podman describe it."""
+    config_id, manifest = f"sha256:{'c' * 64}", f"sha256:{'d' * 64}"
+    own = {
+        "overlay2": {"Id": config_id, "RepoDigests": []},
+        "containerd": {"Id": manifest, "RepoDigests": [f"shop/web@{manifest}"]},
+        "podman": {"Id": config_id[7:], "Digest": manifest, "RepoDigests": [f"docker.io/shop/web@{manifest}"]},
+    }[engine]
+    return Image.from_inspection({**own, "RootFS": {"Layers": [layer]}, "Config": config, "Architecture": "amd64"})
+
+
+@pytest.mark.parametrize("engines", ["containerd", "podman", "overlay2 containerd", "containerd overlay2 podman"])
+def test_a_loaded_image_has_the_same_pin_in_every_store(engines: str) -> None:
+    found, first = [inspected(engine) for engine in engines.split()], inspected("overlay2")
+    assert pinned(*found) == pinned(*found, before=first) == pinned(first)
+    assert "@" not in pinned(*found)[0]
+
+
+def test_other_layers_or_labels_are_another_pin() -> None:
+    editions = inspected("overlay2"), inspected("overlay2", "sha256:2b"), inspected("overlay2", Labels={"a": "b"})
+    assert len({pinned(one) for one in editions}) == 3
+
+
+def test_a_digest_of_containerds_store_counts_once_a_registry_is_known_to_have_it() -> None:
+    one = inspected("containerd")
+    by_digest = (one.digests[0], "")
+    assert pinned(pulled=one) == by_digest
+    assert pinned(one, replace(inspected("overlay2"), digests=one.digests)) == by_digest
+    assert pinned(one, replace(one, content="other", architecture="arm64")) == by_digest
+    before = resolve(TAG, None, {}, one)[0]
+    assert resolve(TAG, before, {"a": one}) == (before, "")
+
+
+def test_docker_and_podman_keep_a_digest_under_the_same_tag() -> None:
+    digest = f"sha256:{'ab' * 32}"
+    names = f"nginx@{digest}", f"docker.io/library/nginx@{digest}", f"nginx:1.28@{digest}"
+    assert set(map(kept_name, names)) == {f"nginx:flotilla-{'ab' * 16}"}
+    assert kept_name(f"registry.example:5000/web@{digest}") == f"registry.example:5000/web:flotilla-{'ab' * 16}"

@@ -21,6 +21,7 @@ from support.wait import wait
 
 from flotilla import __version__
 from flotilla.common import codec
+from flotilla.common.image_names import is_kept_name, kept_name
 from flotilla.common.machine_requests import (
     CHECK,
     DISCARD,
@@ -58,7 +59,9 @@ class ReleaseCluster:
 
     :ivar images: what each machine has, by name; a name that is not here is an image whose id is made of that name
     :ivar registry: what a pull brings
-    :ivar built: the built images on each machine, by its letter
+    :ivar pulls: letter and image of each pull
+    :ivar built: the built images and the tags of releases on each machine, by its letter
+    :ivar holders: letters of the machines that find a release's image among their own
     :ivar volumes: those on each machine, by its letter
     :ivar tasks: the work on volumes that machines were asked for, as letter, action and whether it is the last copy
     :ivar failures: what machines say instead of doing such a task
@@ -71,6 +74,8 @@ class ReleaseCluster:
         self.loop = asyncio.new_event_loop()
         self.images: dict[str, Image | None] = {}
         self.registry: dict[str, Image] = {}
+        self.pulls: list[tuple[str, str]] = []
+        self.holders = "abc"
         self.volumes: dict[str, set[str]] = {letter: set() for letter in "abc"}
         self.tasks: list[Task] = []
         self.failures: dict[Task, str] = {}
@@ -138,11 +143,19 @@ class ReleaseCluster:
     def _report(self, letter: str, request: MachineRequest) -> MachineReport:
         self.images |= {name: self.registry[name] for name in request.pull if name in self.registry}
         self.volumes[letter] -= {*request.remove_volumes}
-        found = {name: self.images.get(name, Image(f"sha256:{name.encode().hex()}")) for name in request.images}
+        self.pulls += [(letter, name) for name in request.pull]
+        made = {name: Image(f"sha256:{name.encode().hex()}", content=name.encode().hex()) for name in request.images}
+        found = {name: self.images.get(name, image) for name, image in made.items()}
         self.built[letter] |= {
-            one.name for one in request.fetch if any(one.name in self.built[at[0]] for at in one.sources)
+            kept_name(one.name) for one in request.fetch if letter in self.holders and not one.sources
         }
-        found |= {name: None for name in found if name.startswith("shop-") and name not in self.built[letter]}
+        self.built[letter] |= {
+            kept_name(one.name)
+            for one in request.fetch
+            if any(kept_name(one.name) in self.built[at[0]] for at in one.sources)
+        }
+        ours = (name for name in found if name.startswith("shop-") or is_kept_name(name))
+        found |= {name: None for name in ours if name not in self.built[letter]}
         return MachineReport(
             unhealthy=self.unhealthy if request.health else (),
             errors=tuple(f"cannot pull {name}: no such image" for name in request.pull if name not in self.registry),

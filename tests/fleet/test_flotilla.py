@@ -116,7 +116,7 @@ def test_a_built_image_reaches_all_machines_and_one_that_lacks_it_later(
     built["c"].clear()
     shop.cluster.run(shop.cluster.api.patch_metadata([(late, label, "")]))
     wait("the machine's label", SECONDS, labels, pause=0.05)
-    assert built["c"] == built["a"]
+    assert built["c"] == {name for name in built["a"] if name.startswith("shop-api:")} != set()
 
 
 def test_nothing_is_removed_or_rolled_back_by_a_slip(shop: Shop) -> None:
@@ -236,6 +236,21 @@ def test_a_release_names_digests_and_a_rollback_returns_to_them(shop: Shop) -> N
     assert shop.ok("rollback").endswith("Release 3 of shop is up.\n")
     assert f" {one.digests[0]}\n" in shop.content()
     assert "rollback to 1" in shop.ok("history")
+
+
+def test_a_loaded_image_goes_to_all_machines_and_one_of_a_registry_to_two(shop: Shop) -> None:
+    """containerd's store gives the loaded one a digest, which no registry knows."""
+    cluster, digest = shop.cluster, f"sha256:{'1' * 64}"
+    loaded = Image.from_inspection({"Id": digest, "RepoDigests": [f"web@{digest}"]})
+    cluster.images["web:loaded"], cluster.holders = loaded, "c"
+    shop.up("loaded")
+    assert "--pull=never" in shop.content()
+    assert [name in shop.content() for names in cluster.built.values() for name in names] == [True] * 3
+
+    cluster.images["web:public"], cluster.registry["web:public"] = None, Image("sha256:2", ("web@sha256:22",))
+    shop.up("public")
+    assert len(set(cluster.pulls)) == 2
+    assert sum("web:flotilla-22" in names for names in cluster.built.values()) == 2
 
 
 def test_a_rollback_past_a_migration_needs_force_and_does_not_run_the_old_one(shop: Shop) -> None:

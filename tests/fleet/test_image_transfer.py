@@ -10,27 +10,30 @@ import json
 import os
 import socket
 import tarfile
+import time
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
+from typing import Any, cast
 
 import pytest
 
 from flotilla.client.errors import CtlError
-from flotilla.common.machine_requests import ImageDelivery
-from flotilla.node import image_transfer
+from flotilla.common.machine_requests import Image, ImageDelivery, ImageFetch
+from flotilla.node import image_transfer, images
 from flotilla.node.container import arguments
 
 DOCKER = """#!/bin/sh
 cd "$(dirname "$0")"
 case "$1 $2 $4" in
-"save "*) cat saved.tar ;;
+"save "*) echo "$3" >>saves; test ! -e full || { echo no space left >&2; exit 1; }; cat saved.tar ;;
+"tag "*) echo "$2 $3" >>tags ;;
 "load "*) cat >loaded.tar; test ! -e refuses || { echo layer is missing >&2; exit 1; } ;;
 "--version "*) cat version ;;
 "image ls "*) echo own ;;
 "image inspect own") cat own.json ;;
-*) echo '[{"RootFS": {"Layers": ["base", "lib", "app", "base"]}}]' ;;
+*) echo '[{"Id": "app", "Architecture": "s390x", "RootFS": {"Layers": ["base", "lib", "app", "base"]}}]' ;;
 esac
 """
 LAYERS = ["1/layer.tar", "2/layer.tar", "3/layer.tar", "4/layer.tar"]
@@ -41,11 +44,13 @@ def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The folder of the script. The image's last layer is its first one again, which docker saves as a link."""
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setattr(arguments, "STATE", str(tmp_path))
+    monkeypatch.setattr(image_transfer, "STATE", str(tmp_path))
+    monkeypatch.setattr(images, "NOTE_IMAGES", "true")
     (tmp_path / "last-port").write_text(str(arguments.REPLICA_PORTS[os.getpid() % 800]))
     (tmp_path / "docker").write_text(DOCKER)
     (tmp_path / "docker").chmod(0o755)
     (tmp_path / "version").write_text("Docker version 20.10")
-    (tmp_path / "own.json").write_text('[{"RootFS": {"Layers": ["base", "lib", "other"]}}]')
+    (tmp_path / "own.json").write_text('[{"Id": "own", "RootFS": {"Layers": ["base", "lib", "other"]}}]')
     contents = {
         **dict.fromkeys(LAYERS[:3], "data"),
         "index.json": "{}",
@@ -81,8 +86,8 @@ def loaded(engine: Path) -> list[str]:
     [
         ("version", "Docker version 20.10", [LAYERS[0], LAYERS[2], "index.json"]),
         ("version", "podman version 5.4.2", [LAYERS[0], LAYERS[2]]),
-        ("own.json", '[{"RootFS": {"Layers": ["lib"]}}]', [*LAYERS[:3], "index.json"]),
-        ("own.json", '[{"RootFS": {"Layers": ["base", "lib"]}, "Descriptor": {}}]', [*LAYERS[:3], "index.json"]),
+        ("own.json", '[{"Id": "", "RootFS": {"Layers": ["lib"]}}]', [*LAYERS[:3], "index.json"]),
+        ("own.json", '[{"Id": "", "RootFS": {"Layers": ["base"]}, "Descriptor": {}}]', [*LAYERS[:3], "index.json"]),
     ],
 )
 def test_only_layers_that_the_engine_can_reuse_are_left_out(
@@ -115,3 +120,62 @@ def test_each_side_refuses_a_stranger_and_the_right_sender_still_gets_through(
     assert not (engine / "loaded.tar").exists()
     image_transfer.deliver(delivery)
     assert result.result(10)
+
+
+def test_an_image_that_is_there_under_another_name_is_neither_saved_nor_sent(
+    engine: Path, waiting: tuple[ImageDelivery, Future[int]]
+) -> None:
+    """Also in containerd's store, which takes only whole images."""
+    own = {"Id": "sha256:own", "RootFS": {"Layers": ["base", "lib", "app", "base"]}, "Descriptor": {}}
+    (engine / "own.json").write_text(json.dumps([own]))
+    image_transfer.deliver(waiting[0])
+    assert waiting[1].result(10) == 0
+    assert (engine / "tags").read_text() == "sha256:own app:1\n"
+    assert not (engine / "saves").exists()
+
+
+def test_a_sender_that_cannot_save_says_why(engine: Path, waiting: tuple[ImageDelivery, Future[int]]) -> None:
+    (engine / "full").touch()
+    with pytest.raises(CtlError, match="no space left"):
+        image_transfer.deliver(waiting[0])
+
+
+def test_a_digest_is_not_taken_from_a_machine_of_another_architecture(
+    engine: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(images, "keep", lambda _name: True)
+    with ThreadPoolExecutor() as pool, image_transfer.listening("app@sha256:1a", "127.0.0.1") as receiver:
+        sent = pool.submit(image_transfer.deliver, receiver.delivery)
+        with pytest.raises(CtlError, match="s390x"):
+            image_transfer.receive(receiver, False)
+    assert isinstance(sent.exception(), CtlError)
+    assert not (engine / "loaded.tar").exists()
+
+
+def test_fetches_at_the_same_time_bring_each_layer_once(engine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The leader asks for two images with the same base, and a deployment for one of them."""
+    present: dict[str, Image] = {}
+    sent: list[str] = []
+
+    def transfer(_session: object, name: str, _source: str, whole: bool) -> int:
+        sent.extend([name] if present else ["base", name])
+        time.sleep(0.3)
+        present[name] = Image(name)
+        return 1
+
+    monkeypatch.setattr(image_transfer, "_fetch_from", transfer)
+    monkeypatch.setattr(images, "images", lambda names: {name: present[name] for name in names if name in present})
+    wanted = [ImageFetch(name, ("source",)) for name in ("web:1", "worker:1", "web:1")]
+    with ThreadPoolExecutor(len(wanted)) as pool:
+        list(pool.map(lambda one: image_transfer.fetch(cast(Any, None), one), wanted))
+    assert sorted(sent) == ["base", "web:1", "worker:1"]
+
+
+def test_a_machine_gives_the_tag_of_a_release_to_its_own_image_of_that_content(
+    engine: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(images, "images", lambda _names: {})
+    (own,) = map(Image.from_inspection, json.loads((engine / "own.json").read_text()))
+    assert not images.keep(f"app:flotilla-{'0' * 32}")
+    assert images.keep(name := f"app:flotilla-{own.content[:32]}")
+    assert (engine / "tags").read_text() == f"sha256:own {name}\n"

@@ -834,3 +834,30 @@ def test_a_new_version_gets_connections_before_it_takes_the_name_or_else_goes(do
     network.refused = "up"
     assert docker.run("--update", "beside", "7")[0] == 1
     assert docker.calls()[-3:-1] == ["rm --force --volumes web-1.new", "start web-1"]
+
+
+DIGEST, KEPT = f"web@sha256:{'1a' * 32}", f"web:flotilla-{'1a' * 16}"
+
+
+@pytest.mark.parametrize(
+    ("image", "said", "fetched"),
+    [
+        (KEPT, f"docker: Error response from daemon: No such image: {KEPT}.", KEPT),
+        (DIGEST, f"Error: initializing source docker://docker.io/library/{DIGEST}: connection refused", KEPT),
+        ("shop-web:0a", "Unable to find image 'shop-web:0a' locally", "shop-web:0a"),
+    ],
+    ids=["loaded", "registry-is-gone", "built"],
+)
+def test_a_missing_image_comes_from_another_machine(engine: Engine, image: str, said: str, fetched: str) -> None:
+    engine._play("fleetctl", f'#!/bin/sh\n[ "$*" = "fetch-image {image}" ] && echo {fetched}\n')
+    engine.answers("run", f"125 {said}", "0 id")
+    engine.looks(state("exited"))
+    assert engine.run("web-1", "started", "--env=A=b:c", image, "serve")[0] == 0
+    assert [call.split()[-2] for call in engine.calls() if call.startswith("run ")] == [image, fetched]
+
+
+def test_a_single_run_gets_its_missing_image_first(docker: Docker) -> None:
+    docker._play("fleetctl", f"#!/bin/sh\necho {KEPT}\n")
+    docker.answers("image", "1 Error: No such image")
+    docker.run("--once", DIGEST, "serve")
+    assert docker.calls()[-1].endswith(f" {KEPT} serve")

@@ -19,7 +19,10 @@ from .network import NO_REPORT, NetworkReport
 QUICK_SECONDS = 8
 SLOW_SECONDS = 1800
 COPY_SECONDS = 2 * 86400
-_SETTINGS = ("Cmd", "Entrypoint", "Env", "ExposedPorts", "Healthcheck", "StopSignal", "User", "Volumes", "WorkingDir")
+_SETTINGS = (
+    *("Cmd", "Entrypoint", "Env", "ExposedPorts", "Healthcheck", "Labels"),
+    *("StopSignal", "User", "Volumes", "WorkingDir"),
+)
 
 
 @dataclass(frozen=True)
@@ -38,7 +41,11 @@ class BackupCheck:
 
 @dataclass(frozen=True)
 class ImageFetch:
-    """An image to copy from another machine, unless it is there. ``sources`` are ids of machines that have it."""
+    """An image to copy from another machine, unless it is there.
+
+    :ivar name: a tag, or what a release has pinned; the machine then has it under :func:`.image_names.kept_name`
+    :ivar sources: ids of machines that have it; without any, it is only looked for among the machine's own images
+    """
 
     name: str
     sources: tuple[str, ...] = ()
@@ -139,6 +146,7 @@ class MachineRequest:
     :ivar images: names of images to describe
     :ivar pull: names of images to pull first
     :ivar fetch: images to copy from other machines first
+    :ivar provide: names of images to get first from wherever they are: another machine, or else their registry
     :ivar deliver: images to send to other machines
     :ivar network: whether to apply what etcd holds of the network, and report on it; it is asked alone
     :ivar health: whether to list the units whose containers are unhealthy
@@ -161,6 +169,7 @@ class MachineRequest:
     images: tuple[str, ...] = ()
     pull: tuple[str, ...] = ()
     fetch: tuple[ImageFetch, ...] = ()
+    provide: tuple[str, ...] = ()
     deliver: tuple[ImageDelivery, ...] = ()
     network: bool = False
     health: bool = False
@@ -194,7 +203,7 @@ class MachineRequest:
         if actions & {RECEIVE, COPY, ENTER_POOL, SEND_SNAPSHOT, RECEIVE_SNAPSHOT}:
             return COPY_SECONDS
         containers = self.stop_containers or self.restore_containers or self.remove_containers
-        slow = (self.pull, self.fetch, self.deliver, self.backups, self.remove_volumes, containers)
+        slow = (self.pull, self.fetch, self.provide, self.deliver, self.backups, self.remove_volumes, containers)
         if any(slow) or actions - {INSPECT, MARK, CHECK}:
             return SLOW_SECONDS
         return 60 if any((self.resources, self.network, self.hosts, self.probe_image, actions)) else QUICK_SECONDS
@@ -204,9 +213,11 @@ class MachineRequest:
 class Image:
     """An image on a machine.
 
+    :ivar id: the engine's; docker's two image stores give one image different ids
     :ivar digests: ``REPOSITORY@DIGEST`` for each repository that it came from
+    :ivar invents_digests: whether the engine also lists digests for an image that no registry has
     :ivar created: in ISO 8601
-    :ivar content: a hash of its layers and settings, which unlike the id does not depend on when it was made
+    :ivar content: a hash of its layers and settings, which depends neither on the store nor on when it was made
     :ivar ports: that it exposes, such as ``80/tcp``
     :ivar volumes: folders for which the engine makes a volume
     """
@@ -218,6 +229,7 @@ class Image:
     ports: tuple[str, ...] = ()
     volumes: tuple[str, ...] = ()
     architecture: str = ""
+    invents_digests: bool = False
 
     @classmethod
     def from_inspection(cls, known: Mapping[str, Any]) -> Image:
@@ -234,6 +246,8 @@ class Image:
             tuple(sorted(config.get("ExposedPorts") or ())),
             tuple(sorted(config.get("Volumes") or ())),
             known.get("Architecture") or "",
+            # Only podman has the first field, and only in containerd's store is a digest the id.
+            "Digest" in known or any(digest.endswith(f"@{known['Id']}") for digest in digests),
         )
 
 

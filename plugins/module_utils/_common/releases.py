@@ -68,8 +68,9 @@ class ReleaseUnit:
 class ImagePin:
     """Which image a name such as ``nginx:1.28`` stood for when a release was made.
 
-    :ivar pinned: ``REPOSITORY@DIGEST`` or an image id, which units run; "" if they run the name
-    :ivar ids: the id that the engine gives it, one for each architecture
+    :ivar pinned: what units run: ``REPOSITORY@DIGEST`` if a registry is known to have it, else a tag of ours
+        (:mod:`.image_names`); "" if they run the name
+    :ivar ids: that engines have given it, which differ between architectures and image stores
     :ivar stale: ids of older images that some machines still have under the name
     :ivar ports: that the image exposes, such as ``80/tcp``
     :ivar volumes: folders for which the engine makes a volume

@@ -4,14 +4,17 @@
 
 """What ``host_info`` says of the docker of a host: where it keeps containers, how many, and who has configured it.
 
-It is read from disk, so that a docker that does not run is judged like one that does, and none is started.
+A dockerd that runs is asked for what depends on its version's defaults. All else is read from disk, so that a docker
+that does not run is judged too, and none is started.
 """
 
 from __future__ import annotations
 
+import http.client
 import json
 import os
 import re
+import socket
 import typing as t
 
 from .._common.layout import OPT, USR
@@ -23,8 +26,14 @@ IN_USE = "/var/lib/flotilla/docker-in-use"
 #: Written by role docker on every host
 OURS = tuple(f"{one.library}/docker-validate" for one in (USR, OPT))
 ROOT = "/var/lib/docker"
+SOCKET = "/run/docker.sock"
+SECONDS = 10
+SNAPSHOTTER = "containerd-snapshotter"
 #: Settings that are shown; the others may hold passwords
-SHOWN = ("data-root", "graph", "iptables", "live-restore", "log-driver", "storage-driver", "userns-remap")
+SHOWN = (
+    *("data-root", "firewall-backend", "graph", "iptables"),
+    *("live-restore", "log-driver", "storage-driver", "userns-remap"),
+)
 
 
 def _settings(path: str) -> dict[str, t.Any]:
@@ -55,16 +64,16 @@ def parse_flags(words: t.Sequence[str]) -> dict[str, str]:
     return flags
 
 
-def _flags() -> dict[str, str]:
-    """How dockerd was started; {} when it does not run."""
+def _flags() -> dict[str, str] | None:
+    """How dockerd was started; None when it does not run."""
     try:
         with open("/run/docker.pid", encoding="ascii") as stream:
             pid = int(stream.read())
         with open(f"/proc/{pid}/cmdline", encoding="utf-8", errors="replace") as stream:
             words = stream.read().rstrip("\0").split("\0")
     except (OSError, ValueError):
-        return {}
-    return parse_flags(words) if os.path.basename(words[0]) == "dockerd" else {}
+        return None
+    return parse_flags(words) if os.path.basename(words[0]) == "dockerd" else None
 
 
 def _names(path: str) -> list[str]:
@@ -74,10 +83,45 @@ def _names(path: str) -> list[str]:
         return []
 
 
+def _ask(path: str) -> t.Any:
+    """Return dockerd's answer to a GET; None if it gives none."""
+    connection = http.client.HTTPConnection("docker")
+    try:
+        connection.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        connection.sock.settimeout(SECONDS)
+        connection.sock.connect(SOCKET)
+        connection.request("GET", path)
+        response = connection.getresponse()
+        return json.load(response) if response.status == 200 else None
+    except (OSError, ValueError, http.client.HTTPException):
+        return None
+    finally:
+        connection.close()
+
+
+def _read_store(runs: bool, places: t.Sequence[str], configured: t.Any) -> dict[str, t.Any]:
+    """Return which image store docker uses, with which drivers, and the names of its images.
+
+    :arg configured: the value of ``containerd-snapshotter`` in daemon.json; without one, docker 29 has that store too
+    """
+    # the socket would start a dockerd that does not run
+    if info := _ask("/info") if runs else None:
+        names = ((one.get("RepoTags") or [one["Id"]])[0] for one in _ask("/images/json") or ())
+        snapshotter = ["driver-type", "io.containerd.snapshotter.v1"] in (info.get("DriverStatus") or ())
+        return {"drivers": [info["Driver"]], "snapshotter": snapshotter, "images": sorted(names)}
+    # docker's own store has a folder for its driver in image, and containerd's has one in rootfs
+    own, other = (
+        sorted({name for place in places for name in _names(f"{place}/{kind}")}) for kind in ("image", "rootfs")
+    )
+    snapshotter = bool(other and not own if configured is None else configured)
+    return {"drivers": other if snapshotter else own, "snapshotter": snapshotter, "images": []}
+
+
 def read_docker() -> dict[str, t.Any]:
     """Look at the host's docker."""
     now, flags = _settings(CONFIG), _flags()
-    root = str(flags.get("data-root") or now.get("data-root") or now.get("graph") or ROOT)
+    configured = (now.get("features") or {}).get(SNAPSHOTTER)
+    root = str((flags or {}).get("data-root") or now.get("data-root") or now.get("graph") or ROOT)
     # with userns-remap all is in a folder named after the ids
     places = [root, *(f"{root}/{name}" for name in _names(root) if re.match(r"^\d+\.\d+$", name))]
     counts = {kind: sum(len(_names(f"{place}/{kind}")) for place in places) for kind in ("containers", "volumes")}
@@ -93,9 +137,9 @@ def read_docker() -> dict[str, t.Any]:
         "swarm": swarm,
         "in_use": os.path.exists(IN_USE) or (not ours and (swarm or counts["containers"] > 0)),
         "root": root,
-        "drivers": sorted({name for place in places for name in _names(f"{place}/image")}),
+        **_read_store(flags is not None, places, configured),
         "remapped": len(places) > 1,
-        "snapshotter": bool((now.get("features") or {}).get("containerd-snapshotter")),
-        "flags": sorted(flags),
+        "snapshotter_setting": configured,
+        "flags": sorted(flags or ()),
         "settings": without_secrets(theirs),
     }

@@ -166,7 +166,7 @@ class Machine:
         yield from self._repository_problems(repository)
         yield from self._engine_problems()
         if self.host.packages:
-            yield from docker_values.host_problems(self.daemon, self.present) if self.present else ()
+            yield from docker_values.host_problems(self.daemon, self.present, asked.probe_image) if self.present else ()
         if self.is_built_in:
             yield from self._built_in_problems()
         elif self.host.packages:
@@ -426,7 +426,7 @@ class Machine:
         """Whoever flushes all rules takes away docker's, too, which only its start brings back: until then nothing that
         publishes a port can start. Without its bridge it has none."""
         settings = {**(self.present.get("settings") or {}), **self.daemon}
-        backend = self.daemon.get("firewall-backend", "iptables")
+        backend = settings.get("firewall-backend") or "iptables"
         if (
             self.podman
             or self.asked.rootless_user

@@ -179,6 +179,8 @@ def listen_problems(daemon: Daemon, listen: str, addresses: t.Sequence[str]) -> 
 
 # --- a docker that is there already -----------------------------------------------------------------------------
 
+SNAPSHOTTER = "containerd-snapshotter"
+
 
 def _places(daemon: Daemon, host: t.Mapping[str, t.Any]) -> t.Iterator[tuple[str, str, str]]:
     """Settings that say where docker finds what it has: the setting, its new value, the present one."""
@@ -191,18 +193,35 @@ def _places(daemon: Daemon, host: t.Mapping[str, t.Any]) -> t.Iterator[tuple[str
         yield "storage-driver", driver, " and ".join(host["drivers"])
     if "userns-remap" not in host["flags"] and bool(settings.get("userns-remap")) != host["remapped"]:
         yield "userns-remap", settings.get("userns-remap") or "off", "on" if host["remapped"] else "off"
-    snapshotter = (daemon.get("features") or {}).get("containerd-snapshotter")
-    if snapshotter is not None and bool(snapshotter) != host["snapshotter"]:
-        yield "containerd-snapshotter", str(snapshotter).lower(), str(host["snapshotter"]).lower()
+    if (store := _next_store(daemon, host)) is not None and store != host["snapshotter"]:
+        yield SNAPSHOTTER, str(store).lower(), str(host["snapshotter"]).lower()
 
 
-def host_problems(daemon: Daemon, host: t.Mapping[str, t.Any]) -> t.Iterator[str]:
-    """Settings with which the host's docker would lose containers, or not start."""
-    kept = [f"{host[kind]} {kind if host[kind] > 1 else kind[:-1]}" for kind in ("containers", "volumes") if host[kind]]
+def _next_store(daemon: Daemon, host: t.Mapping[str, t.Any]) -> bool | None:
+    """Return whether docker may have containerd's image store after its next start; None if it keeps what it has."""
+    asked = daemon.get("features", {})
+    if asked is not None and SNAPSHOTTER not in asked and SNAPSHOTTER in (host["settings"].get("features") or ()):
+        wanted = host["snapshotter_setting"]  # the administrator's own, which dockerd may not have read yet
+    else:
+        wanted = (asked or {}).get(SNAPSHOTTER)
+    if wanted is None:
+        # without the key that has switched it on, docker before 29 returns to its own store
+        return False if host["snapshotter_setting"] else None
+    return bool(wanted)
+
+
+def host_problems(daemon: Daemon, host: t.Mapping[str, t.Any], probe_image: str = "") -> t.Iterator[str]:
+    """Settings with which the host's docker would lose containers or images, or not start.
+
+    :arg probe_image: the name of the image that the role makes again by itself
+    """
+    images = sum(name != probe_image for name in host["images"])
+    counts = {"container": host["containers"], "volume": host["volumes"], "image": images}
+    kept = [f"{count} {kind}{'s' * (count > 1)}" for kind, count in counts.items() if count]
     for key, wanted, present in _places(daemon, host) if kept else ():
         yield (
             f"docker has {' and '.join(kept)} here, and would not find them with {key} {wanted}, as it has {present}"
-            f" now: leave {key} as it is, or remove them or move them by hand first"
+            f" now: keep {key} at {present} (docker_daemon), or remove them or move them by hand first"
         )
     if host["swarm"] and daemon.get("live-restore"):
         yield (

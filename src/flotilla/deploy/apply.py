@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from ..client.applications import Cluster
 from ..client.errors import CtlError
 from ..common import releases
+from ..common.image_names import is_kept_name, kept_name
 from ..common.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
 from ..common.releases import DEPLOYING, ClusterState, ImagePin, ReleaseStatus
 from . import images, network, preflight
@@ -113,7 +114,7 @@ class _Run:
         if holder:
             return self._join(holder, plan)
         if plan.changes and not self._options.dry_run:
-            plan = replace(plan, warnings=(*plan.warnings, *self._copy_loaded(plan.release.images)))
+            plan = replace(plan, warnings=(*plan.warnings, *self._keep_images(plan.release.images)))
         self._observer.planned(plan)
         new_files, certificates = self._changed_files()
         self._other_changes += [f"the certificate {file.name} is replaced" for file in certificates]
@@ -166,8 +167,11 @@ class _Run:
         """Return the ids of the machines that answer and are not among these."""
         return [one.machine for one in self._reports if not one.unreachable and one.machine not in having]
 
-    def _copy(self, image: str, having: Sequence[str]) -> None:
-        """Have all machines that answer fetch an image from those that have it. Raises RefusedError."""
+    def _copy(self, image: str, having: Sequence[str], label: str = "") -> None:
+        """Have all machines that answer fetch an image from those that have it. Raises RefusedError.
+
+        :param label: its name for the user, if that is another one
+        """
         reports: list[MachineReport] = []
         while now := self._lacking(having)[: COPIES_PER_SOURCE * len(having)]:
             reports += self._cluster.ask(MachineRequest(tuple(now), fetch=(ImageFetch(image, tuple(having)),)))
@@ -176,27 +180,55 @@ class _Run:
             if errors:
                 raise RefusedError(errors)
             having = [*having, *now]
+        self._note_copies(label or image, reports)
+
+    def _note_copies(self, image: str, reports: Iterable[MachineReport]) -> None:
         if sizes := [one.fetched_bytes for one in reports if one.fetched_bytes]:
             machines = f"{len(sizes)} machine{'s' * (len(sizes) > 1)}"
             self._observer.note(f"Copied {image} to {machines}, {sum(sizes) / 1e6:.2f} MB in all")
 
-    def _copy_loaded(self, pins: Iterable[ImagePin]) -> Iterator[str]:
-        """Copy the images that are new in a release and in no registry, for failovers; yields warnings."""
+    def _keep_images(self, pins: Iterable[ImagePin]) -> Iterator[str]:
+        """Have machines keep the images that are new in a release, for failovers and rollbacks; yields warnings.
+
+        Those that have one give it a tag of ours. One that is in no registry then goes to all others.
+        """
         known = {pin.pinned for pin in self._state.release.images}
-        for pin in pins:
-            if pin.pinned.startswith("sha256:") and pin.pinned not in known:
-                found = ((one.machine, one.images.get(pin.reference)) for one in self._reports)
-                try:
-                    self._copy(pin.pinned, [machine for machine, image in found if image and image.id == pin.pinned])
-                except RefusedError as error:
-                    # its replicas may never go there; one that does fetches the image itself, or fails with this reason
-                    yield f"{pin.reference} is not on all machines: {'; '.join(error.errors)}"
+        new = [pin for pin in pins if pin.pinned and pin.pinned not in known]
+        if not new or not (answering := tuple(self._lacking(()))):
+            return
+        names, fetches = tuple(kept_name(pin.pinned) for pin in new), tuple(ImageFetch(pin.pinned) for pin in new)
+        reports = self._cluster.ask(MachineRequest(answering, images=names, fetch=fetches))
+        for pin, name in zip(new, names, strict=True):
+            if not (having := [one.machine for one in reports if name in one.images]):
+                yield f"no machine could keep {pin.reference}: {'; '.join(one.failure for one in reports)}"
+                continue
+            try:
+                if is_kept_name(pin.pinned):
+                    self._copy(pin.pinned, having, pin.reference)
+                elif len(having) < images.REGISTRY_COPIES:
+                    self._copy_once(pin, having)
+            except RefusedError as error:
+                # its replicas may never go there; one that does fetches the image itself, or fails with this reason
+                yield f"{pin.reference} is not on all machines: {'; '.join(error.errors)}"
+
+    def _copy_once(self, pin: ImagePin, having: Sequence[str]) -> None:
+        """Have one more machine fetch an image of a registry. Raises RefusedError if none of the first three can."""
+        service = next(one for one in self._draft.services if one.image == pin.reference)
+        ranked, errors = images.rank_machines(service, self._state.machines, self._reports), []
+        for machine in [one for one in ranked if one not in having][:COPIES_PER_SOURCE]:
+            reports = self._cluster.ask(MachineRequest((machine,), fetch=(ImageFetch(pin.pinned, tuple(having)),)))
+            if not (failures := [f"{one.name} {one.failure}" for one in reports if one.failure]):
+                self._note_copies(pin.reference, reports)
+                return
+            errors += failures
+        if errors:
+            raise RefusedError(errors)
 
     def _having(self, image: str) -> list[str]:
         return [report.machine for report in self._reports if image in report.images]
 
     def _pull(self, previous: dict[str, ImagePin]) -> dict[str, Image]:
-        """Pull the images that are to be looked up in their registries, each on one machine; returns them by name."""
+        """Pull the images that are to be looked up in their registries, on two machines each; returns them by name."""
         tags, requests = images.tags_of(self._draft), {}
         for service in self._draft.services:
             policy = self._options.pull or service.pull
@@ -207,8 +239,8 @@ class _Run:
                 raise RefusedError(
                     [f"no machine has the image {service.image}, and pull is never: load it with image_load"]
                 )
-            machine = images.puller(service, self._state.machines, self._reports)
-            requests[service.image] = MachineRequest((machine,), images=(service.image,), pull=(service.image,))
+            machines = images.rank_machines(service, self._state.machines, self._reports)[: images.REGISTRY_COPIES]
+            requests[service.image] = MachineRequest(tuple(machines), images=(service.image,), pull=(service.image,))
         if requests and self._options.dry_run:
             self._warnings += [f"{name} would be pulled, which may change more than is shown" for name in requests]
             return {}
@@ -218,7 +250,9 @@ class _Run:
             )
         if requests:
             self._observer.note(f"Pulling {', '.join(requests)}")
-        reports = self._cluster.ask(*requests.values())
+        answers = [self._cluster.ask(request) for request in requests.values()]
+        # one machine that has it is enough: the other may be unable to reach the registry, and gets a copy then
+        reports = [next((one for one in some if not one.failure), some[0]) for some in answers if some]
         hint = "correct its name, or if it is in no registry, give its service build, or load it with image_load"
         errors = [f"{one.name} {error}; {hint}" for one in reports for error in one.errors]
         errors += [f"{one.name} did not pull an image: {one.unreachable}" for one in reports if one.unreachable]

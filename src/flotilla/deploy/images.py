@@ -8,37 +8,43 @@ Machines are asked what they have under the tag. A registry is asked only if non
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from ..common.image_names import format_kept_name, parse_repository
 from ..common.machine_requests import Image, MachineReport
 from ..common.network import allowed_values
 from ..common.releases import ClusterMachine, ImagePin
 from .spec.deployment import Deployment
 from .spec.service import Service
 
-# where podman names the registry of an image, docker says nothing
-_IMPLIED = re.compile(r"^docker\.io/(library/)?")
-
-
-def _repository(name: str) -> str:
-    return _IMPLIED.sub("", re.sub(r"(:[^:/@]*)?(@.*)?$", "", name))
+#: How many machines get an image of a registry, so that a release outlives the loss of the registry and a machine.
+REGISTRY_COPIES = 2
 
 
 def _digest(reference: str, images: Sequence[Image]) -> str:
-    """Return a digest in the reference's repository that all these images have, or ""."""
-    # podman invents a digest in the repository localhost/NAME for what it has loaded, which this leaves out
-    own = (digest for digest in images[0].digests if _repository(digest) == _repository(reference))
+    """Return a digest that all these images have, and that the reference's registry is known to have; or ""."""
+    # images for different architectures share a digest only if they come from one index
+    is_proven = "@" in reference or len({image.architecture for image in images}) > 1
+    if not is_proven and all(image.invents_digests for image in images):
+        return ""
+    own = (digest for digest in images[0].digests if parse_repository(digest) == parse_repository(reference))
     return next((digest for digest in own if all(digest in image.digests for image in images)), "")
 
 
 def _pin_of(reference: str, images: Sequence[Image], others: Iterable[str] = ()) -> ImagePin | None:
-    """Return the pin for images that are one, also for different architectures; None if they differ."""
+    """Return the pin for images that are one, also in different stores or architectures; None if they differ."""
     ids, digest = sorted({image.id for image in images}), _digest(reference, images)
-    if not digest and len(ids) > 1:
+    contents = sorted({image.content for image in images})
+    if not digest and len(ids) > 1 and len(contents) > 1:
         return None
-    return ImagePin(reference, digest or ids[0], tuple(ids), tuple(sorted({*others} - {*ids})))
+    pinned = digest or (contents[0] and format_kept_name(reference, contents[0]))
+    return ImagePin(reference, pinned, tuple(ids), tuple(sorted({*others} - {*ids})))
+
+
+def is_pinned(image: Image, pin: ImagePin) -> bool:
+    """Return whether an image is the one of a pin, whichever engine has it."""
+    return image.id in pin.ids or pin.pinned in (*image.digests, format_kept_name(pin.reference, image.content))
 
 
 def resolve(
@@ -51,14 +57,12 @@ def resolve(
     :param pulled: what one of them has just pulled
     """
     ids, stale = {image.id for image in found.values()}, previous.stale if previous else ()
-    current = [pulled] if pulled else [image for image in found.values() if image.id not in stale]
+    current = [image for image in found.values() if image.id not in stale]
+    if pulled:
+        current = [replace(pulled, invents_digests=False)]
     if not current:
         return previous, ""
-    if (
-        previous
-        and previous.pinned
-        and all(one.id in previous.ids or previous.pinned in one.digests for one in current)
-    ):
+    if previous and previous.pinned and all(is_pinned(one, previous) for one in current):
         return ImagePin(
             reference,
             previous.pinned,
@@ -67,12 +71,9 @@ def resolve(
         ), ""
     if pin := _pin_of(reference, current, ids):
         return pin, ""
-    if len({image.content or image.id for image in current}) == 1:
-        # each machine has made it by itself, or another engine has given it another id: no one name fits all
-        return ImagePin(reference, ids=tuple(sorted(image.id for image in current))), ""
     differing = ", ".join(f"{image.id[7:19]} on {host}" for host, image in sorted(found.items()))
     warning = f"{reference} is not the same image on all machines ({differing}): pull or load it on all of them"
-    if previous and previous.pinned and not ids.isdisjoint(previous.ids):
+    if previous and previous.pinned and any(is_pinned(one, previous) for one in found.values()):
         return previous, f"{warning}; until then the release before keeps its image"
     # a machine pulls an image with a digest, and fetches one without from another machine
     newest = max(current, key=lambda image: image.created)
@@ -86,7 +87,7 @@ def with_config(pin: ImagePin, found: Iterable[Image], previous: ImagePin | None
 
     The release keeps them, because the machine that has the image under its tag may be away the next time.
     """
-    image = next((one for one in found if one.id in pin.ids or not pin.ids), None) or previous
+    image = next((one for one in found if is_pinned(one, pin) or not pin.ids), None) or previous
     return replace(pin, ports=image.ports, volumes=image.volumes) if image else pin
 
 
@@ -101,8 +102,8 @@ def found_on(reports: Iterable[MachineReport], reference: str) -> dict[str, Imag
     return {report.name: report.images[reference] for report in reports if reference in report.images}
 
 
-def puller(service: Service, machines: Iterable[ClusterMachine], reports: Iterable[MachineReport]) -> str:
-    """Return the id of the machine that pulls a service's image first: one that answers, and where it may run."""
+def rank_machines(service: Service, machines: Iterable[ClusterMachine], reports: Iterable[MachineReport]) -> list[str]:
+    """Return the ids of the machines that answer, first those on which the service may run."""
     answering = {report.machine for report in reports if not report.unreachable}
     limits = service.constraints
 
@@ -110,4 +111,4 @@ def puller(service: Service, machines: Iterable[ClusterMachine], reports: Iterab
         fits = all(machine.metadata.get(key) in values for key, values in allowed_values(limits.metadata).items())
         return not (fits and machine.id.startswith(limits.machine_id)), machine.draining
 
-    return next((one.id for one in sorted(machines, key=rank) if one.id in answering), "")
+    return [one.id for one in sorted(machines, key=rank) if one.id in answering]

@@ -5,17 +5,20 @@
 
 The receiver listens at one of the ports of replicas, which only the cluster reaches, and has fleetd tell a sender.
 That request names a certificate and a token that were made for this one transfer, so each side knows the other.
-Over TLS, the sender writes the token and the image's layers as one line of JSON. The receiver answers with the number
-of layers to leave out, and loads the archive that follows, which is that of ``docker save``, compressed.
+Over TLS, the sender writes the token and an :class:`Offer` as one line of JSON. The receiver answers with the number
+of layers to leave out, and loads the archive that follows, which is that of ``docker save``, compressed. If it has the
+image under another name, it answers with an empty object, and nothing follows.
 """
 
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import gzip
 import hashlib
 import hmac
 import json
+import platform
 import posixpath
 import random
 import secrets
@@ -32,24 +35,35 @@ from typing import IO, NamedTuple
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, UsageError
-from ..client.session import Session, local_machine_id
-from ..common.machine_requests import ImageDelivery, ImageFetch, MachineRequest
+from ..client.session import Session, local_machine_id, out
+from ..common.image_names import is_kept_name, kept_name
+from ..common.machine_requests import Image, ImageDelivery, ImageFetch, MachineRequest
 from ..common.network import MESH
 from ..common.reserved_ports import REPLICA_PORTS
 from . import images
 from .container.arguments import next_replica_port
+from .container.system import STATE
 from .programs import mesh_address, output
 
 SPOOL = "/var/tmp"  # on the disk: /tmp may be in memory
 CONNECT_SECONDS = 10
 SOURCES_TRIED = 3
 _LINE_MAX = 65536
+_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 # podman prefers these files of an archive to manifest.json, and then loses the image's health check
 _OCI_INDEX = ("index.json", "oci-layout")
 
 
 class LoadError(CtlError):
     """The engine has refused an archive that lacked layers; it may take the whole one."""
+
+
+class Offer(NamedTuple):
+    """What a sender says of its image: the digests of its layers, the lowest first, and two fields of ``Image``."""
+
+    layers: list[str]
+    content: str
+    architecture: str
 
 
 class Receiver(NamedTuple):
@@ -105,28 +119,37 @@ def _connect(delivery: ImageDelivery) -> ssl.SSLSocket:
     return connection
 
 
+def _send_archive(name: str, stream: IO[bytes], skipped: int, with_oci: bool) -> None:
+    # manifest.json, which says which file is which layer, comes last
+    with tempfile.TemporaryFile(dir=SPOOL) as spool:
+        done = subprocess.run(
+            ["docker", "save", "--", name], stdout=spool, stderr=subprocess.PIPE, text=True, check=False
+        )
+        if done.returncode:
+            raise CtlError(f"cannot save {name} in {SPOOL}: {done.stderr.strip()}")
+        spool.seek(0)
+        with tarfile.open(fileobj=spool) as saved, gzip.open(stream, "wb", compresslevel=1) as packed:
+            write_archive(saved, packed, skipped, with_oci)  # type: ignore[arg-type]
+    stream.flush()
+
+
 def deliver(delivery: ImageDelivery) -> None:
     """Send an image to the machine that waits for it. Raises CtlError."""
+    images.keep(delivery.name)  # an archive carries tags, and no digests
+    known = images.inspect(name := kept_name(delivery.name))
+    image = Image.from_inspection(known)
+    offer = Offer(list(known["RootFS"].get("Layers") or ()), image.content, image.architecture)
     try:
-        with tempfile.TemporaryFile(dir=SPOOL) as spool:
-            layers = images.layers_of(delivery.name)
-            # manifest.json, which says which file is which layer, comes last
-            save = ["docker", "save", "--", delivery.name]
-            if (done := subprocess.run(save, stdout=spool, stderr=subprocess.PIPE, text=True, check=False)).returncode:
-                raise CtlError(f"cannot save {delivery.name} in {SPOOL}: {done.stderr.strip()}")
-            spool.seek(0)
-            with _connect(delivery) as connection, connection.makefile("rwb") as stream:
-                _keep_alive(connection)
-                stream.write(json.dumps({"token": delivery.token, "layers": layers}).encode() + b"\n")
-                stream.flush()
-                wanted = json.loads(stream.readline(_LINE_MAX))
-                with tarfile.open(fileobj=spool) as saved, gzip.open(stream, "wb", compresslevel=1) as packed:
-                    write_archive(saved, packed, wanted["skipped"], wanted["with_oci"])  # type: ignore[arg-type]
-                stream.flush()
-                connection.shutdown(socket.SHUT_WR)
-                # to close with unread data would reset the connection, and lose the end of the archive
-                while connection.recv(4096):
-                    pass
+        with _connect(delivery) as connection, connection.makefile("rwb") as stream:
+            _keep_alive(connection)
+            stream.write(json.dumps({"token": delivery.token, "offer": offer}).encode() + b"\n")
+            stream.flush()
+            if wanted := json.loads(stream.readline(_LINE_MAX)):
+                _send_archive(name, stream, wanted["skipped"], wanted["with_oci"])  # type: ignore[arg-type]
+            connection.shutdown(socket.SHUT_WR)
+            # to close with unread data would reset the connection, and lose the end of the archive
+            while connection.recv(4096):
+                pass
     except (OSError, ValueError) as error:
         raise CtlError(f"cannot send {delivery.name} to {delivery.address}: {error}") from None
 
@@ -151,8 +174,8 @@ def listening(name: str, address: str) -> Iterator[Receiver]:
         yield Receiver(one, context, delivery)
 
 
-def _accept(receiver: Receiver) -> tuple[ssl.SSLSocket, list[str]]:
-    """Return the sender's connection and the image's layers. Raises OSError once the listener is shut down."""
+def _accept(receiver: Receiver) -> tuple[ssl.SSLSocket, Offer]:
+    """Return the sender's connection and its offer. Raises OSError once the listener is shut down."""
     while True:
         plain, _peer = receiver.listener.accept()
         plain.settimeout(CONNECT_SECONDS)
@@ -162,8 +185,9 @@ def _accept(receiver: Receiver) -> tuple[ssl.SSLSocket, list[str]]:
             with connection.makefile("rb") as stream:
                 said = json.loads(stream.readline(_LINE_MAX))
             if hmac.compare_digest(said["token"], receiver.delivery.token):
+                offer = Offer(*said["offer"])
                 stack.pop_all()
-                return connection, said["layers"]
+                return connection, offer
 
 
 def _load(connection: ssl.SSLSocket) -> tuple[int, str]:
@@ -188,10 +212,17 @@ def receive(receiver: Receiver, whole: bool) -> int:
 
     :param whole: whether to ask for the layers that this machine has, too
     """
-    connection, layers = _accept(receiver)
+    (connection, offer), name = _accept(receiver), receiver.delivery.name
     with connection:
         _keep_alive(connection)
-        skipped = 0 if whole else images.shared_layers(layers)
+        # a digest may stand for one image for each architecture
+        if "@" in name and _ARCHITECTURES.get(platform.machine(), offer.architecture) != offer.architecture:
+            raise CtlError(f"it has the image for another architecture, {offer.architecture}")
+        if same := images.find_by_content(offer.content):
+            images.tag(same, kept_name(name))
+            connection.sendall(b"{}\n")
+            return 0
+        skipped = 0 if whole else images.shared_layers(offer.layers)
         is_podman = "podman" in output("docker", "--version")
         connection.sendall(json.dumps({"skipped": skipped, "with_oci": not is_podman}).encode() + b"\n")
         received, error = _load(connection)
@@ -214,39 +245,83 @@ def _fetch_from(session: Session, name: str, source: str, whole: bool) -> int:
         with contextlib.suppress(OSError):
             receiver.listener.shutdown(socket.SHUT_RDWR)
 
+    asking = None
     try:
         with listening(name, mesh_address() or session.machine(local_machine_id()).primary_ip) as receiver:
-            threading.Thread(target=request_delivery, args=(receiver,), daemon=True).start()
+            (asking := threading.Thread(target=request_delivery, args=(receiver,), daemon=True)).start()
             return receive(receiver, whole)
-    except OSError as error:
-        raise CtlError("; ".join(errors) or str(error)) from None
+    except LoadError:
+        raise
+    except (OSError, CtlError) as error:
+        if asking:  # a sender that has failed halfway knows better why
+            asking.join(CONNECT_SECONDS)
+        own = [str(error)] if isinstance(error, CtlError) or not errors else []
+        raise CtlError("; ".join([*own, *errors])) from None
+
+
+@contextlib.contextmanager
+def _taking_turns() -> Iterator[None]:
+    """Hold the lock of this machine's fetches. Each then finds the layers and images that those before have brought.
+
+    A deployment, the leader and starting replicas may all ask at once, also for images that share their layers.
+    """
+    Path(STATE).mkdir(mode=0o755, exist_ok=True)
+    with Path(STATE, "image-fetch").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def _fetch_and_name(session: Session, name: str, source: str) -> int:
+    try:
+        received = _fetch_from(session, name, source, whole=False)
+    except LoadError:
+        received = _fetch_from(session, name, source, whole=True)
+    kept = kept_name(name)
+    # podman saves a name without a registry with this one
+    if not (found := images.images([kept]) or images.images([f"localhost/{kept}"])):
+        raise CtlError(f"the engine has loaded the archive, and has no image {kept}")
+    images.tag(next(iter(found.values())), kept)
+    return received
 
 
 def fetch(session: Session, wanted: ImageFetch) -> int:
     """Copy an image from another machine unless it is here; returns the number of bytes received. Raises CtlError."""
-    if images.images([wanted.name]):
+    if images.keep(wanted.name):
         return 0
     errors = []
-    for source in random.sample(wanted.sources, min(len(wanted.sources), SOURCES_TRIED)):
-        try:
+    with _taking_turns() if wanted.sources else contextlib.nullcontext():
+        if wanted.sources and images.keep(wanted.name):
+            return 0
+        for source in random.sample(wanted.sources, min(len(wanted.sources), SOURCES_TRIED)):
             try:
-                received = _fetch_from(session, wanted.name, source, whole=False)
-            except LoadError:
-                received = _fetch_from(session, wanted.name, source, whole=True)
-        except CtlError as error:
-            errors.append(f"{session.host(source) or source[:8]}: {error}")
-            continue
-        if images.images([wanted.name]):
-            images.note(wanted.name)
-            return received
-        errors.append("its engine gives the image another id, so load it on all machines, or push it to a registry")
+                return _fetch_and_name(session, wanted.name, source)
+            except CtlError as error:
+                errors.append(f"{session.host(source) or source[:8]}: {error}")
     raise CtlError(f"cannot get the image {wanted.name} ({'; '.join(errors) or 'no machine that answers has it'})")
 
 
+def _fetch_from_any(session: Session, name: str) -> int:
+    if images.keep(name):  # which needs no cluster
+        return 0
+    reports = Cluster(session).ask(MachineRequest(images=tuple(sorted({name, kept_name(name)}))))
+    return fetch(session, ImageFetch(name, tuple(report.machine for report in reports if report.images)))
+
+
+def provide(session: Session, name: str) -> int:
+    """Get an image from another machine, or else from its registry; returns the bytes copied. Raises CtlError."""
+    try:
+        return _fetch_from_any(session, name)
+    except CtlError as error:
+        if errors := [str(error)] if is_kept_name(name) else list(images.pull(name)):
+            raise CtlError("; ".join(dict.fromkeys([str(error), *errors]))) from None
+    images.keep(name)
+    return 0
+
+
 def fetch_image(session: Session, arguments: list[str]) -> int:
-    """``fleetctl fetch-image NAME``: copy an image from any machine that has it."""
+    """``fleetctl fetch-image NAME``: copy an image from any machine that has it, and print its name on this one."""
     if len(arguments) != 1:
-        raise UsageError("give the name or id of one image")
-    reports = Cluster(session).ask(MachineRequest(images=(arguments[0],)))
-    fetch(session, ImageFetch(arguments[0], tuple(report.machine for report in reports if report.images)))
+        raise UsageError("give the name of one image")
+    _fetch_from_any(session, arguments[0])
+    out(kept_name(arguments[0]))
     return 0

@@ -9,8 +9,10 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
+from typing import Any
 
 from ..client.errors import CtlError
+from ..common.image_names import format_kept_name, is_kept_name, kept_name
 from ..common.layout import installed
 from ..common.machine_requests import Image
 from .programs import output, reason, run
@@ -49,18 +51,50 @@ def pull(name: str) -> Iterator[str]:
         note(after[name].id)
 
 
-def layers_of(name: str) -> list[str]:
-    """Return the digests of an image's layers, the lowest first. Raises CtlError."""
+def inspect(name: str) -> dict[str, Any]:
+    """Return what the engine says of an image. Raises CtlError."""
     (known,) = json.loads(output("docker", "image", "inspect", "--", name))
-    return list(known["RootFS"].get("Layers") or ())
+    return dict(known)
+
+
+def _inspect_all() -> list[dict[str, Any]]:
+    ids = sorted(set(output("docker", "image", "ls", "--quiet", "--no-trunc").split()))
+    # it fails for an image that has gone since, and still lists the others
+    return list(json.loads(run("docker", "image", "inspect", "--", *ids).stdout or "[]")) if ids else []
+
+
+def find_by_content(content: str) -> Image | None:
+    """Return an image of this machine with these layers and settings (``Image.content``). Raises CtlError."""
+    return next((one for one in map(Image.from_inspection, _inspect_all()) if one.content == content), None)
+
+
+def tag(image: Image, name: str) -> None:
+    """Give an image another name, which is removed when no release has needed it for a week. Raises CtlError."""
+    output("docker", "tag", image.id, name)
+    note(name)
+
+
+def keep(name: str) -> bool:
+    """Return whether this machine has an image under its kept name, which it gets if it has only others.
+
+    :param name: a tag, or what a release has pinned
+    """
+    kept = kept_name(name)
+    found = images(sorted({name, kept}))
+    if kept in found:
+        return True
+    image = found.get(name)
+    if not image and is_kept_name(name):
+        own = map(Image.from_inspection, _inspect_all())
+        image = next((one for one in own if format_kept_name(name, one.content) == name), None)
+    if image:
+        tag(image, kept)
+    return bool(image)
 
 
 def shared_layers(layers: Sequence[str]) -> int:
     """Return how many of these layers, from the lowest on, one image of this machine has. Raises CtlError."""
-    ids = sorted(set(output("docker", "image", "ls", "--quiet", "--no-trunc").split()))
-    # it fails for an image that has gone since, and still lists the others
-    found = json.loads(run("docker", "image", "inspect", "--", *ids).stdout or "[]") if ids else []
     # containerd's image store, whose images have a descriptor, loads an archive that lacks layers without an error
-    stacks = (list(known["RootFS"].get("Layers") or ()) for known in found if "Descriptor" not in known)
+    stacks = (list(known["RootFS"].get("Layers") or ()) for known in _inspect_all() if "Descriptor" not in known)
     pairs = (zip(stack, layers, strict=False) for stack in stacks)
     return max((len(list(takewhile(lambda pair: pair[0] == pair[1], some))) for some in pairs), default=0)

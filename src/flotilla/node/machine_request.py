@@ -16,8 +16,9 @@ import re
 import shutil
 import socket
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -209,12 +210,16 @@ def _copy_images(session: Session, request: MachineRequest) -> tuple[int, list[s
     from . import image_transfer  # it loads much that other requests do not need
 
     received, errors = 0, []
-    try:
-        received = sum(image_transfer.fetch(session, wanted) for wanted in request.fetch)
-        for delivery in request.deliver:
-            image_transfer.deliver(delivery)
-    except CtlError as error:
-        errors.append(str(error))
+    works: list[Callable[[], int | None]] = [
+        *(partial(image_transfer.fetch, session, wanted) for wanted in request.fetch),
+        *(partial(image_transfer.provide, session, name) for name in request.provide),
+        *(partial(image_transfer.deliver, delivery) for delivery in request.deliver),
+    ]
+    for work in works:
+        try:
+            received += work() or 0
+        except CtlError as error:
+            errors.append(str(error))
     return received, errors
 
 
@@ -229,7 +234,8 @@ def _refusals(request: MachineRequest) -> Iterator[tuple[str, str]]:
 
 def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) -> MachineReport:
     """Do what is requested. Raises CtlError or OSError if the machine cannot tell what it has."""
-    received, errors = _copy_images(session, request) if request.fetch or request.deliver else (0, [])
+    has_copies = request.fetch or request.provide or request.deliver
+    received, errors = _copy_images(session, request) if has_copies else (0, [])
     errors += [error for name in request.pull for error in pull(name)]
     errors += [error for name in request.remove_volumes for error in _remove_volume(name)]
     errors += _backup_errors(session, request, files) if request.backups else ()

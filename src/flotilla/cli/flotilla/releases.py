@@ -20,6 +20,7 @@ from ...deploy import operations
 from ...deploy.apply import Options, Outcome, apply
 from ...deploy.build import run_build
 from ...deploy.follow import Observer
+from ...deploy.images import found_on, is_pinned
 from ...deploy.plan import Policy
 from ...deploy.spec.deployment import Build
 from ...deploy.stored import claims_of
@@ -181,8 +182,6 @@ def pull_command(context: Context) -> int:
     if errors := [f"{one.name}: {error}" for one in reports for error in (*one.errors, one.unreachable) if error]:
         raise CtlError("\n".join(errors))
     for pin in (pin for pin in state.release.images if pin.reference in tags):
-        is_new = any(
-            report.images[pin.reference].id not in pin.ids for report in reports if pin.reference in report.images
-        )
+        is_new = not all(is_pinned(image, pin) for image in found_on(reports, pin.reference).values())
         out(f"{pin.reference}: {'a new image is pulled; flotilla up deploys it' if is_new else 'up to date'}")
     return 0

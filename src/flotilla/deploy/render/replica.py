@@ -9,6 +9,7 @@ import dataclasses
 import itertools
 import json
 
+from ...common.image_names import is_kept_name
 from ...common.layout import USR
 from ...common.network import ETCD_ENDPOINT
 from ...common.unit.records import UNLIMITED_LINES
@@ -76,12 +77,12 @@ def run_arguments(service: Service) -> list[str]:
         arguments += [f"--{kind}=container:{service.namespace_owner[1]}" for kind in sorted(service.namespaces)]
     arguments += [f"--memory={resources.memory}"] if resources.memory else []
     arguments += [f"--cpus={resources.cpus:g}"] if resources.cpus is not None else []
-    # a digest needs no registry where the machine has it
-    has_policy = service.pull == "never" or (service.pull == "always" and not service.pinned_image)
-    arguments += [f"--pull={service.pull}"] if has_policy else []
+    # a digest needs no registry where the machine has it, and no registry has a tag of ours
+    pull = "never" if is_kept_name(service.pinned_image) else service.pull
+    arguments += [f"--pull={pull}"] if pull == "never" or (pull == "always" and not service.pinned_image) else []
     # by the second one a container is known whose unit runs no more
     arguments += [*_health(service.health), f"--label=flotilla.service={service.name}", "--label=flotilla.unit=%n"]
-    # "docker ps" shows a pinned image by its digest alone
+    # "docker ps" shows a pinned image without its tag
     arguments += [f"--label=flotilla.image={service.image}"] if service.pinned_image else []
     # an update waits for these as for published ones
     arguments += [f"--label=flotilla.announce={','.join(map(str, service.announce))}"] if service.announce else []

@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from aiohttp import web
 
+from ...common.image_names import kept_name
 from ...common.machine_requests import MachineReport, MachineReports, MachineRequest
 from ...common.releases import (
     APPLICATION_NAME,
@@ -162,7 +163,8 @@ class Applications:
     async def list_images(self, _request: web.Request) -> web.Response:
         """Names and ids of the images of all stored releases, which machines must keep."""
         pins = [pin for release in await self.store.releases() for pin in release.images]
-        return json_answer({"images": sorted({name for pin in pins for name in (pin.reference, *pin.ids)})})
+        names = {name for pin in pins for name in (pin.reference, kept_name(pin.pinned), *pin.ids)}
+        return json_answer({"images": sorted(names - {""})})
 
     async def post_machine_request(self, request: web.Request) -> web.Response:
         """Have machines answer a request; one that does not is reported as unreachable."""

@@ -112,7 +112,7 @@ class NetworkDaemon:
         self._links: dict[str, Link] = {}
         self._tunnels: object = None
         """What the interface was last set to."""
-        self._engine_subnet = ""
+        self._engine_subnet = self._engine_error = ""
         self._certificate_groups: set[str] | None = None
         self._register = Job("join the cluster's network", self._do_register)
         self._publish = Job("tell other machines of its containers", self._do_publish, PUBLISH_INTERVAL)
@@ -268,10 +268,11 @@ class NetworkDaemon:
         if not own.subnet or self._engine_subnet == own.subnet:
             return
         try:
-            await self._engine.ensure_network(own, await mesh.uplink_mtu())
+            self._engine_error = await self._engine.ensure_network(own, await mesh.uplink_mtu())
         finally:
             self._tunnels = None  # it may have taken the interface's address away
             await self._tunnel.done()
+        self._prepare.kick()  # the engine may have put new rules ahead of ours
         self._engine_subnet = own.subnet
 
     async def _do_probe(self) -> None:
@@ -371,8 +372,9 @@ class NetworkDaemon:
         present = {machine: peer for machine, peer in self._others().items() if machine in view.present}
         if doubtful := {one: peer for one, peer in present.items() if not self._links.get(one, Link("", "")).mtu}:
             self._links |= await probe.measure(doubtful, self._mesh.mtu)
+        errors = errors or [job.error for job in self._jobs if job.error]
         return NetworkReport(
-            (*errors, *(job.error for job in self._jobs if job.error and not errors)),
+            tuple(filter(None, (*errors, self._engine_error))),
             {application: tuple(dict.fromkeys(texts)) for application, texts in self._proxy.errors.items()},
             self._own.subnet,
             self._settings.service_range,

@@ -25,6 +25,24 @@ LEASE_LABEL, SERVICE_LABEL = "flotilla.lease", "flotilla.network-service"
 SECONDS = 30.0
 # "died" and "remove" are podman's words
 _EVENTS = ["start", "die", "died", "destroy", "remove", "pause", "unpause", "rename", "health_status"]
+_GATEWAY_MODE = "com.docker.network.bridge.gateway_mode_ipv4"
+
+
+def _gateway_options(info: Json) -> dict[str, str]:
+    """Return the options of the network that depend on docker's version. ``info`` is its answer to ``GET /info``."""
+    # docker 28 drops what other machines send to a container's own address; the network's rules judge that
+    major = str(info.get("ServerVersion")).partition(".")[0]
+    return {_GATEWAY_MODE: "nat-unprotected"} if major.isdigit() and int(major) >= 28 else {}
+
+
+def _describe_outdated(info: Json) -> str:
+    """Return the error for a network that an older docker has made; "" if kernel.py's rules make up for that."""
+    if not str((info.get("FirewallBackend") or {}).get("Driver")).startswith("nftables"):
+        return ""
+    return (
+        f"has docker {info['ServerVersion']} with firewall-backend nftables, which cuts its containers off from other"
+        " machines, as an older docker has made their network: reboot it (reboot.yml), which makes that network anew"
+    )
 
 
 class Engine:
@@ -92,23 +110,29 @@ class Engine:
         except (aiohttp.ClientError, ValueError) as error:
             raise OSError(f"the container engine does not answer: {error}") from None
 
-    async def ensure_network(self, own: Peer, mtu: int) -> None:
-        """Have the engine's network with the machine's subnet. The machine may lose its address in the tunnels."""
+    async def ensure_network(self, own: Peer, mtu: int) -> str:
+        """Have the engine's network with the machine's subnet, as the engine's present version needs it.
+
+        The machine may lose its address in the tunnels. Returns what is wrong and cannot be repaired while containers
+        use the network, with the fix; else "".
+        """
         known = await self._ask("GET", f"/networks/{ENGINE_NETWORK}")
+        info = {} if is_podman() else await self._ask("GET", "/info")
         if known and [one.get("Subnet") for one in known["IPAM"]["Config"] or ()] == [own.subnet]:
-            return
+            if (known.get("Options") or {}).get(_GATEWAY_MODE) == _gateway_options(info).get(_GATEWAY_MODE):
+                return ""
+            if known.get("Containers"):
+                return _describe_outdated(info)
         if known:
             if (known.get("Labels") or {}).get("flotilla") is None:
                 raise OSError(f"the container engine has a network {ENGINE_NETWORK} of somebody else: remove it")
             await self.remove_network()
-        await (self._create_in_podman if is_podman() else self._create_in_docker)(own, mtu)
+        await (self._create_in_podman(own, mtu) if is_podman() else self._create_in_docker(own, mtu, info))
+        return ""
 
-    async def _create_in_docker(self, own: Peer, mtu: int) -> None:
+    async def _create_in_docker(self, own: Peer, mtu: int, info: Json) -> None:
         options = {"com.docker.network.bridge.name": BRIDGE, "com.docker.network.driver.mtu": str(mtu)}
-        # docker 28 drops what other machines send to a container's own address; the network's rules judge that
-        major = str((await self._ask("GET", "/version"))["Version"]).partition(".")[0]
-        if major.isdigit() and int(major) >= 28:
-            options["com.docker.network.bridge.gateway_mode_ipv4"] = "nat-unprotected"
+        options |= _gateway_options(info)
         ipam = {"Config": [{"Subnet": own.subnet, "Gateway": own.gateway}]}
         body = {"Name": ENGINE_NETWORK, "CheckDuplicate": True, "IPAM": ipam, "Options": options}
         await self._ask("POST", "/networks/create", {**body, "Labels": {"flotilla": ""}})

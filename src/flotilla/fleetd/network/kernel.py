@@ -10,10 +10,11 @@ import socket
 import struct
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from ...common.network import BRIDGE, MESH, NetworkSettings
 from . import rules
-from .system import run, succeeds
+from .system import CommandError, run, succeeds
 from .view import View
 
 _NETLINK_NETFILTER, _NFTABLES_GROUP, _LINK_GROUP = 12, 1 << 6, 1
@@ -21,13 +22,70 @@ _DELETE_TABLE, _DELETE_RULE, _DELETE_LINK = 0x0A02, 0x0A08, 17
 _SYSCTLS = ("net/ipv4/ip_forward", "net/bridge/bridge-nf-call-iptables")
 
 
-def _accepted(settings: NetworkSettings) -> list[list[str]]:
-    """What iptables has to let through, as docker and firewalls such as ufw drop all that they do not know."""
+class Permit(NamedTuple):
+    """A rule of iptables that lets packets of the network through; the network's own rules judge them.
+
+    :ivar match: its options, in the words and order of ``iptables --list-rules``
+    :ivar overrides: whether it must come before the engine's rules, which would drop these packets. Others come right
+        after those, so that the engine still keeps its networks apart, and before those of a firewall such as ufw.
+    """
+
+    table: str
+    chain: str
+    match: str
+    overrides: bool = False
+
+    @property
+    def line(self) -> str:
+        return f"-A {self.chain} {self.match} -j ACCEPT"
+
+
+def _permits(settings: NetworkSettings) -> list[Permit]:
+    """Return all that the network needs, whatever the engine's version, and whether it writes to iptables or not."""
     return [
-        ["FORWARD", "-i", MESH, "-o", BRIDGE, "-j", "ACCEPT"],
-        ["INPUT", "-i", MESH, "-j", "ACCEPT"],
-        ["INPUT", "-i", BRIDGE, "-d", settings.resolver, "-j", "ACCEPT"],
+        # docker 28 drops what other machines send to a container's own address, in a network made by an older one
+        Permit("raw", "PREROUTING", f"-d {settings.container_range} -i {MESH}", overrides=True),
+        Permit("filter", "FORWARD", f"-i {MESH} -o {BRIDGE}", overrides=True),
+        # docker has such rules too, but not with "firewall-backend: nftables" or "iptables: false"
+        Permit("filter", "FORWARD", f"-i {BRIDGE}"),
+        Permit("filter", "FORWARD", f"-o {BRIDGE} -m conntrack --ctstate RELATED,ESTABLISHED,DNAT"),
+        Permit("filter", "INPUT", f"-i {MESH}"),
+        Permit("filter", "INPUT", f"-d {settings.resolver}/32 -i {BRIDGE}"),
     ]
+
+
+def plan_permit(permit: Permit, listed: str) -> list[list[str]]:
+    """Return the arguments of the calls of iptables that put a rule in its place; none if it is there. Pure.
+
+    :param listed: the output of ``iptables --list-rules`` for its chain
+    """
+    lines = [line for line in listed.splitlines() if line.startswith("-A ")]
+    words = permit.line.split()[2:]
+    if not permit.overrides:
+        last = max((number for number, line in enumerate(lines, 1) if " -j DOCKER" in line), default=0)
+        return [] if permit.line in lines else [["--insert", permit.chain, str(last + 1), *words]]
+    # At each start docker moves its rules to the top. DOCKER-USER holds the administrator's, which may stay ahead.
+    if permit.line in lines:
+        ahead = lines[: lines.index(permit.line)]
+        if not any(" -j DOCKER" in line and not line.endswith(" -j DOCKER-USER") for line in ahead):
+            return []
+    place = 2 if lines and lines[0].endswith(" -j DOCKER-USER") else 1
+    # by its text and before the insertion: a number could be another rule's by now, and the first match is deleted
+    return [["--delete", permit.chain, *words]] * lines.count(permit.line) + [
+        ["--insert", permit.chain, str(place), *words]
+    ]
+
+
+async def _let_through(permit: Permit) -> None:
+    iptables = ("iptables", "--wait", "--table", permit.table)
+    try:
+        listed = await run(*iptables, "--list-rules", permit.chain)
+    except CommandError:
+        if permit.table == "raw":  # the kernel has no such table, so the engine drops nothing there
+            return
+        raise
+    for words in plan_permit(permit, listed):
+        await run(*iptables, *words)
 
 
 def _messages(data: bytes) -> Iterator[tuple[int, bytes]]:
@@ -42,7 +100,7 @@ def is_damage(data: bytes) -> bool:
     """Whether a datagram of netlink says that an interface, a table or a rule that the network needs was deleted."""
     return any(
         (kind == _DELETE_TABLE) or (kind == _DELETE_LINK and MESH.encode() in body) or
-        (kind == _DELETE_RULE and b"filter\0" in body and b"flotilla" in body)
+        (kind == _DELETE_RULE and (b"filter\0" in body or b"raw\0" in body) and b"flotilla" in body)
         for kind, body in _messages(data)
     )  # fmt: skip
 
@@ -90,9 +148,8 @@ class Kernel:
                 raise OSError("the kernel lacks the module br_netfilter, by which containers are kept apart")
             if path.read_text("ascii").strip() != "1":
                 path.write_text("1", "ascii")
-        for rule in _accepted(self._settings):
-            if not await succeeds("iptables", "--wait", "--check", *rule):
-                await run("iptables", "--wait", "--insert", *rule)
+        for permit in _permits(self._settings):
+            await _let_through(permit)
 
     async def load(self, view: View, ports: Sequence[rules.BridgePort]) -> bool:
         """Load the rules unless they are loaded; returns whether it did. Raises OSError."""
@@ -129,6 +186,6 @@ async def remove(settings: NetworkSettings) -> None:
     """Remove the network's rules and the route of its resolver, as far as they are there."""
     for family in ("inet", "bridge"):
         await succeeds("nft", "delete", "table", family, rules.TABLE)
-    for rule in _accepted(settings):
-        await succeeds("iptables", "--wait", "--delete", *rule)
+    for permit in _permits(settings):
+        await succeeds("iptables", "--wait", "--table", permit.table, "--delete", *permit.line.split()[1:])
     await succeeds("ip", "route", "delete", "local", settings.resolver, "dev", "lo")

@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
+from ...common.image_names import kept_name
 from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
 from ...common.unit.faults import DISK, KINDS, NETWORK, SYSTEMD
 from ...common.unit.file import requirements, runs_once
@@ -230,7 +231,8 @@ class Standbys:
 
     async def pull(self, machine: str, images: tuple[str, ...]) -> None:
         """Have the images on a standby machine, so that a failover needs no registry."""
-        having = (await self._leader.ask(machine, MachineRequest(images=images))).images
-        missing = tuple(one for one in images if one not in having and not one.startswith("sha256:"))
-        if missing and (failure := (await self._leader.ask(machine, MachineRequest(pull=missing))).failure):
+        both = tuple({name: None for one in images for name in (one, kept_name(one))})
+        having = (await self._leader.ask(machine, MachineRequest(images=both))).images
+        missing = [one for one in images if one not in having and kept_name(one) not in having]
+        if missing and (failure := (await self._leader.ask(machine, MachineRequest(provide=tuple(missing)))).failure):
             log.warning("the standby machine %s: %s", machine, failure)

@@ -42,8 +42,10 @@ if TYPE_CHECKING:
 
 def once(arguments: list[str]) -> NoReturn:
     """Become "docker run --rm"; exits with 125, as that does, if the container cannot be made."""
+    from .missing_image import with_present_image  # it loads much that the first form does not need
+
     try:
-        arguments = run.Container("").prepare(arguments)
+        arguments = run.Container("").prepare(with_present_image(arguments))
     except OSError as error:
         write(2, f"Error: {error}\n".encode())
         raise SystemExit(125) from None

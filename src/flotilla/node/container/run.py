@@ -35,7 +35,6 @@ if TYPE_CHECKING:
 
 # A file for each image that was pulled for a unit; docker-images removes them one day.
 IMAGES = "/var/lib/flotilla/images"
-FLEETCTL = "fleetctl"
 # Seconds that docker may not answer, as while it restarts.
 PATIENCE = 300
 # Seconds for which making a container keeps others waiting; one that takes longer waits for its image.
@@ -90,10 +89,11 @@ class Container:
         With "create" it gets its image and is not started.
         """
         problem = self._make(arguments, how)
-        # an image that is pinned by its id is in no registry, and another machine may have it
-        missing = [word for word in arguments if word.startswith("sha256:") and word[7:] in problem]
-        if missing and not os.waitpid(spawn([FLEETCTL, "fetch-image", missing[0]], []), 0)[1]:
-            problem = self._make(arguments, how)
+        if problem:
+            from .missing_image import with_fetched_image  # most starts do not need it
+
+            if fetched := with_fetched_image(arguments, problem):
+                problem = self._make(arguments := fetched, how)
         # to look for it each time would cost more than this
         if " in use" in problem and f'{self.name}"' in problem:
             if self.remove():

@@ -7,6 +7,8 @@
 from __future__ import annotations
 
 import json
+import socket
+import threading
 import typing as t
 from pathlib import Path
 
@@ -18,12 +20,12 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._host import dock
 @pytest.fixture
 def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A host without docker."""
-    for name in ("CONFIG", "IN_USE", "ROOT"):
+    for name in ("CONFIG", "IN_USE", "ROOT", "SOCKET"):
         monkeypatch.setattr(docker, name, str(tmp_path / name))
     monkeypatch.setattr(docker, "OURS", (str(tmp_path / "OURS"),))
     monkeypatch.setattr(_host_before, "RECORDS", str(tmp_path / "records"))
     monkeypatch.setattr(_host_before, "REPLACED", str(tmp_path / "replaced"))
-    monkeypatch.setattr(docker, "_flags", dict)
+    monkeypatch.setattr(docker, "_flags", lambda: None)
     return tmp_path
 
 
@@ -84,3 +86,35 @@ def test_settings_of_before_are_known_after_the_file_was_replaced(host: Path) ->
 def test_options_of_a_command_line() -> None:
     words = ["dockerd", "-H", "fd://", "--icc=false", "--data-root", "/srv", "--debug", "--log-opt", "a=b"]
     assert docker.parse_flags(words) == {"icc": "false", "data-root": "/srv", "debug": "true", "log-opt": "a=b"}
+
+
+def test_a_docker_that_runs_is_asked_for_its_store(host: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """docker 29, which is played, has containerd's store with no key in daemon.json."""
+    answers = {
+        b"/info": {"Driver": "overlayfs", "DriverStatus": [["driver-type", "io.containerd.snapshotter.v1"]]},
+        b"/images/json": [{"Id": "sha256:a", "RepoTags": ["web:1"]}, {"Id": "sha256:b", "RepoTags": []}],
+    }
+
+    def serve() -> None:
+        for _request in answers:
+            with server.accept()[0] as client:
+                path = client.recv(4096).split()[1]
+                client.sendall(b"HTTP/1.0 200 OK\r\n\r\n" + json.dumps(answers[path]).encode())
+
+    monkeypatch.setattr(docker, "_flags", dict)
+    monkeypatch.setattr(docker, "SOCKET", "socket")
+    monkeypatch.chdir(host)  # the path of a socket has to be short
+    with socket.socket(socket.AF_UNIX) as server:
+        server.bind("socket")
+        server.listen()
+        threading.Thread(target=serve, daemon=True).start()
+        found = docker.read_docker()
+    assert (found["snapshotter"], found["snapshotter_setting"]) == (True, None)
+    assert (found["drivers"], found["images"]) == (["overlayfs"], ["sha256:b", "web:1"])
+
+
+@pytest.mark.parametrize(("folder", "expected"), [("rootfs/overlayfs", True), ("image/overlay2", False)])
+def test_the_store_of_a_docker_that_is_stopped_is_read_from_disk(host: Path, folder: str, expected: bool) -> None:
+    (host / "ROOT" / folder).mkdir(parents=True)
+    found = docker.read_docker()
+    assert (found["snapshotter"], found["drivers"]) == (expected, [folder.partition("/")[2]])

@@ -247,6 +247,8 @@ HOST: dict[str, t.Any] = {
     "drivers": ["overlay2"],
     "remapped": False,
     "snapshotter": False,
+    "snapshotter_setting": None,
+    "images": [],
     "flags": ["host", "containerd"],
     "settings": {"data-root": "/srv/docker"},
 }
@@ -294,6 +296,24 @@ def test_what_a_host_gets_beside_its_own_settings(asked, host, patch):
             "docker has 1 volume here, and would not find them with userns",
         ),
         ({"features": {"containerd-snapshotter": True}}, {}, "with containerd-snapshotter true, as it has false now"),
+        # docker 29 has containerd's store by default, and images alone are worth keeping
+        (
+            {"features": {"containerd-snapshotter": False}},
+            {"snapshotter": True, "containers": 0, "volumes": 0, "images": ["web:1"]},
+            "docker has 1 image here, and would not find them with containerd-snapshotter false",
+        ),
+        ({"storage-driver": "overlay2"}, {"snapshotter": True, "drivers": ["overlayfs"]}, "as it has overlayfs now"),
+        # the variable that has switched it on is left out now
+        ({}, {"snapshotter": True, "snapshotter_setting": True}, "with containerd-snapshotter false"),
+        # somebody has edited daemon.json, and dockerd has not read it yet
+        (
+            {},
+            {
+                "snapshotter_setting": True,
+                "settings": {**HOST["settings"], "features": {"containerd-snapshotter": None}},
+            },
+            "with containerd-snapshotter true",
+        ),
         ({"live-restore": True}, {"swarm": True}, "does not start with live-restore"),
         ({"registry-mirrors": []}, {"flags": ["registry-mirror"]}, "dockerd is started with --registry-mirror"),
     ],
@@ -308,6 +328,8 @@ def test_what_would_lose_containers_is_refused(daemon, host, sentence):
     [
         ({}, {}),
         ({"data-root": "/srv/docker", "storage-driver": "overlay2", "icc": True}, {}),
+        ({}, {"snapshotter": True}),
+        ({"features": {"containerd-snapshotter": True}}, {"snapshotter": True}),
         ({"data-root": "/new"}, {"containers": 0, "volumes": 0}),
         ({}, {"settings": {}, "flags": ["data-root"]}),
     ],
