@@ -4,3 +4,4 @@ breaking_changes:
     before any change; it no longer takes the distribution's etcd. Set ``etcd_release_mirror``, ``etcd_release_url`` or ``etcd_source``.
 bugfixes:
   - etcd - ``etcd_discovery_url`` works with etcd 3.6 without ``etcd_discovery_protocol``.
+  - The preflight tries all TCP and UDP ports between hosts, and prints the commands for ufw or firewalld that open the closed ones.

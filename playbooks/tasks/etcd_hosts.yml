@@ -16,6 +16,13 @@
   vars:
     __flotilla_roles: [bootstrap, pki, etcd, firewall]
 
+- name: etcd_hosts | Check that the hosts reach one another
+  ansible.builtin.include_role:
+    name: flotilla.cluster.bootstrap
+    tasks_from: ports
+    rolespec_validate: false
+  when: "'ports' in __flotilla_plan.hosts[inventory_hostname].due"
+
 - name: etcd_hosts | Install packages and set host names
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap

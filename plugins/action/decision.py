@@ -22,7 +22,7 @@ from ..plugin_utils._plan.hosts import Cluster, Host, Write, Writing
 ABOUT = [
     *("cloud_config", "demo", "disaster_recovery", "discovery", "drain", "etcd_backup", "etcd_check", "etcd_recover"),
     *("etcd_replace", "etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages"),
-    *("quadlets", "reboot", "reset", "revocation", "rotation", "secret_recovery", "secret_rotation"),
+    *("ports", "quadlets", "reboot", "reset", "revocation", "rotation", "secret_recovery", "secret_rotation"),
     *("groups", "secret_encryption", "service_packages", "site", "status", "untracked", "volume_restore"),
 ]
 
@@ -64,6 +64,7 @@ class ActionModule(ActionBase):
                 "about": {"type": "str", "required": True, "choices": ABOUT},
                 "given": {"type": "dict", "default": {}},
                 "gather": {"type": "list", "elements": "str"},
+                "begun": {"type": "bool"},
                 "refuse": {"type": "bool", "default": True},
             }
         )
@@ -100,7 +101,8 @@ class ActionModule(ActionBase):
         except (OSError, ValueError) as error:
             return {"failed": True, "msg": controller.unreadable(error)}
         if problems and asked["refuse"]:
-            return {"failed": True, "msg": preflight.refusal(problems, begun="__flotilla_plan" in variables)}
+            begun = "__flotilla_plan" in variables if asked["begun"] is None else asked["begun"]
+            return {"failed": True, "msg": preflight.refusal(problems, begun=begun)}
         result = {"changed": bool(written and not problems), **dataclasses.asdict(plan), "problems": problems}
         if about in _variables.BESIDE:
             result["warnings"] = [*result.get("warnings", ()), *_variables.misspelt(variables, [about])]

@@ -90,6 +90,10 @@ users_later:
   description: Whether those users are made after the services, as no member of etcd makes them with its own.
   returned: success
   type: bool
+links:
+  description: The ports of other hosts that each host needs, by its name.
+  returned: success
+  type: dict
 steps:
   description: The steps of C(site.yml) up to the start of the services that any host needs, each with its hosts.
   returned: success

@@ -27,7 +27,7 @@ options:
     type: str
     choices:
       [cloud_config, demo, disaster_recovery, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace,
-       etcd_restore, etcd_scale, etcd_token, etcd_upgrade, from_git, groups, netboot, packages, quadlets,
+       etcd_restore, etcd_scale, etcd_token, etcd_upgrade, from_git, groups, netboot, packages, ports, quadlets,
        reboot, reset, revocation, rotation, secret_encryption, secret_recovery, secret_rotation,
        service_packages, site, status, untracked, volume_restore]
     required: true
@@ -43,6 +43,9 @@ options:
     description: Whether to fail when something is wrong, with all of it in one message.
     type: bool
     default: true
+  begun:
+    description: Whether the play may have changed a host, which a refusal says. By default that is so after a plan.
+    type: bool
 notes:
   - Its result is hidden, as it may contain secrets.
 seealso:

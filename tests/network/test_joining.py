@@ -43,7 +43,7 @@ def test_a_closed_port_is_refused_and_machines_behind_nat_join(tmp_path: Path) -
         (tmp_path / f"host_vars/{natted}.yml").write_text(json.dumps(outer))
 
         said = words(lab.play("site.yml", inventory=inventory, fails=True))
-        assert f"does not reach {closed} ({lab.address(closed)}, UDP port 51871)" in said
+        assert f"{lab.address(closed)}, UDP port 51871: no answer" in said
         said = words(lab.play("site.yml", inventory=inventory, fails=True, network_incoming=False))
         assert "it cannot meet" in said
         said = words(lab.play("site.yml", inventory=inventory, fails=True, network_container_range="10.64.0.0/10"))

@@ -21,6 +21,7 @@ from . import (
     os_updates,
     packages,
     pki,
+    ports,
     preflight,
     secrets,
     steps,
@@ -43,6 +44,7 @@ class HostPlan:
     :ivar service_packages: those that role P(flotilla.cluster.service#role) has installed on other machines
     :ivar hostname: a new name, "" when it keeps its own
     :ivar etcd_access: how modules reach etcd from there
+    :ivar probe: its part in the test of the ports between hosts
     :ivar prepare: whether anything is to be done before the services
     :ivar due: names of the steps of steps.SETUP that it needs
     :ivar certificates: what was signed for the host, to be installed with the services; {} when that is done before
@@ -54,6 +56,7 @@ class HostPlan:
     service_packages: list[str]
     hostname: str
     etcd_access: Access
+    probe: ports.Probe
     prepare: bool
     due: list[str]
     certificates: dict[str, t.Any]
@@ -249,7 +252,6 @@ def _due_in_roles(host: Host, parts: _Parts) -> dict[str, object]:
     """Map the steps that depend on a single role's decision to a value that is true if the host needs them."""
     return {
         "token": parts.etcd and parts.etcd.token_judged and host.values["etcd_discovery_token"],
-        "network_probe": parts.network and parts.network.probes,
         "admit": parts.firewall and parts.firewall.admit,
         "firewall": parts.firewall and parts.firewall.due,
         "repository": parts.docker and parts.docker.repository and parts.docker.repository.due,
@@ -267,6 +269,7 @@ def _host_plan(
     forms: bool,
     together: _Together | None,
     base: bool,
+    probe: ports.Probe,
 ) -> HostPlan:
     """:arg forms: whether a new etcd comes up, and needs all its members at the same time"""
     asked = Bootstrap.of(host.values)
@@ -300,8 +303,9 @@ def _host_plan(
         service_packages=of_services,
         hostname=hostname,
         etcd_access=parts.access,
+        probe=probe,
         prepare=bool(setup),
-        due=[*setup, "services"] if services else setup,
+        due=[*setup, *["ports"] * bool(probe.listen or probe.admit or probe.targets), *["services"] * bool(services)],
         certificates=parts.pki.installation if parts.pki and with_services and installs else {},
         services=services,
         pki=parts.pki,
@@ -393,8 +397,10 @@ def plan_cluster(
     together = _together(parts, cluster, users)
     warnings = [text for part in parts.values() if part.pki for text in part.pki.warnings]
     warnings += [text for host in hosts if not current for text in _left(host, cluster, roles)]
+    probes = ports.plan_probes(parts, cluster)
     plans = {
-        host.name: _host_plan(host, parts[host.name], cluster, controller, at_rest, together, base) for host in hosts
+        host.name: _host_plan(host, parts[host.name], cluster, controller, at_rest, together, base, probes[host.name])
+        for host in hosts
     }
     lacking = ((name, text) for name, one in plans.items() for text in one.installation.problems)
     problems = problems or preflight.together(lacking)

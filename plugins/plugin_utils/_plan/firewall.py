@@ -140,6 +140,12 @@ def _hosts(host: Host, cluster: Cluster) -> dict[str, list[str]]:
     return found
 
 
+def list_host_networks(host: Host, cluster: Cluster) -> list[str]:
+    """Return the addresses and networks that a host's next rules take for the cluster's hosts, without overlaps."""
+    given = Firewall.of(host.values).hosts or [one for addresses in _hosts(host, cluster).values() for one in addresses]
+    return [one for _kind, elements in _address_sets("hosts", given).values() for one in elements]
+
+
 def is_left_to_site(host: Host, cluster: Cluster) -> bool:
     """Whether a play that inspects only etcd's members has to leave the rules alone, as it could shut out a machine.
 

@@ -87,6 +87,9 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "fleet_at_boot": "/etc/systemd/system/multi-user.target.wants/fleet.service",
             "fleet_coreos": "/usr/local/lib/systemd/system/fleet-coreos.service",
             "firewall_rules": RULES,
+            "ufw": "/etc/ufw/ufw.conf",
+            # systemd keeps this link for each unit that runs
+            "firewalld": "/run/systemd/units/invocation:firewalld.service",
             "member_unit": UNIT,
             "service_packages": "/etc/fleet/service.packages",
         },

@@ -39,33 +39,24 @@ FIXED = ("container_range", "subnet_size", "service_range")
 
 
 @dataclasses.dataclass(frozen=True)
-class Probe:
-    """A machine's part in the test of the tunnels' port, as ``flotilla.cluster.network_probe`` takes it."""
-
-    listen: int = 0
-    targets: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
-
-
-@dataclasses.dataclass(frozen=True)
 class NetworkPlan:
     """Decisions about one machine.
 
     :ivar services: as ``flotilla.cluster.host_service`` takes them; [] if it gets no network
-    :ivar probes: whether it takes part in the test of the port
     """
 
     problems: list[str]
     packages: list[str] = dataclasses.field(default_factory=list)
     services: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
-    probe: Probe = Probe()
-    probes: bool = False
 
 
-def _has_network(host: Host) -> bool:
+def has_network(host: Host) -> bool:
+    """Whether a machine has joined the network before."""
     return bool(host.path("network_role")["kind"] != "absent")
 
 
-def _address(host: Host) -> str:
+def own_address(host: Host) -> str:
+    """Return the address at which other machines reach a machine's tunnels."""
     return address(host, "network_address" if host.values.get("network_address") else "fleet_public_ip")
 
 
@@ -117,7 +108,7 @@ def _range_problems(settings: Network, host: Host, machines: t.Sequence[Host]) -
         yield (
             f"network_container_range {containers} has room for {room} machines, not {len(machines)}: give a larger one"
         )
-    taken = [*_taken(host), *((_address(one), f"the address of {one.name}") for one in machines)]
+    taken = [*_taken(host), *((own_address(one), f"the address of {one.name}") for one in machines)]
     for name, wanted in (("network_container_range", containers), ("network_service_range", services)):
         if what := next((words for text, words in taken if _overlaps(wanted, text)), ""):
             yield f"{name} {wanted} overlaps {what}: set it to a range that no machine uses"
@@ -157,8 +148,8 @@ def _cluster_problems(settings: Network, host: Host, machines: t.Sequence[Host])
 
 
 def _host_problems(settings: Network, host: Host) -> t.Iterator[str]:
-    if not is_address(_address(host)):
-        yield f'network_address is "{_address(host)}": give the IP address at which the other machines reach this one'
+    if not is_address(own_address(host)):
+        yield f'network_address is "{own_address(host)}": give the IP address at which other machines reach this one'
     if not settings.port:
         yield "network_port is 0: give a UDP port from 1 to 65535"
     if host.values["docker_rootless_user"]:
@@ -166,27 +157,13 @@ def _host_problems(settings: Network, host: Host) -> t.Iterator[str]:
     for entry in host.facts.get("listening", ()):
         # the kernel's own socket has no process
         is_ours = (
-            entry["process"] == NETWORK_PROBE or entry["unit"] in HELPERS or (_has_network(host) and not entry["pid"])
+            entry["process"] == NETWORK_PROBE or entry["unit"] in HELPERS or (has_network(host) and not entry["pid"])
         )
         if (entry["proto"], entry["port"]) == ("udp", settings.port) and not is_ours:
             yield (
                 f"the UDP port {settings.port} is used by {entry['process'] or 'the kernel'}: set another network_port"
             )
             break
-
-
-def _probe(host: Host, machines: t.Sequence[Host], cluster: Cluster) -> Probe:
-    """Machines that are new to the network listen, as their port is still free, and all others send to them."""
-    playing = [one for one in machines if one.facts and one.name in cluster.playing]
-    new = [one for one in playing if one.values["network_incoming"] and not _has_network(one) and len(playing) > 1]
-    return Probe(
-        host.values["network_port"] if any(one is host for one in new) else 0,
-        [
-            {"name": one.name, "address": _address(one), "port": one.values["network_port"]}
-            for one in new
-            if one is not host
-        ],
-    )
 
 
 def _program(host: Host, name: str) -> str:
@@ -209,7 +186,7 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
         settings.container_range,
         settings.service_range,
         settings.subnet_size,
-        _address(host),
+        own_address(host),
         settings.port,
         settings.encryption,
         () if host.values["fleet_coreos_compat"] else private,
@@ -254,7 +231,7 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
 
 
 def _without(host: Host) -> NetworkPlan:
-    if _has_network(host):
+    if has_network(host):
         return NetworkPlan(
             ["network_enabled is false, but applications need the network that it has: remove the variable"]
         )
@@ -272,11 +249,8 @@ def plan_network(host: Host, cluster: Cluster, controller: Controller, by_group:
         return _without(host)
     if of_ranges := list(_range_problems(settings, host, machines)):
         return NetworkPlan(of_ranges)
-    probe = _probe(host, machines, cluster)
     return NetworkPlan(
         problems=[*_host_problems(settings, host), *_cluster_problems(settings, host, machines)],
         packages=settings.packages,
         services=[_service(settings, host, controller)],
-        probe=probe,
-        probes=bool(probe.listen or probe.targets) and not cluster.check_mode,
     )

@@ -12,6 +12,7 @@ import ipaddress
 import re
 import typing as t
 
+from ...module_utils._common.reserved_ports import NETWORK_PROBE
 from . import distributions
 from .hosts import Cluster, Host, address, is_translated
 from .settings import Bootstrap
@@ -140,7 +141,10 @@ def port_problems(host: Host, ports: t.Sequence[t.Mapping[str, t.Any]]) -> t.Ite
         holders = {
             (entry["process"] or "an unknown process", entry["pid"], entry["unit"])
             for entry in host.facts.get("listening", [])
-            if entry["proto"] == proto and entry["port"] == port and entry["unit"] not in units
+            if entry["proto"] == proto
+            and entry["port"] == port
+            and entry["unit"] not in units
+            and entry["process"] != NETWORK_PROBE
         }
         for process, pid, unit in sorted(holders):
             place = f", process {pid}" + (f" of {unit}" if unit else "") if pid else ""

@@ -33,7 +33,7 @@ SETUP = (
     # An archive or a token that is unusable, or a closed port, stops the play before any host is changed.
     Step("download", "Download the etcd release", "etcd", "download"),
     Step("token", "Check the discovery token", "etcd", "token_check"),
-    Step("network_probe", "Check that the machines reach one another", "network", "probe"),
+    Step("ports", "Check that the hosts reach one another", "bootstrap", "ports"),
     Step("package_lists", "Update the package lists", "bootstrap", "update"),
     Step("apt", "Install packages", "bootstrap", "install_apt"),
     Step("package", "Install packages", "bootstrap", "install_package"),

@@ -2,6 +2,13 @@
 - name: Inspect and plan the host
   ansible.builtin.import_tasks: plan.yml
 
+- name: Check that the hosts reach one another
+  ansible.builtin.include_role:
+    name: flotilla.cluster.bootstrap
+    tasks_from: ports
+    rolespec_validate: false
+  when: "'ports' in __flotilla_plan.hosts[inventory_hostname].due"
+
 - name: Install missing packages or the release
   ansible.builtin.import_tasks: install.yml
 

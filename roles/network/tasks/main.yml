@@ -7,9 +7,12 @@
   vars:
     bootstrap_asking_role: network
 
-- name: Check that the machines reach one another
-  ansible.builtin.include_tasks: probe.yml
-  when: "'network_probe' in __flotilla_plan.hosts[inventory_hostname].due"
+- name: Check that the hosts reach one another
+  ansible.builtin.include_role:
+    name: flotilla.cluster.bootstrap
+    tasks_from: ports
+    rolespec_validate: false
+  when: "'ports' in __flotilla_plan.hosts[inventory_hostname].due"
 
 - name: Install packages
   ansible.builtin.include_role:

@@ -310,7 +310,7 @@ def test_a_step_lists_the_hosts_that_need_it_and_the_packages_that_it_installs()
     first = plans.plan_cluster(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:4]
     assert [(step.name, step.hosts) for step in first] == [
         ("download", ["core-01", "core-02", "core-03"]),
-        ("network_probe", ["core-01", "core-02", "core-03"]),
+        ("ports", ["core-01", "core-02", "core-03"]),
         ("package_lists", ["core-03"]),
         ("apt", ["core-02", "core-03"]),
     ]

@@ -151,20 +151,6 @@ def test_a_port_that_is_taken(had, listener, user):
     assert problems == ([f"the UDP port 51871 is used by {user}: set another network_port"] if user else [])
 
 
-def test_new_machines_listen_and_all_others_send_to_them():
-    new = host(2, network_address="203.0.113.12", network_port=5)
-    hosts = cluster(host(1, JOINED), new, host(3, network_incoming=False))
-    sending = network.Probe(0, [{"name": "core-02", "address": "203.0.113.12", "port": 5}])
-    assert [planned(hosts, name).probe for name in hosts.playing] == [sending, network.Probe(5), sending]
-    assert all(planned(hosts, name).probes for name in hosts.playing)
-
-
-def test_nothing_is_probed_without_need():
-    alone = dataclasses.replace(three(), playing=["core-01"])
-    checking = dataclasses.replace(three(), check_mode=True)
-    assert not any(planned(hosts).probes for hosts in (three(JOINED), alone, checking))
-
-
 def test_the_documents_of_a_first_boot_have_it():
     tasks = yaml.safe_load(Path(FOLDER, "cloud_config/tasks/decide.yml").read_text("utf-8"))
     (asked,) = (one["flotilla.cluster.cluster_plan"] for one in tasks if "flotilla.cluster.cluster_plan" in one)
