@@ -5,3 +5,6 @@ breaking_changes:
 bugfixes:
   - etcd - ``etcd_discovery_url`` works with etcd 3.6 without ``etcd_discovery_protocol``.
   - The preflight tries all TCP and UDP ports between hosts, and prints the commands for ufw or firewalld that open the closed ones.
+  - The preflight checks the Python and the packages that the daemons need. Ubuntu 22.04, which cannot run them, is refused, and 26.04 is
+    accepted.
+  - needrestart no longer restarts the proxy and the network, and does not run while the roles install packages.

@@ -22,7 +22,17 @@ from ..plugin_utils._plan.hosts import Cluster, Host, Write, Writing
 ABOUT = [
     *("cloud_config", "demo", "disaster_recovery", "discovery", "drain", "etcd_backup", "etcd_check", "etcd_recover"),
     *("etcd_replace", "etcd_restore", "etcd_scale", "etcd_token", "etcd_upgrade", "from_git", "netboot", "packages"),
-    *("ports", "quadlets", "reboot", "reset", "revocation", "rotation", "secret_recovery", "secret_rotation"),
+    *(
+        "ports",
+        "quadlets",
+        "reboot",
+        "requirements",
+        "reset",
+        "revocation",
+        "rotation",
+        "secret_recovery",
+        "secret_rotation",
+    ),
     *("groups", "secret_encryption", "service_packages", "site", "status", "untracked", "volume_restore"),
 ]
 

@@ -28,7 +28,7 @@ options:
     choices:
       [cloud_config, demo, disaster_recovery, discovery, drain, etcd_backup, etcd_check, etcd_recover, etcd_replace,
        etcd_restore, etcd_scale, etcd_token, etcd_upgrade, from_git, groups, netboot, packages, ports, quadlets,
-       reboot, reset, revocation, rotation, secret_encryption, secret_recovery, secret_rotation,
+       reboot, requirements, reset, revocation, rotation, secret_encryption, secret_recovery, secret_rotation,
        service_packages, site, status, untracked, volume_restore]
     required: true
   given:

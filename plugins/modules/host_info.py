@@ -159,6 +159,9 @@ host:
     python:
       description: Version of the Python that runs modules.
       type: str
+    system_python:
+      description: Major and minor version of the Python that runs the cluster's daemons; V("") if it is not known.
+      type: str
     python_lacks:
       description:
         - Those of C(cryptography) and C(requests) that this Python lacks, unless it is the distribution's.

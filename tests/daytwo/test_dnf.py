@@ -30,7 +30,7 @@ DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install dn
 version=$(etcd --version | awk 'NR == 1 {print $3}')
 for name in $names; do
     printf 'Name: %s\nVersion: %s\nRelease: 1.fc40\nSummary: empty\nLicense: MIT\n%%description\n%%files\n' \
-        "$name" "$version" >/run/empty.spec
+        "$name" "$([ "$name" = etcd ] && echo "$version" || echo 99)" >/run/empty.spec
     rpmbuild --quiet -bb --define '_rpmdir /srv/rpm' /run/empty.spec
 done
 createrepo_c --quiet /srv/rpm

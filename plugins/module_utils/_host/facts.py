@@ -426,6 +426,12 @@ def read_unreachable_libraries() -> list[str]:
     return [name for name in ("cryptography", "requests") if importlib.util.find_spec(name) is None]
 
 
+def read_python_version(path: str) -> str:
+    """Return the version of the Python at a path, such as "3.11", by the name that it links to; "" if unknown."""
+    match = re.search(r"python(3\.\d+)$", os.path.realpath(path))
+    return match[1] if match else ""
+
+
 def read_path(path: str) -> dict[str, str]:
     """What is at a path: its kind, one of absent, file, directory, other, the beginning of a file's text, and where a
     symbolic link points."""
@@ -473,6 +479,7 @@ def read_host(
         "engines": [name for name in ("dockerd", "podman") if shutil.which(name, path=_layout.SYSTEM_PATH)],
         "arch": os.uname().machine,
         "python": ".".join(str(part) for part in sys.version_info[:3]),
+        "system_python": read_python_version(layout.python),
         "python_lacks": read_unreachable_libraries(),
         "machine_id": _read("/etc/machine-id").strip(),
         "boot_id": _read("/proc/sys/kernel/random/boot_id").strip(),

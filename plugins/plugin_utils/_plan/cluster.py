@@ -23,6 +23,7 @@ from . import (
     pki,
     ports,
     preflight,
+    requirements,
     secrets,
     steps,
     tags,
@@ -208,6 +209,12 @@ def _together(parts: t.Mapping[str, _Parts], cluster: Cluster, users: fleet.User
     return _Together(users.option if asks else {}, users.asker, at_once and (asks or not users.concerned))
 
 
+def _check_requirements(host: Host, parts: _Parts) -> list[str]:
+    wanted = {name for part in parts.present for name in part.packages}
+    runs_daemons = parts.fleet or any(one and one.packages for one in (parts.network, parts.member))
+    return list(requirements.check_installed(host, wanted, bool(runs_daemons)))
+
+
 def _services(host: Host, parts: _Parts, together: _Together | None) -> list[dict[str, t.Any]]:
     """The host's services, in the order in which they start."""
     services = [*parts.network.services] if parts.network else []
@@ -288,6 +295,7 @@ def _host_plan(
     due = {
         "download": parts.etcd and parts.etcd.release_due and fetches,
         "package_lists": missing and installation.by == "apt" and installation.update_lists,
+        "sources": installation.required,
         installation.by: missing,
         "haproxy": parts.fleet and parts.fleet.installs_haproxy,
         "hostname": hostname,
@@ -383,6 +391,7 @@ def plan_cluster(
             # with a value that is none the others cannot be judged
             part = getattr(parts[host.name], role, None)
             wrong[host.name] += host.errors.get(role) or (part.problems if part else [])
+        wrong[host.name] += _check_requirements(host, parts[host.name])
     if base and hosts:
         asked = [] if current else [hosts[0].values[name] for name in ("etcd_group", "fleet_group")]
         misspelt = list(preflight.group_problems(asked, cluster.groups))

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 import typing as t
 
-#: Versions by the ID in os-release, as docs/support.md tells of them.
-ACCEPTED = {"debian": ["12", "13"], "ubuntu": ["22.04", "24.04"]}
+#: Versions by the ID in os-release, as docs/support.md tells of them. requirements.py checks what a host really has.
+ACCEPTED = {"debian": ["12", "13"], "ubuntu": ["24.04", "26.04"]}
 FLATCAR, FEDORA_COREOS = "flatcar", "fedora-coreos"
 #: Systems that update themselves, and are accepted from this major version on. docs/immutable.md has the reasons.
 SELF_UPDATING = {FLATCAR: 4081, FEDORA_COREOS: 41}
@@ -22,7 +22,6 @@ NAMES: dict[str, dict[str, list[str]]] = {
     r"debian 12": {"docker-compose-v2": []},
     # docker.io only recommends its command; testing has no version
     r"debian (1[3-9])?": {"docker.io": ["docker.io", "docker-cli"], "docker-compose-v2": ["docker-compose"]},
-    r"ubuntu 22\.04": {"aardvark-dns": []},
 }
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 
+from . import requirements
 from .hosts import Cluster, Controller, Host
 from .settings import Bootstrap
 
@@ -19,12 +20,14 @@ class PackagesPlan:
     :ivar missing: the packages that it lacks, by the names of its distribution
     :ivar by: ``apt``, ``package`` for any other manager, or ``simulated`` where check mode cannot ask apt
     :ivar update_lists: whether apt's lists are too old to install from
+    :ivar required: those of the missing ones that apt must be able to install, each with its oldest version
     """
 
     problems: list[str]
     missing: list[str]
     by: str
     update_lists: bool
+    required: dict[str, str] = dataclasses.field(default_factory=dict)
 
 
 def installation(host: Host, missing: list[str], check_mode: bool) -> PackagesPlan:
@@ -40,7 +43,9 @@ def installation(host: Host, missing: list[str], check_mode: bool) -> PackagesPl
     blind = check_mode and "python3-apt" not in host.packages
     age = host.facts.get("apt_cache_age")
     old = age is None or age > host.values["bootstrap_apt_cache_valid"]
-    return PackagesPlan([], missing, "simulated" if blind else "apt", old)
+    required = {name: least for name, least in requirements.list_required(host).items() if name in missing}
+    # check mode updates no lists, and old ones prove nothing
+    return PackagesPlan([], missing, "simulated" if blind else "apt", old, {} if check_mode and old else required)
 
 
 def plan_packages(host: Host, cluster: Cluster, _controller: Controller) -> PackagesPlan:

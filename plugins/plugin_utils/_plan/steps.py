@@ -35,6 +35,7 @@ SETUP = (
     Step("token", "Check the discovery token", "etcd", "token_check"),
     Step("ports", "Check that the hosts reach one another", "bootstrap", "ports"),
     Step("package_lists", "Update the package lists", "bootstrap", "update"),
+    Step("sources", "Check that the package sources have what the cluster needs", "bootstrap", "sources"),
     Step("apt", "Install packages", "bootstrap", "install_apt"),
     Step("package", "Install packages", "bootstrap", "install_package"),
     Step("simulated", "Install packages", "bootstrap", "install_simulated"),

@@ -6,5 +6,9 @@
     - __bootstrap_install.by == 'apt'
     - __bootstrap_install.update_lists
 
+- name: install | Check the package sources
+  ansible.builtin.include_tasks: sources.yml
+  when: __bootstrap_install.required | length > 0
+
 - name: install | Install missing packages
   ansible.builtin.include_tasks: install_{{ __bootstrap_install.by }}.yml

@@ -3,6 +3,7 @@
   flotilla.cluster.with_progress:
     module: ansible.builtin.apt
     options: "{{ __bootstrap_apt_options | combine({'name': __bootstrap_install.missing}) }}"
+  environment: "{{ __bootstrap_apt_environment }}"
   register: __bootstrap_apt
   # Tried again below. Not by a rescue: with any_errors_fatal the hosts without a failure would go there, too.
   failed_when: false

@@ -7,4 +7,5 @@
   flotilla.cluster.with_progress:
     module: ansible.builtin.apt
     options: "{{ __bootstrap_apt_options | combine({'name': __bootstrap_install.missing}) }}"
+  environment: "{{ __bootstrap_apt_environment }}"
   register: __bootstrap_apt_again

@@ -8,6 +8,6 @@ galaxy_info:
     - name: Debian
       versions: [bookworm, trixie]
     - name: Ubuntu
-      versions: [jammy, noble]
+      versions: [noble]
   galaxy_tags: [docker, containers]
 dependencies: []

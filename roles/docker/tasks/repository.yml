@@ -30,6 +30,8 @@
           # Nothing starts before it is configured; a docker that runs is restarted, and its containers live on.
           policy_rc_d: "{{ 101 if 'docker-ce' not in __flotilla_look.host.packages else omit }}"
           lock_timeout: 300
+      environment:
+        NEEDRESTART_SUSPEND: "1" # it would restart whatever else has old libraries
       register: __docker_apt
       # Told below. Not by a rescue: with any_errors_fatal the hosts without a failure would go there, too.
       failed_when: false

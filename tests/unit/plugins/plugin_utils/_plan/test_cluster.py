@@ -264,7 +264,7 @@ def settled(number: int = 1, seen: t.Mapping[str, t.Any] | None = None, **variab
         "unit": "etcd.service",
     }
     has = {
-        "packages": dict.fromkeys(new.packages, "3.5.16"),
+        "packages": {**dict.fromkeys(new.packages, "9.9"), "etcd-server": "3.5.16"},
         "seals": {"pki": {"intact": True, "wish": new.pki.options["seal"], "until": 2e9}},
         "listening": [member],
         "paths": {name: {"kind": "directory", "text": "", "target": ""} for name in ("etcd_data", "etcd_log")},
@@ -307,14 +307,15 @@ def test_only_what_is_due_is_done(seen, variables, due):
 def test_a_step_lists_the_hosts_that_need_it_and_the_packages_that_it_installs():
     lacking = host(2, {"apt_cache_age": 1})
     complete = host(1, {"packages": dict.fromkeys(decided(three())["core-01"].packages, "1")})
-    first = plans.plan_cluster(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:4]
+    first = plans.plan_cluster(cluster(complete, lacking, host(3)), Memory(), ROLES).steps[:5]
     assert [(step.name, step.hosts) for step in first] == [
         ("download", ["core-01", "core-02", "core-03"]),
         ("ports", ["core-01", "core-02", "core-03"]),
         ("package_lists", ["core-03"]),
+        ("sources", ["core-02", "core-03"]),
         ("apt", ["core-02", "core-03"]),
     ]
-    assert first[3].title.count("docker.io") == 1
+    assert first[4].title.count("docker.io") == 1
 
 
 def test_a_release_is_fetched_once_and_not_in_check_mode():

@@ -29,7 +29,7 @@ def planned(release: str, more: t.Mapping[str, t.Any] | None = None, **variables
         "package_format": "rpm",
         "layout": {"below_opt": True, "has_bundle": True},
         "usr_read_only": True,
-        "bundled": dict.fromkeys({*usual} - {"docker.io"}, "3.5.33"),
+        "bundled": dict.fromkeys({*usual} - {"docker.io"}, "9.9") | {"etcd-server": "3.5.33"},
         "engines": ["dockerd", "podman"],
     }
     return plans.plan_cluster(cluster(host(1, {**seen, **(more or {})}, **variables)), Memory(), ROLES)

@@ -14,7 +14,12 @@ import typing as t
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.module_utils._host.facts import package_format, parse_os_release
-from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import distributions, docker, preflight
+from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan import (
+    distributions,
+    docker,
+    preflight,
+    requirements,
+)
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.cluster import plan_cluster
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.docker_values import engine_problems
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts import Host
@@ -89,7 +94,7 @@ SYSTEMS = {
     "rocky-9": other("rocky", "9.5", "Rocky Linux 9.5 (Blue Onyx)", "3.9.21"),
     "almalinux-10": other("almalinux", "10.0", "AlmaLinux 10.0 (Purple Lion)", "3.12.9"),
 }  # fmt: skip
-ACCEPTED = ["debian-12", "debian-13", "ubuntu-22.04", "ubuntu-24.04"]
+ACCEPTED = ["debian-12", "debian-13", "ubuntu-24.04", "ubuntu-26.04"]
 
 
 def machine(name: str, packages: t.Mapping[str, str] | None = None, **variables: t.Any) -> Host:
@@ -118,7 +123,7 @@ def test_it_is_accepted(name: str) -> None:
     [
         ("debian-11", "Debian GNU/Linux 11 (bullseye) (debian 11)"),
         ("debian-testing", "Debian GNU/Linux forky/sid (debian without version)"),
-        ("ubuntu-26.04", "Ubuntu 26.04 LTS (ubuntu 26.04)"),
+        ("ubuntu-22.04", "Ubuntu 22.04 LTS (ubuntu 22.04)"),
         ("fedora-42", "Fedora Linux 42 (Server Edition) (fedora 42)"),
         ("rhel-9", "Red Hat Enterprise Linux 9.4 (Plow) (rhel 9.4)"),
         ("rocky-9", "Rocky Linux 9.5 (Blue Onyx) (rocky 9.5)"),
@@ -127,7 +132,7 @@ def test_it_is_accepted(name: str) -> None:
 )
 def test_it_is_refused_in_one_sentence(name: str, shown: str) -> None:
     assert problems(name) == [
-        f"core-01: the operating system is {shown}; supported are: debian 12, 13; ubuntu 22.04, 24.04"
+        f"core-01: the operating system is {shown}; supported are: debian 12, 13; ubuntu 24.04, 26.04"
         " (bootstrap_systems). To try this one at your own risk, set bootstrap_systems: {}"
         + (
             "."
@@ -159,12 +164,11 @@ def test_the_command_of_docker_is_asked_for_where_it_is_a_package(name: str, cli
     assert own.repository.suite == parse_os_release(SYSTEMS[name].release)["codename"]
 
 
-@pytest.mark.parametrize(("name", "has_names"), [("debian-13", True), ("ubuntu-24.04", True), ("ubuntu-22.04", False)])
-def test_podman_comes_with_what_its_networks_and_pods_need(name: str, has_names: bool) -> None:
+@pytest.mark.parametrize("name", ["debian-13", "ubuntu-24.04"])
+def test_podman_comes_with_what_its_networks_and_pods_need(name: str) -> None:
     one = machine(name, docker_engine="podman")
     packages = one.missing(of_docker(one).packages)
-    assert {"podman", "nftables", "catatonit"} <= set(packages)
-    assert ("aardvark-dns" in packages) is has_names
+    assert {"podman", "nftables", "catatonit", "aardvark-dns"} <= set(packages)
 
 
 @pytest.mark.parametrize(
@@ -205,6 +209,43 @@ def test_the_archive_of_each_recorded_system_that_is_accepted_has_all_packages()
     assert recorded == ["debian-12", "debian-13"]
     for name in recorded:
         assert asked_for(name) - set(SYSTEMS[name].archive) == set(), name
+
+
+def refused_for(name: str, roles: t.Sequence[str], packages: t.Mapping[str, str] | None = None) -> str:
+    """What the preflight says of a system whose name it is not to judge, and whose modules run on a newer Python."""
+    system = SYSTEMS[name]
+    seen = {"os": parse_os_release(system.release), "system_python": system.python, "packages": packages or {}}
+    one = host(1, seen, bootstrap_systems={}, etcd_source="distribution")
+    return " ".join(plan_cluster(cluster(one), Memory(), roles).problems)
+
+
+@pytest.mark.parametrize("roles", [["bootstrap", "pki", "etcd", "docker", "fleet"], ["fleet"], ["network"]])
+def test_a_system_whose_python_cannot_run_the_daemons_is_refused_whatever_its_name(roles: list[str]) -> None:
+    assert "Python 3.10.12" in refused_for("ubuntu-22.04", roles)
+    assert refused_for("ubuntu-24.04", roles) == refused_for("ubuntu-26.04", roles) == ""
+
+
+def test_etcd_alone_needs_no_new_python_but_a_new_etcd() -> None:
+    assert refused_for("ubuntu-22.04", ["etcd"], {"haproxy": "2.4.24-0ubuntu1", "etcd-server": "1:3.4.30-1"}) == ""
+    assert "etcd-server 3.3.25+dfsg-7" in refused_for("ubuntu-22.04", ["etcd"], {"etcd-server": "3.3.25+dfsg-7"})
+
+
+@pytest.mark.parametrize(
+    ("name", "refused"),
+    [("debian-11", ["etcd-server", "haproxy", "python3-aiohttp", "python3-dbus-fast", "restic"]), ("debian-12", [])],
+)
+def test_package_sources_are_judged_before_anything_is_installed(name: str, refused: list[str]) -> None:
+    one = machine(name, etcd_source="distribution")
+    plan = plan_cluster(cluster(one), Memory(), ["etcd", "fleet"])
+    steps = [step.name for step in plan.steps]
+    assert steps[: steps.index("apt")] == ["package_lists", "sources"]
+    required = plan.hosts[one.name].installation.required
+    policy = "".join(
+        f"{package}:\n  Installed: (none)\n  Candidate: {SYSTEMS[name].archive.get(package, '(none)')}\n"
+        for package in required
+    )
+    said = requirements.plan_requirements(one, cluster(one), Memory(), required, policy).problems
+    assert [package for package in required if any(package in sentence for sentence in said)] == refused
 
 
 def test_debian_11_is_refused_for_what_its_archive_lacks() -> None:

@@ -34,7 +34,7 @@ def running(**variables: t.Any) -> Host:
     paths["firewall_rules"] = before.firewall.service["files"][0]["content"]
     units = {2379: "etcd.service", 2380: "etcd.service", 2382: "flotilla-issuer.socket"}
     seen = {
-        "packages": dict.fromkeys(before.packages, "3.5.16"),
+        "packages": {**dict.fromkeys(before.packages, "9.9"), "etcd-server": "3.5.16"},
         "seals": {"pki": {"intact": True, "wish": before.pki.options["seal"], "until": 2e9}},
         "listening": [
             {"proto": "tcp", "port": port, "address": "192.0.2.11", "process": "x", "pid": 9, "unit": unit}
