@@ -316,12 +316,12 @@ bench-page: venv apt-lists chromium ## the page of fleetctl web with 300 machine
 .PHONY: bundle bundle-lock
 bundle: venv dist/.built ## dist/: Python and all programs for hosts without packages, for amd64 and arm64 (docs/immutable.md)
 
-dist/.built: $(wildcard tools/bundle*.py requirements/bundle-*.lock) plugins/plugin_utils/_plan/from_git.py | venv
-	@$(BIN)/python tools/bundle.py $(addprefix --archive=,$(ARCHIVES))
+dist/.built: $(wildcard tools/bundle*.py requirements/bundle-*.lock requirements/etcd/*) plugins/plugin_utils/_plan/from_git.py | venv
+	@PYTHONPATH=tests $(BIN)/python tools/bundle.py $(addprefix --archive=,$(ARCHIVES))
 	@touch $@
 
-bundle-lock: venv ## pin Debian's newest packages for the bundle
-	@$(BIN)/python tools/bundle.py --lock
+bundle-lock: venv ## pin Debian's newest packages for the bundle, and the Go modules of its etcd
+	@PYTHONPATH=tests $(BIN)/python tools/bundle.py --lock
 
 .PHONY: venv lock docs recordings site release
 venv: ## make .venv from requirements/dev.txt

@@ -5,7 +5,8 @@
 """Build the bundle for hosts without a package manager: ``make bundle``. docs/immutable.md says how it is used.
 
 It has Debian 12's programs with all their libraries but the C library, which is the host's: that knows the host's users
-and resolver. The same locks give the same bytes. ``--lock`` pins the newest packages of this machine's archives.
+and resolver. etcd is the pinned release, built with Go. The same locks give the same bytes. ``--lock`` pins the newest
+packages of this machine's archives, and etcd's modules.
 """
 
 from __future__ import annotations
@@ -26,12 +27,14 @@ import zipfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.etcd_versions import DEFAULT as ETCD
 from ansible_collections.flotilla.cluster.plugins.module_utils._common.layout import BUNDLE, BUNDLE_PYTHON, Layout
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _bundle
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.from_git import ANSIBLE, ANSIBLE_REQUIREMENT
 from bundle_packages import CACHE, Package, fetch, read_lock, write_lock
 from localhosts.plan import HostsError
 from localhosts.system import run, status_of
+from support import etcd_builds
 
 PYTHON = "python3.11"
 #: The programs that are taken from each package.
@@ -39,8 +42,6 @@ PROGRAMS = {
     "btrfs-progs": ("btrfs", "mkfs.btrfs"),
     "busybox-static": ("busybox",),
     "conntrack": ("conntrack",),
-    "etcd-client": ("etcdctl",),
-    "etcd-server": ("etcd",),
     "git": ("git", "git-remote-http"),
     "haproxy": ("haproxy",),
     "iproute2": ("ip", "ss"),
@@ -69,6 +70,8 @@ LIBRARIES = (
 WANTED = (*PROGRAMS, *(f"python3-{name}" for name in LIBRARIES), "patchelf")
 #: What roles ask for, and any host with docker and sshd has.
 OF_THE_HOST = ("ca-certificates", "iptables", "openssh-client")
+#: What roles ask for, and the release of etcd stands for.
+OF_ETCD = ("etcd-client", "etcd-server")
 _LEFT_OUT = shutil.ignore_patterns(
     "test",
     "idlelib",
@@ -204,11 +207,24 @@ def _replace_paths(library: Path, modules: str) -> None:
     library.write_bytes(content)
 
 
+def _take_etcd(made: Path, architecture: str) -> None:
+    """Take the programs of etcd, which need no library, and its licence."""
+    try:
+        built = etcd_builds.build(machine=architecture).folder
+    except OSError as error:
+        raise HostsError(f"cannot build etcd {ETCD}: {error}") from None
+    for name in etcd_builds.PROGRAMS:
+        shutil.copy(built / name, made / "bin" / name)
+    (made / "licenses").mkdir()
+    for name in OF_ETCD:
+        shutil.copy(built / "LICENSE", made / "licenses" / name)
+    shutil.copy(etcd_builds.LOCK / "go.mod", made / "licenses/etcd-modules")
+
+
 def _describe(tree: Tree, made: Path, architecture: str) -> dict[str, str]:
     """Write the list of contents and the licences, and return the versions of the packages."""
     used = [tree.packages[name] for name in sorted(tree.used)]
     notes = {path.parent.name: path for path in tree.find("share/doc/*/copyright")}
-    (made / "licenses").mkdir()
     for one in used:
         # packages of one source share the file
         same = (
@@ -223,8 +239,9 @@ def _describe(tree: Tree, made: Path, architecture: str) -> dict[str, str]:
     head = (
         "The licence of each is in licenses/NAME. Programs have got a search path, and libcrypto other default folders."
     )
-    (made / "CONTENTS").write_text("\n".join([head, "", *lines, f"ansible-core {ANSIBLE}, of PyPI", ""]))
-    versions = {**dict.fromkeys(OF_THE_HOST, "0"), **{one.name: one.version for one in used}}
+    lines += [f"ansible-core {ANSIBLE}, of PyPI", f"etcd {ETCD}, built from the Go modules in licenses/etcd-modules"]
+    (made / "CONTENTS").write_text("\n".join([head, "", *lines, ""]))
+    versions = dict.fromkeys(OF_THE_HOST, "0") | dict.fromkeys(OF_ETCD, ETCD) | {one.name: one.version for one in used}
     (made / "packages.json").write_text(json.dumps(versions, indent=1, sort_keys=True) + "\n")
     (made / "architecture").write_text(f"{architecture}\n")
     return versions
@@ -283,6 +300,7 @@ def build(folder: Path, architectures: Iterable[str], archives: Sequence[str]) -
             _take_programs(tree, made)
             _take_python(tree, made)
             _take_libraries(tree, made, str(work / f"{native}-packages/patchelf/usr/bin/patchelf"))
+            _take_etcd(made, architecture)
             versions = _describe(tree, made, architecture)
             if architecture in wanted:
                 _compile(made, work / native)
@@ -305,6 +323,7 @@ def main() -> int:
     options = parser.parse_args()
     chosen = options.architecture or list(kernel_names)
     if options.lock:
+        etcd_builds.write_lock(etcd_builds.LOCK, ETCD)
         return max(status_of(parser.prog, functools.partial(write_lock, one, WANTED)) for one in chosen)
     return status_of(parser.prog, lambda: build(options.folder, map(kernel_names.__getitem__, chosen), options.archive))
 

@@ -8,3 +8,5 @@ bugfixes:
   - The preflight checks the Python and the packages that the daemons need. Ubuntu 22.04, which cannot run them, is refused, and 26.04 is
     accepted.
   - needrestart no longer restarts the proxy and the network, and does not run while the roles install packages.
+minor_changes:
+  - The bundle has the pinned release of etcd in place of Debian's 3.4. Building it needs a Go module proxy.

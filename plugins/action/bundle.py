@@ -14,6 +14,7 @@ from pathlib import Path
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
+from ..module_utils._common.etcd_versions import minor_of
 from ..module_utils._common.layout import BUNDLE, BUNDLE_PYTHON, BUNDLES
 from ..plugin_utils import _bundle
 from ..plugin_utils._variables import FOLDER
@@ -25,24 +26,30 @@ _MARK = "flotilla-bundle"
 PROBE = f"""\
 free=$(df -Pk {BUNDLES} /opt/. / 2>/dev/null | awk 'NR == 2 {{ print $4 }}')
 current=$(test -d {BUNDLE} && readlink {BUNDLE} || echo -)
-echo {_MARK} "$(uname -m)" "$(id -u)" "$free" "$current" $(ls {BUNDLES} 2>/dev/null)
+program={BUNDLE}/bin/etcd
+etcd=$(grep -qsF $program /etc/systemd/system/etcd.service && $program --version | awk '{{ print $3; exit }}')
+echo {_MARK} "$(uname -m)" "$(id -u)" "$free" "$current" "${{etcd:--}}" $(ls {BUNDLES} 2>/dev/null)
 """
 
 
 class Present(t.NamedTuple):
-    """What a host has. ``free`` is in bytes; ``current`` is "" without a bundle."""
+    """What a host has. ``free`` is in bytes; ``current`` is "" without a bundle.
+
+    :ivar etcd: the version of the bundle's etcd, if the host's member runs that; else ""
+    """
 
     architecture: str
     user_id: int
     free: int
     current: str
+    etcd: str
     versions: list[str]
 
 
 def read_probe(text: str) -> Present:
     """Raises ValueError for an answer that is not the probe's."""
-    _mark, architecture, user, free, current, *versions = text[text.index(_MARK) :].splitlines()[0].split()
-    return Present(architecture, int(user), 1024 * int(free), current.strip("-"), versions)
+    _mark, architecture, user, free, current, etcd, *versions = text[text.index(_MARK) :].splitlines()[0].split()
+    return Present(architecture, int(user), 1024 * int(free), current.strip("-"), etcd.strip("-"), versions)
 
 
 def refusal(present: Present, archive: str, manifest: _bundle.Manifest, size: int) -> str:
@@ -52,6 +59,12 @@ def refusal(present: Present, archive: str, manifest: _bundle.Manifest, size: in
     if manifest.architecture != present.architecture:
         other = _bundle.archive_name(present.architecture)
         return f"it is for {manifest.architecture}, and the host is {present.architecture}: give {other}, or its folder"
+    # a crash would start the new program, before any play has checked that the member can go to that version
+    if present.etcd and minor_of(coming := manifest.packages.get("etcd-server", "")) != minor_of(present.etcd):
+        return (
+            f"it has etcd {coming}, and the host's member runs the {present.etcd} of its present bundle: first run"
+            " etcd_upgrade.yml with that bundle and -e etcd_source=release, after which etcd no longer depends on it"
+        )
     if manifest.version in present.versions:
         return ""
     if size != manifest.size:

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import json
+import os
 import platform
 import shutil
 import subprocess
@@ -19,6 +20,7 @@ from support import debian
 from support.commands import ROOT
 from support.lab import BUNDLES
 
+from flotilla.common.etcd_versions import DEFAULT
 from flotilla.common.layout import BUNDLE
 
 ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
@@ -34,8 +36,9 @@ ANSWERS = {
     "bin/btrfs version": "btrfs-progs v6",
     "bin/busybox echo works": "works",
     "bin/conntrack --version": "conntrack v1",
-    "bin/etcd --version": "etcd Version: 3.",
-    "bin/etcdctl version": "etcdctl version: 3.",
+    "bin/etcd --version": f"etcd Version: {DEFAULT}",
+    "bin/etcdctl version": f"etcdctl version: {DEFAULT}",
+    "bin/etcdutl version": f"etcdutl version: {DEFAULT}",
     "bin/haproxy -vv": "Running on OpenSSL",
     "bin/ip -V": "iproute2",
     "bin/keepalived --version": "Keepalived v2",
@@ -85,6 +88,9 @@ def test_programs_need_nothing_but_glibc(architecture: str, tmp_path: Path) -> N
 
 
 def test_a_second_build_gives_the_same_bytes(tmp_path: Path) -> None:
-    subprocess.run([sys.executable, ROOT / "tools/bundle.py", f"--folder={tmp_path}"], check=True, umask=0o077)
+    # etcd is built again, too; Go reuses only what it has compiled from the same sources
+    environment = {**os.environ, "PYTHONPATH": str(ROOT / "tests"), "ETCD_BUILDS": str(tmp_path / "etcd")}
+    command = [sys.executable, str(ROOT / "tools/bundle.py"), f"--folder={tmp_path}"]
+    subprocess.run(command, env=environment, check=True, umask=0o077)
     for manifest in (f"flotilla-bundle-{one}.json" for one in ARCHITECTURES):
         assert (tmp_path / manifest).read_text() == (BUNDLES / manifest).read_text()

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
+import os
 import platform
 import shutil
 import tarfile
@@ -24,7 +25,7 @@ from support import debian
 from support.commands import ROOT
 from support.go import go
 
-CACHE = debian.CACHE / "etcd-builds"
+CACHE = Path(os.environ.get("ETCD_BUILDS") or debian.CACHE / "etcd-builds")
 LOCK = ROOT / "requirements/etcd"
 PINNED = etcd_versions.minor_of(etcd_versions.DEFAULT)
 """The minor version that a new cluster gets."""

@@ -5,10 +5,15 @@
 
 from __future__ import annotations
 
+import re
 import urllib.request
+from collections.abc import Iterator
 
+import pytest
 from support.cluster_access import SECONDS, Machine
 from support.wait import wait
+
+from flotilla.common.etcd_versions import floor_warning
 
 
 def rows(machine: Machine, command: str) -> list[list[str]]:
@@ -45,22 +50,38 @@ def test_container_runs_on_that_machine_alone(machines: list[Machine]) -> None:
     assert len([container for container in running if container]) == 1
 
 
-# Debian's etcd has known faults, so there is something to tell on every cluster of local hosts. The leader checks
-# at intervals, and a fast run gets here before that.
-NOTICED_SECONDS = 120
+# The leader checks at intervals, and a unit must be down for a minute.
+NOTICED_SECONDS = 240
+FAILING = "/run/failing.service"
 
 
-def test_a_login_shows_what_needs_attention(machines: list[Machine]) -> None:
+@pytest.fixture(scope="module")
+def notice(machines: list[Machine]) -> Iterator[str]:
+    """Yield words of the cluster's only notice. Debian's etcd is one; with the bundle's, a unit has to fail."""
+    host = machines[0].host
+    if floor_warning(host.check_output("etcd --version").split()[2]):
+        yield " is older than "
+        return
+    host.check_output(f"printf '[Service]\\nExecStart=/bin/false\\n' >{FAILING} && fleetctl start --no-block {FAILING}")
+    yield "failing.service"
+    host.check_output("fleetctl destroy failing.service")
+
+
+def test_a_login_shows_what_needs_attention(machines: list[Machine], notice: str) -> None:
     login = "(sleep 1; echo exit) | script --quiet --command 'login -f root' /dev/null"
-    text = "This cluster needs attention (fleetctl notices):\r\n* etcd "
-    wait("all logins show it", NOTICED_SECONDS, lambda: all(text in one.host.check_output(login) for one in machines))
+    text = re.compile(rf"This cluster needs attention \(fleetctl notices\):\r\n\* .*{notice}")
+    wait(
+        "all logins show it",
+        NOTICED_SECONDS,
+        lambda: all(text.search(one.host.check_output(login)) for one in machines),
+    )
 
 
-def test_one_machine_has_told_it_once(machines: list[Machine]) -> None:
+def test_one_machine_has_told_it_once(machines: list[Machine], notice: str) -> None:
     journal = "journalctl --quiet --output=cat --identifier=notified"
     wait("the command has run", NOTICED_SECONDS, lambda: any(one.host.check_output(journal) for one in machines))
     told = [line for machine in machines for line in machine.host.check_output(journal).splitlines()]
-    assert len([line for line in told if line.startswith("new: etcd ") and " is older than " in line]) == 1, told
+    assert len([line for line in told if line.startswith("new: ") and notice in line]) == 1, told
 
 
 def test_socket_is_for_the_group_fleet(machines: list[Machine]) -> None:

@@ -98,9 +98,16 @@ def test_a_new_cluster_with_the_bundle_downloads_no_etcd() -> None:
     assert (one.etcd.release, one.etcd.needs_archive, one.etcd.installer) == (None, False, [])
 
 
+@pytest.mark.parametrize(("runs", "is_refused"), [("-", False), ("3.6.11", False), ("3.4.23", True), ("3.7.1", True)])
+def test_a_bundle_takes_no_member_to_another_minor_version_of_etcd(runs: str, is_refused: bool) -> None:
+    manifest = Manifest("x86_64", "a" * 64, 100, 200, {"etcd-server": "3.6.14"})
+    present = bundle.read_probe(f"flotilla-bundle x86_64 0 5 {'b' * 12} {runs} {'a' * 12}")
+    assert bool(bundle.refusal(present, "x.tar.gz", manifest, 100)) is is_refused
+
+
 def test_a_version_that_the_host_has_needs_neither_archive_nor_room() -> None:
     manifest = Manifest("x86_64", "a" * 64, 100, 200, {})
-    present = bundle.read_probe(f"Welcome\r\nflotilla-bundle x86_64 0 5 {'b' * 12} {'a' * 12} current\r\n")
+    present = bundle.read_probe(f"Welcome\r\nflotilla-bundle x86_64 0 5 {'b' * 12} - {'a' * 12} current\r\n")
     assert bundle.refusal(present, "x.tar.gz", manifest, 0) == ""
     other = dataclasses.replace(manifest, sha256="c" * 64)
     assert "cut short" in bundle.refusal(present, "x.tar.gz", other, 99)
