@@ -167,7 +167,8 @@ def _advise(target: Host, openings: Openings) -> list[str]:
         return [f"{target.name} runs ufw. Run there, as root:", *(f"  {one}" for one in _write_ufw_commands(openings))]
     if target.path("firewalld")["kind"] != "absent":
         head = f"{target.name} runs firewalld. Run there, as root, with --zone unless the default zone applies:"
-        return [head, *(f"  {one}" for one in _write_firewalld_commands(openings))]
+        tail = "firewalld must also accept the traffic of the network's interfaces: see Ports in docs/install.md."
+        return [head, *(f"  {one}" for one in _write_firewalld_commands(openings)), tail]
     return [
         f"{target.name} runs neither ufw nor firewalld. Allow this in its other rules, or in your provider's firewall:",
         *(
