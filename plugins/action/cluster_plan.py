@@ -192,6 +192,7 @@ class ActionModule(ActionBase):
                 "steps": [dataclasses.asdict(step) for step in plan.steps],
                 "outlines": {name: dataclasses.asdict(outline) for name, outline in plan.outlines.items()},
                 "left_out": left_out,
+                "begun": "__flotilla_plan" in variables,
                 "links": {name: list(map(dataclasses.asdict, host.probe.links)) for name, host in plan.hosts.items()},
             }
         )

@@ -90,6 +90,10 @@ users_later:
   description: Whether those users are made after the services, as no member of etcd makes them with its own.
   returned: success
   type: bool
+begun:
+  description: Whether an earlier plan of the same run may have changed hosts.
+  returned: success
+  type: bool
 links:
   description: The ports of other hosts that each host needs, by its name.
   returned: success

@@ -28,6 +28,5 @@
         gather: [__bootstrap_tried]
         given:
           links: "{{ __flotilla_plan.links }}"
-        # in site.yml no change comes before
-        begun: "{{ __flotilla_by_tags is not defined }}"
+        begun: "{{ __flotilla_plan.begun }}"
       run_once: true

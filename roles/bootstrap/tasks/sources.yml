@@ -16,7 +16,7 @@
       policy: "{{ __bootstrap_policy.stdout }}"
     # Recent lists may lack a source that was added since, or that the image left out.
     refuse: "{{ __bootstrap_lists_are_new | default(__bootstrap_install.update_lists) }}"
-    begun: "{{ __flotilla_by_tags is not defined }}"
+    begun: "{{ __bootstrap_packages is defined or __flotilla_plan.begun }}"
   register: __bootstrap_sources
 
 - name: sources | Ask again with new lists
