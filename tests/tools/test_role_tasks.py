@@ -163,7 +163,8 @@ def test_one_host_without_its_packages_fails_alone_and_dead_repositories_are_nam
     variables = {
         "__flotilla_look": {"host": {"packages": {}}},
         "__bootstrap_apt_options": {},
-        "__bootstrap_install": {"missing": [wanted], "by": "apt", "update_lists": False},
+        "__bootstrap_apt_environment": {},
+        "__bootstrap_install": {"missing": [wanted], "by": "apt", "update_lists": False, "required": {}},
     }
     said = run(
         tmp_path,
