@@ -53,6 +53,7 @@ def begin(root: Path, version: str) -> None:
         raise ReleaseError(f"the changelog of {present} is not committed: commit it before you begin {version}")
     set_value(root / "galaxy.yml", "version: ", version)
     set_value(root / "src/flotilla/__init__.py", "__version__ = ", f'"{version}"')
+    set_value(root / "plugins/module_utils/_common/protocol.py", "RELEASE = ", f'"{version}"')
 
 
 def main() -> int:

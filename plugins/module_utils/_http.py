@@ -185,6 +185,7 @@ class Reply(t.NamedTuple):
     asked: str
     status: int
     body: bytes
+    headers: t.Mapping[str, str] | None = None
 
     def json_object(self) -> dict[str, t.Any]:
         """The body as a JSON object.
@@ -403,7 +404,7 @@ class HttpClient:
         # requests with urllib3 before 2.0 is silent about an answer that ends early
         if expected.isdigit() and len(body) < int(expected) and not response.headers.get("Content-Encoding"):
             raise closed(asked, "the connection was closed before a complete response arrived")
-        return Reply(asked, response.status_code, bytes(body))
+        return Reply(asked, response.status_code, bytes(body), response.headers)
 
     def _new_session(self) -> requests.Session:
         """One that keeps its connections."""

@@ -5,5 +5,5 @@
 
 from __future__ import annotations
 
-# The version of the collection (galaxy.yml), which is not on the machines; "make release" sets both.
+# As in galaxy.yml, which is not on the machines, and in common/protocol.py; "make release" sets all three.
 __version__ = "4.0.0"

@@ -288,10 +288,6 @@ def test_bad_input_leaves_the_running_release_untouched(shop: Shop) -> None:
     assert "there is no socket /none" in shop.refused("up", "--endpoint=unix:///none")
     assert "its services are: web" in shop.refused("scale", "wbe=3")
     assert shop("scale", "web=many")[0] == shop("rollback", "-1")[0] == shop("-p", "a/b", "ps")[0] == 2
-    machine = shop.cluster.machines[1]
-    shop.cluster.call(lambda: machine.presence._tell(replace(machine.presence.machine, version="2.0.0")))
-    wait("the older version", SECONDS, lambda: shop.cluster.run(shop.cluster.api.machines())[1].version == "2.0.0")
-    assert "machine core-b runs fleet 2.0.0" in shop.refused("up")
     assert (shop.runs(1), shop.cluster.states()) == (True, ["deployed"])
 
 

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from flotilla.client.errors import CtlError
+from flotilla.client.errors import CtlError, VersionError
 from flotilla.deploy import git as from_git
 from flotilla.deploy.git import Deployer, Record, Repository, after, due, prepare, read_record, why
 
@@ -375,3 +375,23 @@ def test_a_refused_commit_does_not_leave_an_interrupted_deployment_half_done(
     shop.push("true", "--no-gpg-sign")
     shop.machine(tmp_path / "second", signers).look()
     assert deployed() == ["good"]
+
+
+def test_a_commit_that_is_refused_for_versions_stays_due(
+    shop: Shop, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    answers = [VersionError("machines differ"), None]
+
+    def deploy(*_arguments: object) -> None:
+        if error := answers.pop(0):
+            raise error
+
+    monkeypatch.setattr("flotilla.deploy.git_compose.deploy_compose", deploy)
+    monkeypatch.setattr("site.main", lambda: None)
+    (tmp_path / "run/variables.json").write_text("{}")
+    commit, machine = shop.push("any"), shop.machine(tmp_path / "first")
+    machine._playbook = from_git.COMPOSE
+    with pytest.raises(VersionError):
+        machine.look()
+    machine.look()
+    assert machine.record == Record(good=f"{commit}@1")

@@ -15,17 +15,19 @@ import yaml
 from support.commands import ROOT, done
 
 import flotilla
+from flotilla.common import protocol
 
 VERSION = yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
 FILES = (
     "galaxy.yml",
     "src/flotilla/__init__.py",
+    "plugins/module_utils/_common/protocol.py",
     "changelogs/changelog.yaml",
 )
 
 
 def test_fleet_has_the_version_of_the_collection() -> None:
-    assert flotilla.__version__ == VERSION
+    assert flotilla.__version__ == protocol.RELEASE == VERSION
 
 
 def test_the_changelog_ends_with_this_version() -> None:
@@ -55,6 +57,7 @@ def test_a_new_version_is_set_also_by_a_second_run(clone: Path) -> None:
         release.begin(clone, "99.0.0")
     assert yaml.safe_load((clone / "galaxy.yml").read_text())["version"] == "99.0.0"
     assert '__version__ = "99.0.0"' in (clone / "src/flotilla/__init__.py").read_text()
+    assert 'RELEASE = "99.0.0"' in (clone / "plugins/module_utils/_common/protocol.py").read_text()
 
 
 @pytest.mark.parametrize(

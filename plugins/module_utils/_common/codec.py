@@ -15,6 +15,21 @@ T = t.TypeVar("T")
 #: Metadata of a text field whose value many records share, such as the unit file of a hundred replicas.
 SHARED = {"shared": True}
 _TEXTS = "$texts"
+_EXACT: set[type] = set()
+
+
+class UnknownKeyError(ValueError):
+    """A record has a key that a later version has written, and that must not be lost; ``key`` is its path."""
+
+    def __init__(self, key: str) -> None:
+        super().__init__(f"{key} is not known to this version: upgrade this machine with site.yml")
+        self.key = key
+
+
+def exact(kind: type[T]) -> type[T]:
+    """Mark a dataclass that says what a user wants: :func:`decode` refuses unknown keys in it, at any depth."""
+    _EXACT.add(kind)
+    return kind
 
 
 def encode(record: t.Any) -> dict[str, t.Any]:
@@ -40,13 +55,16 @@ def encode(record: t.Any) -> dict[str, t.Any]:
     return {**data, _TEXTS: list(texts)} if texts else data
 
 
-def decode(kind: type[T], data: object) -> T:
+def decode(kind: type[T], data: object, is_exact: bool = False) -> T:
     """Return the dataclass that :func:`encode` made this value of. Lists become tuples.
 
-    Unknown keys are ignored, as a newer version may have written them. Raises ValueError, which names the field.
+    Keys that a later version has added to a report or a state are ignored, so that machines can be upgraded one at a
+    time. Raises ValueError, which names the field; :class:`UnknownKeyError` within what is marked :func:`exact`.
+
+    :param is_exact: whether the whole value counts as marked
     """
     texts = data.get(_TEXTS) if isinstance(data, dict) else None
-    return t.cast("T", _decode(kind, data, texts if isinstance(texts, list) else [], kind.__name__))
+    return t.cast("T", _decode(kind, data, texts if isinstance(texts, list) else [], kind.__name__, is_exact))
 
 
 @functools.cache
@@ -61,23 +79,26 @@ def without_none(kind: t.Any) -> t.Any:
     return arguments[0] if type(None) in arguments else kind
 
 
-def _decode(kind: t.Any, value: t.Any, texts: list[str], path: str) -> t.Any:
+def _decode(kind: t.Any, value: t.Any, texts: list[str], path: str, is_exact: bool) -> t.Any:
     if kind is object or (value is None and without_none(kind) is not kind):
         return value
     kind = without_none(kind)
     origin, arguments = t.get_origin(kind), t.get_args(kind)
     if dataclasses.is_dataclass(kind) and isinstance(value, dict):
-        return _record(kind, value, texts, path)
+        return _record(kind, value, texts, path, is_exact)
     if origin in (tuple, Sequence) and isinstance(value, list):
-        return tuple(_decode(arguments[0], inner, texts, path) for inner in value)
+        return tuple(_decode(arguments[0], inner, texts, path, is_exact) for inner in value)
     if origin is Mapping and isinstance(value, dict):
-        return {key: _decode(arguments[1], inner, texts, path) for key, inner in value.items()}
+        return {key: _decode(arguments[1], inner, texts, path, is_exact) for key, inner in value.items()}
     if type(value) is kind or (kind is float and type(value) is int):  # pylint: disable=unidiomatic-typecheck
         return value
     raise ValueError(f"{path} has the wrong type, {type(value).__name__}")
 
 
-def _record(kind: t.Any, data: dict[str, t.Any], texts: list[str], path: str) -> t.Any:
+def _record(kind: t.Any, data: dict[str, t.Any], texts: list[str], path: str, is_exact: bool) -> t.Any:
+    is_exact = is_exact or kind in _EXACT
+    if is_exact and (unknown := data.keys() - {_TEXTS, *(field.name for field in dataclasses.fields(kind))}):
+        raise UnknownKeyError(f"{path}.{min(unknown)}")
     values = {}
     for field in dataclasses.fields(kind):
         name = f"{path}.{field.name}"
@@ -90,5 +111,5 @@ def _record(kind: t.Any, data: dict[str, t.Any], texts: list[str], path: str) ->
             if value not in range(len(texts)):
                 raise ValueError(f"{name} is not an index into {_TEXTS}")
             value = texts[int(value)]
-        values[field.name] = _decode(annotations_of(kind)[field.name], value, texts, name)
+        values[field.name] = _decode(annotations_of(kind)[field.name], value, texts, name, is_exact)
     return kind(**values)

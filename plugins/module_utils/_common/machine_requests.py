@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from . import codec
 from .network import NO_REPORT, NetworkReport
 
 QUICK_SECONDS = 8
@@ -138,6 +139,7 @@ class VolumeReport:
     text: str = ""
 
 
+@codec.exact
 @dataclass(frozen=True)
 class MachineRequest:
     """What machines are to do and report.

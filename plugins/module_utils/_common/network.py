@@ -13,6 +13,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 
+from . import codec
+
 #: The interface between machines, the bridge of a machine's containers, and what the engine calls that bridge.
 MESH, BRIDGE, ENGINE_NETWORK = "flotilla-mesh", "flotilla0", "flotilla"
 SETTINGS_FILE = "/etc/flotilla/network.json"
@@ -218,6 +220,7 @@ class Route:
         return "" if shares and (self.host, self.path) != (other.host, other.path) else f"port {self.port}"
 
 
+@codec.exact
 @dataclass(frozen=True)
 class ApplicationNetwork:
     """The services and routes of one application."""

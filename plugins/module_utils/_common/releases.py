@@ -19,6 +19,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from . import codec
 from .codec import SHARED
 from .network import NO_NETWORK, ApplicationNetwork
 from .unit.records import BUILT
@@ -95,6 +96,7 @@ class Change:
     detail: str = ""
 
 
+@codec.exact
 @dataclass(frozen=True)
 class Release:
     """All that the cluster needs to roll a version of an application out, or back. It never changes.

@@ -14,6 +14,7 @@ import time
 import typing as t
 from urllib.parse import urlencode
 
+from .._common import protocol
 from .._common.unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
 from .._common.unit.records import Machine, Unit, UnitState
 from .._http import HttpClient, Reply, Tls, base_url, check_seconds
@@ -75,10 +76,10 @@ class FleetClient(FleetApi):
     def _error(self, text: str) -> ClusterError:
         return ClusterError(f"{self.endpoint}: {text}")
 
-    def exchange(self, method: str, path: str, body: object) -> tuple[int, dict[str, t.Any]]:
-        """Status and body of the answer to a request, also of one that fleet refuses."""
+    def _exchange(self, method: str, path: str, body: object) -> tuple[int, dict[str, t.Any], protocol.Version]:
         reply = self._reply(method, path, body)
-        return reply.status, _body(reply)
+        told = reply.headers or {}
+        return reply.status, _body(reply), protocol.read_server(told.get(protocol.HEADER, ""), told.get("Server", ""))
 
     def _request(
         self, method: str, path: str, body: object = None, missing: bool = False
@@ -95,7 +96,7 @@ class FleetClient(FleetApi):
         again = True
         while True:
             try:
-                reply = self._http.request(method, PREFIX + path, body)
+                reply = self._http.request(method, PREFIX + path, body, headers={protocol.HEADER: protocol.OURS.text})
             except HttpError as error:
                 if error.kind != "closed" or not again:
                     raise

@@ -29,7 +29,7 @@ Params = t.Mapping[str, t.Any]
 def _send(client: FleetClient, method: str, path: str, record: object = None) -> dict[str, t.Any]:
     status, body = client.exchange(method, path, record and codec.encode(record))
     if status >= 300:
-        raise ClusterError(printable(error_message(body), 1000) or "this fleet knows no volumes: run site.yml")
+        raise ClusterError(printable(error_message(body), 1000) or f"fleetd answered {status} without a reason")
     return body
 
 

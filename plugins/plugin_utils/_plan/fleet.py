@@ -12,7 +12,7 @@ import json
 import re
 import typing as t
 
-from ...module_utils._common import config
+from ...module_utils._common import config, protocol
 from ...module_utils._common.layout import Layout
 from ...module_utils._common.network import APPLICATION_KEYS
 from ...module_utils._fleet.users import machine_role
@@ -74,6 +74,16 @@ def configuration_problems(configuration: t.Mapping[str, t.Any]) -> t.Iterator[s
             yield f"fleet_agent_ttl is {value!r}: give at least {SHORTEST_TTL:g}s, as etcd has no shorter lease"
 
 
+def installed_version(host: Host) -> protocol.Version | None:
+    """Return the version of a machine's fleet; None for a host that has none yet."""
+    record = host.path("fleet_version")
+    # The record is written before the service is enabled, so a first run that was killed does not look like this.
+    is_set_up = all(host.path(name)["kind"] != "absent" for name in ("fleet_role", "fleet_at_boot"))
+    if record["kind"] == "absent":
+        return protocol.UNNUMBERED if is_set_up else None
+    return protocol.Version.parse(record["text"])
+
+
 def problems_of(
     settings: Fleet, servers: t.Sequence[str], configuration: t.Mapping[str, t.Any], host: Host, public_ip: str
 ) -> list[str]:
@@ -94,6 +104,8 @@ def problems_of(
         problems.append("fleet_coreos_compat writes below /usr, which roles leave alone on this host: set it to false")
     if host.values["fleet_python"] == "venv" and host.layout.has_bundle:
         problems.append("fleet_python is venv, but the bundle has fleet's libraries: remove the variable")
+    if (installed := installed_version(host)) and (problem := protocol.judge_upgrade(installed)):
+        problems.append(problem)
     return problems
 
 
@@ -329,6 +341,7 @@ def _files(
         "/etc/needrestart/conf.d/flotilla-fleet.conf": "needrestart.conf.j2",
     }
     files: list[dict[str, t.Any]] = [
+        {"path": protocol.VERSION_FILE, "content": f"{protocol.OURS.text}\n", "restart": False},
         {"path": "/etc/fleet/fleet.conf", "content": render("fleet.conf.j2")},
         # first, so that a killed play never leaves a machine without the key that it had
         *([{"path": OTHER_FILES_KEYS, "content": "\n".join([*other_keys, ""]), **secret}] if other_keys else []),

@@ -11,14 +11,18 @@ import json
 import re
 import typing as t
 
+from ...module_utils._common import protocol
 from ...module_utils._common.layout import USR
 from ...module_utils._common.unit.records import FILES
 from .. import _package  # noqa: F401  # pylint: disable=unused-import
 
 # isort: split
 from ....src.flotilla.deploy.compose.install import is_current
+from ....src.flotilla.deploy.git_compose import JobVariables
 from ....src.flotilla.deploy.render import command_line as _command_line
 from ....src.flotilla.deploy.render.unit_file import FLEETCTL
+from ....src.flotilla.deploy.spec import keys
+from .fleet import installed_version
 from .hosts import Cluster, Controller, Host
 
 #: The newest for Python 3.11, which Debian 12 has. What it needs comes from Debian.
@@ -155,6 +159,16 @@ def _compose_package(host: Host, version: str) -> list[str]:
     return ["docker-compose-plugin"] if "docker-ce" in host.packages else host.called("docker-compose-v2")
 
 
+def _job_problems(host: Host, kinds: t.Sequence[str], variables: t.Mapping[str, t.Any]) -> list[str]:
+    """Return what the job would refuse, before it replaces one that works."""
+    installed, errors = installed_version(host), list[str]()
+    if installed and (problem := protocol.judge_client(protocol.OURS, installed)):
+        return [problem]
+    if kinds == ["compose"]:
+        keys.read(JobVariables, {**variables, "compose": "compose.yaml", "service_group": "any"}, errors)
+    return [f"git_variables: {error}" for error in errors]
+
+
 def plan_from_git(
     host: Host,
     cluster: Cluster,
@@ -190,6 +204,7 @@ def plan_from_git(
     problems = list(_problems(repository, name, wanted, secrets, host_keys))
     problems += _commit_problems(branch, signed, secrets["signers"], rollback)
     package = _compose_package(host, docker_compose) if wanted == ["compose"] else []
+    problems += _job_problems(host, wanted, variables) if state == "present" else []
     if state not in ("present", "absent"):
         problems.append(f"git_state is '{state}': give present or absent")
     if problems:
@@ -205,6 +220,7 @@ def plan_from_git(
         "files": {key: f"{text.rstrip()}\n" for key, text in texts.items() if text},
         # A failed play makes the job roll back, which brings no lost machine back.
         "variables": {"service_allow_downtime": True, **own, **variables},
+        "version": protocol.OURS.text,
         **({"rollback": rollback} if rollback else {}),
     }
     words = [FLEETCTL, "from-git", f"--branch={branch}", f"--interval={interval:g}", repository, playbook]

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from ...module_utils._common.layout import USR, Layout
 from ...module_utils._common.network import SETTINGS_FILE
+from ...module_utils._common.protocol import VERSION_FILE
 from .. import _bundle
 from .etcd import BOOTSTRAP_FILE, UNFINISHED
 from .etcd_programs import INSTALLER, ROOT
@@ -82,6 +83,7 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "etcd_role": "/etc/flotilla/etcdctl.env",
             "docker_role": f"{USR.library}/fleet",
             "fleet_role": f"{USR.library}/fleet",
+            "fleet_version": VERSION_FILE,
             "network_role": SETTINGS_FILE,
             "docker_configured": "/etc/systemd/system/docker.service.d/flotilla-leftovers.conf",
             "fleet_at_boot": "/etc/systemd/system/multi-user.target.wants/fleet.service",

@@ -14,6 +14,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
+from ..common import protocol
 from ..common.unit.api import NOT_THERE, PREFIX, FleetApi, error_message, path_part
 from .errors import CtlError, UnreachableError
 from .wire import Connection, Response, WireError
@@ -308,25 +309,29 @@ class Client(FleetApi):
 
     # transport
 
-    def exchange(self, method: str, path: str, body: object, seconds: float) -> tuple[int, Json]:
-        """Return status and body of the answer to one request, also of an error; ``seconds`` is its timeout."""
-        raw = None if body is None else json.dumps(body).encode()
-        self._debug_line(f"{method} {self.endpoint.url} {PREFIX}{path}")
+    def exchange_within(self, method: str, path: str, body: object, seconds: float) -> tuple[int, Json]:
+        """Do an :meth:`exchange` with a timeout of its own."""
         self._connection.set_timeout(seconds)
         try:
-            status, text = self._send(method, path, raw)
+            return self.exchange(method, path, body)
         except (OSError, WireError) as exc:
             self.close()
             raise self.endpoint.explain(exc, seconds) from None
         finally:
             self._connection.set_timeout(self.timeout or None)
-        return status, self._answer(200, text, missing=False)[1]
+
+    def _exchange(self, method: str, path: str, body: object) -> tuple[int, Json, protocol.Version]:
+        self._debug_line(f"{method} {self.endpoint.url} {PREFIX}{path}")
+        response, text = self._send(method, path, None if body is None else json.dumps(body).encode())
+        told = response.headers
+        server = protocol.read_server(told.get(protocol.HEADER.lower(), ""), told.get("server", ""))
+        return response.status, self._answer(200, text, missing=False)[1], server
 
     def _error(self, text: str) -> CtlError:
         return CtlError(text)
 
-    def _send(self, method: str, path: str, raw: bytes | None) -> tuple[int, bytes]:
-        headers = {"Accept": "application/json"}
+    def _send(self, method: str, path: str, raw: bytes | None) -> tuple[Response, bytes]:
+        headers = {"Accept": "application/json", protocol.HEADER: protocol.OURS.text}
         if raw is not None:
             headers["Content-Type"] = "application/json"
         reused = self._connection.is_open
@@ -341,7 +346,7 @@ class Client(FleetApi):
             return self._send(method, path, raw)
         if not response.keeps:
             self._connection.close()
-        return response.status, text
+        return response, text
 
     def _debug_line(self, text: str) -> None:
         if self._debug:
@@ -351,12 +356,12 @@ class Client(FleetApi):
         raw = None if body is None else json.dumps(body).encode()
         self._debug_line(f"{method} {self.endpoint.url} {PREFIX}{path}")
         try:
-            status, text = self._send(method, path, raw)
+            response, text = self._send(method, path, raw)
         except (OSError, WireError) as exc:
             self.close()
             raise self.endpoint.explain(exc, self.timeout) from None
-        self._debug_line(f"{status} {len(text)} bytes")
-        return self._answer(status, text, missing)
+        self._debug_line(f"{response.status} {len(text)} bytes")
+        return self._answer(response.status, text, missing)
 
     def _answer(self, status: int, text: bytes, missing: bool) -> tuple[int, Json]:
         try:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeVar
 from urllib.parse import urlencode
 
-from ..common import codec
+from ..common import codec, protocol
 from ..common.machine_requests import SLOW_SECONDS, MachineReport, MachineReports, MachineRequest
 from ..common.releases import (
     Application,
@@ -21,9 +21,9 @@ from ..common.releases import (
     ReleaseStatus,
     Submission,
 )
-from ..common.unit.api import NOT_THERE, error_message
+from ..common.unit.api import error_message
 from ..common.volumes import MovePlan, MoveRequest, Volume, VolumeList, VolumeStatus
-from .errors import CtlError, UnreachableError
+from .errors import CtlError, UnreachableError, VersionError
 
 T = TypeVar("T")
 Json = dict[str, Any]
@@ -87,6 +87,8 @@ def _machine_request(request: MachineRequest) -> Request:
 def _decoded(kind: type[T], answer: Json) -> T:
     try:
         return codec.decode(kind, answer)
+    except codec.UnknownKeyError as error:
+        raise VersionError(protocol.explain_stored_key(error.key)) from None
     except ValueError as error:
         raise CtlError(f"what answers is not fleet's API: {error}") from None
 
@@ -103,8 +105,8 @@ class Cluster:
             message = error_message(body)
             if status == 503:
                 raise UnreachableError(f"fleetd cannot do this now: {message or 'it gave no reason'}")
-            if status in NOT_THERE and not message:
-                raise CtlError("this cluster's fleet is too old to know applications and their volumes: run site.yml")
+            if status == protocol.REFUSED:
+                raise VersionError(message)
             if status >= 300:
                 raise CtlError(message or f"fleetd answered {status} without a reason; its log may say why")
         return [body for _status, body in answers]

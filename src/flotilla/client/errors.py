@@ -14,5 +14,9 @@ class UnreachableError(CtlError):
     """fleetd does not answer, or cannot reach etcd; it may again in a moment."""
 
 
+class VersionError(CtlError):
+    """The client and the cluster do not understand each other, or the cluster is being upgraded."""
+
+
 class UsageError(Exception):
     """The command line makes no sense; exit status 2."""

@@ -92,7 +92,7 @@ class Session:
         self.mend()
         answers = []
         for request in requests:
-            answers.append(self.client.exchange(*request))
+            answers.append(self.client.exchange_within(*request))
             if answers[-1][0] >= 300:
                 break
         return answers

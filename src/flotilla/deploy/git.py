@@ -25,8 +25,9 @@ from tempfile import mkdtemp
 from typing import Any
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError, UsageError
+from ..client.errors import CtlError, UsageError, VersionError
 from ..client.session import Session, tell
+from ..common import protocol
 from ..common.layout import installed
 from ..common.sd_notify import notify
 from .errors import ReleaseFailedError
@@ -298,6 +299,8 @@ class Deployer:
 
         try:
             deploy_compose(Cluster(self._session), variables, self._repository.folder, commit)
+        except VersionError:
+            raise  # not the commit's fault: it stays due
         except CtlError as error:
             tell(str(error))
             return sentence(error.summary if isinstance(error, ReleaseFailedError) else str(error))
@@ -365,6 +368,12 @@ def prepare(settings: Mapping[str, Any], folder: Path) -> dict[str, Path]:
     return {name: folder / name for name in settings["files"]}
 
 
+def check_settings(settings: Mapping[str, Any]) -> None:
+    """Raise VersionError unless from_git.yml of this protocol has written a job's settings."""
+    if problem := protocol.judge_client(protocol.Version.parse(settings.get("version", "")), protocol.OURS):
+        raise VersionError(problem)
+
+
 def _say(problem: str, good: str) -> None:
     """fleetd asks a service that has reloaded what went wrong, and shows it as the reason in list-units.
 
@@ -389,10 +398,13 @@ def from_git(session: Session, arguments: list[str]) -> int:
     known = deployer.record.reason
     is_ready = False
     while True:
+        is_refused = False
         try:
+            check_settings(given)
             deployer.look()
             problem = deployer.record.reason
         except CtlError as exc:
+            is_refused = isinstance(exc, VersionError)
             problem = "; ".join(filter(None, (deployer.record.reason, str(exc))))
         if problem and problem != known and not is_ready:
             # who has just started it waits for that, and is told; the next start goes on
@@ -403,3 +415,5 @@ def from_git(session: Session, arguments: list[str]) -> int:
             is_ready = True
         _say(problem, f"{branch} runs commit {short(deployer.record.good)}")
         time.sleep(session.options.seconds("interval"))
+        if is_refused:
+            raise CtlError(problem)  # systemd starts it again, with the program that the machine has by now

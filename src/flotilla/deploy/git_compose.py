@@ -27,7 +27,7 @@ _VARIABLES_HINT = (
 
 
 @dataclass(frozen=True, kw_only=True)
-class _Variables:
+class JobVariables:
     """The role's specification describes them."""
 
     compose: str = key("")
@@ -64,9 +64,7 @@ def _listed(value: object) -> Sequence[object]:
 def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Path, commit: str) -> None:
     """Deploy, and return when the release's monitoring is over. Raises CtlError."""
     errors: list[str] = []
-    given = keys.read(
-        _Variables, {name: variables[name] for name in keys.keys_of(_Variables) if name in variables}, errors
-    )
+    given = keys.read(JobVariables, variables, errors)
     if given is None:
         raise RefusedError(f"git_variables: {error}" for error in errors)
     sources = Sources(

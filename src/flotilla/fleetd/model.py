@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
 
 from ..common import codec
 from ..common.backups import BACKUP_FIELDS, BackupState
+from ..common.protocol import PROTOCOL
 from ..common.releases import SECTION
 from ..common.unit.file import Requirements, requirements, serialize, unit_hash
 from ..common.unit.name import expand, is_part, is_quadlet
@@ -146,6 +147,7 @@ class Machine:
     """That of the host."""
     certificates_end: int = 0
     """When the first of its certificates ends, in seconds since the epoch; 0: not told."""
+    protocol: int = PROTOCOL
 
 
 class Failed(NamedTuple):
@@ -448,7 +450,7 @@ def decode_places(key: str, text: bytes | str) -> dict[str, str]:
 
 
 def encode_machine(machine: Machine) -> str:
-    always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "version")
+    always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "protocol", "version")
     if_any = ("booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings")
     return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
 
@@ -471,4 +473,5 @@ def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
         name=_text(key, record, "name"),
         certificates_end=int(_number(key, record, "certificates_end")),
         podman=_text(key, record, "podman"),
+        protocol=int(_number(key, record, "protocol")),
     )

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
+from .. import protocol
 from .option import UnitOption
 from .records import Machine, Unit, UnitState
 
@@ -25,8 +26,10 @@ NOT_THERE = (404, 405)  # 405: upstream's answer to a method that only ours has
 class FleetApi:
     """Works with this collection's fleetd and with upstream 1.0.0, whose answers have no ``reason`` and no ``error``.
 
-    Who derives from it makes the requests: :meth:`_request` and :meth:`_error`.
+    Who derives from it makes the requests: :meth:`_request`, :meth:`_exchange` and :meth:`_error`.
     """
+
+    _is_understood = False
 
     def _request(self, method: str, path: str, body: object = None, missing: bool = False) -> tuple[int, Json]:
         """Status and answer of a request to a path below ``PREFIX``; raises for others than success.
@@ -38,6 +41,27 @@ class FleetApi:
     def _error(self, text: str) -> Exception:
         """What is raised for an answer that makes no sense, or for want of a resource."""
         raise NotImplementedError
+
+    def _exchange(self, method: str, path: str, body: object) -> tuple[int, Json, protocol.Version]:
+        """Send a request with our version, and return status and body of any answer, and the server's version."""
+        raise NotImplementedError
+
+    def exchange(self, method: str, path: str, body: object) -> tuple[int, Json]:
+        """Return status and body of the answer to a request about applications or volumes, also of an error.
+
+        A server of another protocol gives ``protocol.REFUSED``. It gets no request that writes, as it might not refuse.
+        """
+        if method != "GET" and not self._is_understood:
+            status, answer = self.exchange("GET", "/version", None)
+            if status >= 300:
+                return status, answer
+        status, answer, server = self._exchange(method, path, body)
+        problem = protocol.judge_client(protocol.OURS, server)
+        self._is_understood = not problem
+        # other errors may come from something in front of fleetd
+        if problem and (status < 300 or status in NOT_THERE):
+            return protocol.REFUSED, {"error": {"message": problem}}
+        return status, answer
 
     def machines(self) -> list[Machine]:
         """All machines that are present, by id."""

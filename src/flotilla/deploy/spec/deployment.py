@@ -11,7 +11,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from ...common import codec
+from ...client.errors import VersionError
+from ...common import codec, protocol
 from . import keys
 from .proxy import Proxy
 from .service import Service
@@ -38,6 +39,7 @@ class Build:
     options: Sequence[str]
 
 
+@codec.exact
 @dataclass(frozen=True)
 class Deployment:
     """The services and proxies of an application.
@@ -90,8 +92,14 @@ class Deployment:
 
     @classmethod
     def from_json(cls, text: str) -> Deployment | None:
-        """Return what :meth:`to_json` wrote; None for the empty description of a removal, or of no release."""
-        return codec.decode(cls, json.loads(text)) if text else None
+        """Return what :meth:`to_json` wrote; None for the empty description of a removal, or of no release.
+
+        Raises VersionError for one with keys of a later version.
+        """
+        try:
+            return codec.decode(cls, json.loads(text)) if text else None
+        except codec.UnknownKeyError as error:
+            raise VersionError(protocol.explain_stored_key(error.key)) from None
 
 
 def read_descriptions(kind: type[T], descriptions: Iterable[object], errors: list[str]) -> list[T]:

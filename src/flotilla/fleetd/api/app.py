@@ -7,8 +7,8 @@ Where it differs from upstream on purpose is listed in ``tests/fleet/test_contra
 ``Unit.reason`` (why a wanted unit is not placed), ``namePrefix`` and ``withReason`` of ``/units``,
 ``GET /fleet/v1/events``, what a machine says of a unit (``/units/NAME/status``, ``journal``, ``restart``),
 ``/machines/ID/drain``, ``usage`` and ``volumes``, ``/rebalance``, ``/announcements``, ``/notices``, ``/files``,
-``/backups``, ``/applications``, ``/images``, ``/machine-requests``, ``/volumes``, ``/volume-moves``, and
-roles over TCP. ``GET /records`` is for the page of ``fleetctl web``.
+``/backups``, ``/applications``, ``/images``, ``/machine-requests``, ``/volumes``, ``/volume-moves``,
+``/version``, and roles over TCP. ``GET /records`` is for the page of ``fleetctl web``.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from aiohttp import hdrs, web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from ... import __version__
+from ...common import protocol
 from ...common.unit.name import quote
 from ...etcd import EtcdError
 from ..engine.notices import Notice
@@ -50,6 +51,8 @@ TOKEN_LIMIT = 100  # items on a page
 LINE_MAX = 16 * 1024  # bytes of a request line or a header: a name of 256 bytes, escaped, is 768
 SERVER = f"fleetd/{__version__}"
 _WRITES = (hdrs.METH_PUT, hdrs.METH_DELETE, hdrs.METH_PATCH, hdrs.METH_POST)
+#: Paths whose bodies change with the protocol. All others stay as they are, for clients of any version.
+_BY_PROTOCOL = ("/applications", "/machine-requests", "/volumes", "/volume-moves")
 _METHODS = (*_WRITES, hdrs.METH_GET, hdrs.METH_HEAD, hdrs.METH_OPTIONS)
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
@@ -68,6 +71,18 @@ def _check_role(request: web.Request, resource: str) -> None:
         )
 
 
+def _check_protocol(request: web.Request) -> None:
+    """Refuse a client of another protocol. One that tells none, such as curl, may read."""
+    told = request.headers.get(protocol.HEADER, "")
+    problem = protocol.judge_client(protocol.Version.parse(told), protocol.OURS)
+    if problem and (told or request.method in _WRITES):
+        raise ApiError(protocol.REFUSED, problem)
+
+
+async def _get_version(_request: web.Request) -> web.Response:
+    return json_answer(protocol.OURS._asdict())
+
+
 def _resource(name: str, refusal: tuple[int, str] | None = None, **methods: Handler) -> Handler:
     """A handler for one path: by method, with upstream's words for the methods it does not know."""
     known = " and ".join(", ".join(methods).rsplit(", ", 1))
@@ -79,6 +94,8 @@ def _resource(name: str, refusal: tuple[int, str] | None = None, **methods: Hand
         if handler is None:
             raise ApiError(status, text)
         _check_role(request, name)
+        if request.path.removeprefix(PREFIXES[0]).removeprefix(PREFIXES[1]).startswith(_BY_PROTOCOL):
+            _check_protocol(request)
         response = await handler(request)
         # a stream has been sent by now, and was restricted line by line
         if CONNECTION.get().client.role is Role.VIEWER and isinstance(response, web.Response):
@@ -112,6 +129,7 @@ async def _answer(request: web.Request, handler: Handler) -> tuple[web.StreamRes
 
 async def _on_prepare(_request: web.Request, response: web.StreamResponse) -> None:
     response.headers[hdrs.SERVER] = SERVER
+    response.headers[protocol.HEADER] = protocol.OURS.text
     if response.headers.get(hdrs.CONTENT_TYPE) == "application/octet-stream":
         del response.headers[hdrs.CONTENT_TYPE]  # aiohttp's default for an answer without a body
 
@@ -142,6 +160,7 @@ def _routes(
         "/machine-requests": _resource("machine-requests", POST=apps.post_machine_request),
         "/volumes": _resource("volume", GET=volumes.list, PUT=volumes.put, DELETE=volumes.delete),
         "/volume-moves": _resource("volume-moves", POST=volumes.post_move, DELETE=volumes.delete_move),
+        "/version": _resource("version", GET=_get_version),
         "/backups": _resource("backups", GET=units.get_backup, PATCH=units.patch_backup),
         "/notices": _resource("notices", GET=units.list_notices),
         "/rebalance": _resource("rebalance", GET=units.rebalance, POST=units.rebalance),

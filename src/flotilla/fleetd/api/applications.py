@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from aiohttp import web
 
+from ...common import protocol
 from ...common.image_names import kept_name
 from ...common.machine_requests import MachineReport, MachineReports, MachineRequest
 from ...common.releases import (
@@ -30,7 +31,7 @@ from ...common.unit.name import quote, validate_unit_name
 from ..files import File, FileError, FileStore
 from ..model import JOB_STATES, Machine
 from ..releases import history
-from ..releases.store import ConflictError, ReleaseStore
+from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
 from .answers import ApiError, json_answer
 from .bodies import check_volume, json_body, record_answer, record_body
 from .connections import CONNECTION
@@ -128,6 +129,8 @@ class Applications:
             check_volume(volume.machine, volume.name)
         try:
             application = await self.store.submit(name, submission)
+        except MixedVersionsError as error:
+            raise ApiError(protocol.REFUSED, str(error)) from None
         except ConflictError as error:
             raise ApiError(409, str(error)) from None
         CONNECTION.get().what += f" release={application.base[0]} author={quote(submission.status.author)}"

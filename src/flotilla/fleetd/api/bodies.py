@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 from aiohttp import web
 
-from ...common import codec
+from ...common import codec, protocol
 from ...common.unit.name import is_machine_id, quote
 from ...common.volumes import VOLUME_NAME
 from .answers import ApiError, json_answer
@@ -37,7 +37,10 @@ async def json_body(request: web.Request) -> Any:
 
 async def record_body(request: web.Request, kind: type[T]) -> T:
     try:
-        return codec.decode(kind, await json_body(request))
+        return codec.decode(kind, await json_body(request), is_exact=True)
+    except codec.UnknownKeyError as error:
+        client = protocol.Version.parse(request.headers.get(protocol.HEADER, ""))
+        raise ApiError(protocol.REFUSED, protocol.explain_sent_key(error.key, client)) from None
     except ValueError as error:
         raise ApiError(400, f"unable to decode body: {error}") from None
 

@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Any, cast
 
 from ... import etcd as e
+from ...common import protocol
 from ...common.network import ApplicationNetwork, Peer
 from ...common.releases import (
     Application,
@@ -23,7 +24,6 @@ from ...common.releases import (
     certificates_group,
 )
 from ...common.unit.records import BUILT
-from ..engine.host import release_order
 from ..engine.image import Image
 from ..engine.notices import missed
 from ..files import FileStore, is_versioned
@@ -32,12 +32,14 @@ from ..volumes.store import record_volumes
 from . import history, observe
 
 _KINDS = ("unit", "target", "state", "presence", "metadata", "drain", "application")
-#: The first version of fleetd whose leader rolls out all that a release holds.
-_FIRST_VERSION = "3.1.0"
 
 
 class ConflictError(Exception):
     """A request that does not fit what the cluster has now; the text says why and what to do."""
+
+
+class MixedVersionsError(ConflictError):
+    """Some machines have been upgraded, and others not yet."""
 
 
 class ReleaseStore:
@@ -181,13 +183,10 @@ class ReleaseStore:
 
 
 def _check_versions(image: Image) -> None:
-    """Any machine may become the leader, and an older one would leave the release lying."""
     for machine in image.presence.values():
-        if machine.version and release_order(machine.version) < release_order(_FIRST_VERSION):
-            raise ConflictError(
-                f"machine {machine.name or machine.id} runs fleet {machine.version}, and deployments need"
-                f" {_FIRST_VERSION} on all machines: run site.yml"
-            )
+        version = protocol.Version(machine.version, machine.protocol)
+        if problem := protocol.judge_machine(machine.name or machine.id, version):
+            raise MixedVersionsError(problem)
 
 
 def _check_base(application: Application, submission: Submission) -> None:

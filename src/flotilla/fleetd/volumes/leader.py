@@ -85,8 +85,6 @@ class Leader:
         host = self.engine.image.host_name(machine)
         if report.failure:
             raise WorkError(f"{host}{' did not answer' * bool(report.unreachable)}: {report.failure}")
-        if len(report.volume_reports) != len(tasks):  # version 3.0 ignores them
-            raise WorkError(f"{host} runs a fleet that is too old to copy volumes: run site.yml")
         return report.volume_reports
 
     def snapshot(self, machine: str, application: str) -> StoredSnapshot:

@@ -37,7 +37,9 @@ def planned(
 
 def test_the_job_runs_on_one_machine_and_has_its_secrets_in_a_file():
     plan = planned(
-        "https://bot@git.example/Shop.git", secrets={"token": "t0p", "vault": "v"}, variables={"a": "s3cret"}
+        "https://bot@git.example/Shop.git",
+        secrets={"token": "t0p", "vault": "v"},
+        variables={"service_compose_variables": {"A": "s3cret"}},
     )
     assert plan.problems == []
     assert plan.job == "deploy-shop"
@@ -45,7 +47,7 @@ def test_the_job_runs_on_one_machine_and_has_its_secrets_in_a_file():
     assert settings["files"] == {"login": "username=bot\npassword=t0p\n", "vault": "v\n"}
     assert settings["variables"] == {
         "service_allow_downtime": True,
-        "compose": "compose.yaml", "service_group": "shop", "a": "s3cret"
+        "compose": "compose.yaml", "service_group": "shop", "service_compose_variables": {"A": "s3cret"}
     }  # fmt: skip
     options = parse_unit(plan.unit)
     check_requirements(options)
