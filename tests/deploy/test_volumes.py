@@ -74,16 +74,6 @@ def test_data_that_may_be_left_behind_refuse_nothing(more: dict[str, Any]) -> No
         assert (plan.errors, "\nSticky=false\n" in plan.units[1]["content"]) == ([], True)
 
 
-def test_a_unit_from_before_the_records_has_its_data_where_it_ran_even_if_that_machine_is_away() -> None:
-    before = running([NOTES], machine="dead")
-    before["stored"] = [
-        {**one, "content": one["content"].replace("Data=notes", "Sticky=true")} for one in before["stored"]
-    ]
-    plan = service_plan([NOTES], **before, missing=("dead",))
-    assert (plan.errors, [one.key for one in plan.plan.volumes]) == ([], [("dead", "notes")])
-    assert "which is not present" in service_plan([{**NOTES, "name": "renamed"}], **before, missing=("dead",)).errors[0]
-
-
 @pytest.mark.parametrize(
     ("beside", "names"),
     [
@@ -151,13 +141,10 @@ def test_the_volume_of_another_application_has_to_be_declared_as_external() -> N
     assert service_plan([reader], **{**there, "stored": []}).plan.volumes == (replace(RECORD, application="blog"),)
 
 
-def test_no_rollback_goes_to_a_release_that_cannot_follow_a_volume() -> None:
+def test_a_rollback_follows_a_volume_that_has_moved() -> None:
     there = running([NOTES])
-    old = replace(there["current"], description=there["current"].description.replace('"data": ["notes"], ', ""))
-    for record, refused in ((RECORD, False), (replace(RECORD, previous=("two",)), True)):
-        state = StillCluster(there["stored"], BOTH, volumes=[record]).state("shop")
-        assert bool(plan_rollback(old, state).errors) is refused
-        assert not plan_rollback(there["current"], state).errors
+    state = StillCluster(there["stored"], BOTH, volumes=[replace(RECORD, previous=("two",))]).state("shop")
+    assert not plan_rollback(there["current"], state).errors
 
 
 def adoption(adopt: bool, **cluster: Any) -> Planned:

@@ -164,7 +164,7 @@ def test_a_fleetd_without_records_ends_the_command(capfd: pytest.CaptureFixture[
     with http.server.HTTPServer(("127.0.0.1", 0), http.server.BaseHTTPRequestHandler) as old:
         threading.Thread(target=old.handle_request, daemon=True).start()
         assert main([f"--endpoint=http://127.0.0.1:{old.server_port}", "web", "--no-browser"]) == 1
-    assert "run site.yml" in capfd.readouterr().err
+    assert "does not serve the page" in capfd.readouterr().err
 
 
 def test_the_address_is_in_no_command_line(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ from ..common.volumes import Home, Volume, VolumeIndex, is_folder, overlaps
 from . import data
 from .spec.deployment import Deployment
 from .spec.service import Service
-from .stored import claims_of, placement_of
+from .stored import claims_of
 
 NEW_VOLUMES = "begin without those data (--new-volumes, service_new_volumes)"
 
@@ -71,15 +71,7 @@ class VolumePlanner:
             for unit in _units(service)
             for name in service.data
         }
-        # Units that were stored before there were records have their data where they run.
-        self._earlier = [
-            self._record(name, unit.last_machine)
-            for unit in state.own_units
-            if unit.last_machine and not placement_of(unit.name, unit.content).data
-            for name in _mounted_by(unit)
-        ]
-        known = {one.key for one in state.volumes}
-        self._add(one for one in self._earlier if one.key not in known and self._is_needed(one.name))
+        self._index = VolumeIndex(state.volumes)
 
     def _is_needed(self, name: str) -> bool:
         return any(overlaps(name, needed) for needed in self._needed)
@@ -206,7 +198,7 @@ class VolumePlanner:
         left = {one.name for one in self._state.volumes if one.application == self._deployment.name and one.used}
         before = Deployment.from_json(self._state.release.description) or Deployment("")
         left -= {expand(name, one.unit("1")) for one in before.services for name in data.own_data(one)}
-        filled = {one.name for one in (*self._earlier, *(one for one in self._state.volumes if one.used))}
+        filled = {one.name for one in self._state.volumes if one.used}
         for service in self._deployment.services:
             same = before.service(service.name)
             renamed = [
