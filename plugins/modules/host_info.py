@@ -267,6 +267,7 @@ host:
           came, and C(settings) what was in its C(daemon.json) then, with those values only that decide something.
         - C(snapshotter) says whether it uses containerd's image store, and C(snapshotter_setting) what C(daemon.json)
           says of that now. C(images) are listed only while it runs.
+        - C(needs_iptables) says whether containers of applications run in a network that a docker before 28 has made.
       type: dict
       sample:
         containers: 2
@@ -278,6 +279,7 @@ host:
         remapped: false
         snapshotter: false
         snapshotter_setting: null
+        needs_iptables: false
         images: ["postgres:17"]
         flags: [containerd]
         settings:

@@ -17,6 +17,8 @@ from . import codec
 
 #: The interface between machines, the bridge of a machine's containers, and what the engine calls that bridge.
 MESH, BRIDGE, ENGINE_NETWORK = "flotilla-mesh", "flotilla0", "flotilla"
+#: The option of that network by which docker 28 and newer let other machines reach its containers.
+GATEWAY_MODE = "com.docker.network.bridge.gateway_mode_ipv4"
 SETTINGS_FILE = "/etc/flotilla/network.json"
 #: Holds the machine's private key. AppArmor's profile of ``wg`` (Ubuntu since 25.04) allows only /etc/wireguard.
 KEY_DIRECTORY = "/etc/wireguard/flotilla"

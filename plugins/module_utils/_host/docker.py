@@ -18,6 +18,7 @@ import socket
 import typing as t
 
 from .._common.layout import OPT, USR
+from .._common.network import ENGINE_NETWORK, GATEWAY_MODE
 from . import before as _host_before
 
 CONFIG = "/etc/docker/daemon.json"
@@ -117,6 +118,17 @@ def _read_store(runs: bool, places: t.Sequence[str], configured: t.Any) -> dict[
     return {"drivers": other if snapshotter else own, "snapshotter": snapshotter, "images": []}
 
 
+def _needs_iptables() -> bool:
+    """Return whether containers run in a network of ours that only rules in iptables keep open to other machines.
+
+    That is one which a docker before 28 has made. The network service makes it anew when no container uses it.
+    """
+    network = _ask(f"/networks/{ENGINE_NETWORK}") or {}
+    if not network.get("Containers") or GATEWAY_MODE in (network.get("Options") or ()):
+        return False
+    return not str(((_ask("/info") or {}).get("FirewallBackend") or {}).get("Driver")).startswith("nftables")
+
+
 def read_docker() -> dict[str, t.Any]:
     """Look at the host's docker."""
     now, flags = _settings(CONFIG), _flags()
@@ -140,6 +152,7 @@ def read_docker() -> dict[str, t.Any]:
         **_read_store(flags is not None, places, configured),
         "remapped": len(places) > 1,
         "snapshotter_setting": configured,
+        "needs_iptables": flags is not None and _needs_iptables(),
         "flags": sorted(flags or ()),
         "settings": without_secrets(theirs),
     }

@@ -223,6 +223,11 @@ def host_problems(daemon: Daemon, host: t.Mapping[str, t.Any], probe_image: str 
             f"docker has {' and '.join(kept)} here, and would not find them with {key} {wanted}, as it has {present}"
             f" now: keep {key} at {present} (docker_daemon), or remove them or move them by hand first"
         )
+    if host["needs_iptables"] and daemon.get("firewall-backend") == "nftables":
+        yield (
+            "firewall-backend nftables would cut the containers here off from other machines, as a docker before 28 has"
+            " made their network: set it after an update of docker and a reboot (reboot.yml -e reboot_always=true)"
+        )
     if host["swarm"] and daemon.get("live-restore"):
         yield (
             "docker is part of a swarm here, and does not start with live-restore: set live-restore to false in"

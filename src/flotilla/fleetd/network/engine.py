@@ -14,7 +14,7 @@ from typing import Any
 
 import aiohttp
 
-from ...common.network import BRIDGE, ENGINE_NETWORK, MESH, Peer
+from ...common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
 from ..docker_api import SOCKET, is_podman
 from .system import succeeds
 
@@ -25,14 +25,13 @@ LEASE_LABEL, SERVICE_LABEL = "flotilla.lease", "flotilla.network-service"
 SECONDS = 30.0
 # "died" and "remove" are podman's words
 _EVENTS = ["start", "die", "died", "destroy", "remove", "pause", "unpause", "rename", "health_status"]
-_GATEWAY_MODE = "com.docker.network.bridge.gateway_mode_ipv4"
 
 
 def _gateway_options(info: Json) -> dict[str, str]:
     """Return the options of the network that depend on docker's version. ``info`` is its answer to ``GET /info``."""
     # docker 28 drops what other machines send to a container's own address; the network's rules judge that
     major = str(info.get("ServerVersion")).partition(".")[0]
-    return {_GATEWAY_MODE: "nat-unprotected"} if major.isdigit() and int(major) >= 28 else {}
+    return {GATEWAY_MODE: "nat-unprotected"} if major.isdigit() and int(major) >= 28 else {}
 
 
 def _describe_outdated(info: Json) -> str:
@@ -119,7 +118,7 @@ class Engine:
         known = await self._ask("GET", f"/networks/{ENGINE_NETWORK}")
         info = {} if is_podman() else await self._ask("GET", "/info")
         if known and [one.get("Subnet") for one in known["IPAM"]["Config"] or ()] == [own.subnet]:
-            if (known.get("Options") or {}).get(_GATEWAY_MODE) == _gateway_options(info).get(_GATEWAY_MODE):
+            if (known.get("Options") or {}).get(GATEWAY_MODE) == _gateway_options(info).get(GATEWAY_MODE):
                 return ""
             if known.get("Containers"):
                 return _describe_outdated(info)

@@ -92,11 +92,12 @@ def test_a_docker_that_runs_is_asked_for_its_store(host: Path, monkeypatch: pyte
     """docker 29, which is played, has containerd's store with no key in daemon.json."""
     answers = {
         b"/info": {"Driver": "overlayfs", "DriverStatus": [["driver-type", "io.containerd.snapshotter.v1"]]},
+        b"/networks/flotilla": {"Containers": {"id": {}}, "Options": {}},
         b"/images/json": [{"Id": "sha256:a", "RepoTags": ["web:1"]}, {"Id": "sha256:b", "RepoTags": []}],
     }
 
     def serve() -> None:
-        for _request in answers:
+        for _request in range(4):
             with server.accept()[0] as client:
                 path = client.recv(4096).split()[1]
                 client.sendall(b"HTTP/1.0 200 OK\r\n\r\n" + json.dumps(answers[path]).encode())
@@ -110,6 +111,7 @@ def test_a_docker_that_runs_is_asked_for_its_store(host: Path, monkeypatch: pyte
         threading.Thread(target=serve, daemon=True).start()
         found = docker.read_docker()
     assert (found["snapshotter"], found["snapshotter_setting"]) == (True, None)
+    assert found["needs_iptables"]
     assert (found["drivers"], found["images"]) == (["overlayfs"], ["sha256:b", "web:1"])
 
 

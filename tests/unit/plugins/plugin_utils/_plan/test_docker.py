@@ -249,6 +249,7 @@ HOST: dict[str, t.Any] = {
     "snapshotter": False,
     "snapshotter_setting": None,
     "images": [],
+    "needs_iptables": False,
     "flags": ["host", "containerd"],
     "settings": {"data-root": "/srv/docker"},
 }
@@ -314,6 +315,7 @@ def test_what_a_host_gets_beside_its_own_settings(asked, host, patch):
             },
             "with containerd-snapshotter true",
         ),
+        ({"firewall-backend": "nftables"}, {"needs_iptables": True}, "reboot"),
         ({"live-restore": True}, {"swarm": True}, "does not start with live-restore"),
         ({"registry-mirrors": []}, {"flags": ["registry-mirror"]}, "dockerd is started with --registry-mirror"),
     ],
@@ -328,7 +330,8 @@ def test_what_would_lose_containers_is_refused(daemon, host, sentence):
     [
         ({}, {}),
         ({"data-root": "/srv/docker", "storage-driver": "overlay2", "icc": True}, {}),
-        ({}, {"snapshotter": True}),
+        ({}, {"snapshotter": True, "needs_iptables": True}),
+        ({"firewall-backend": "nftables"}, {}),
         ({"features": {"containerd-snapshotter": True}}, {"snapshotter": True}),
         ({"data-root": "/new"}, {"containers": 0, "volumes": 0}),
         ({}, {"settings": {}, "flags": ["data-root"]}),
