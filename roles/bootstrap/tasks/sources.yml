@@ -1,7 +1,10 @@
 ---
 - name: sources | Ask apt what it would install
   ansible.builtin.command:
-    argv: "{{ ['apt-cache', 'policy'] + __bootstrap_install.required | list }}"
+    argv: "{{ ['apt-cache', 'policy'] + (__bootstrap_no_cache if ansible_check_mode else []) + __bootstrap_install.required | list }}"
+  vars:
+    # apt would write these files if they are stale
+    __bootstrap_no_cache: ["--option=Dir::Cache::pkgcache=", "--option=Dir::Cache::srcpkgcache="]
   environment:
     LC_ALL: C
   register: __bootstrap_policy
