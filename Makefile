@@ -194,6 +194,14 @@ bench-healing: venv base ## idle processor time beside 051072ef, Swarm with a si
 bench-volumes: venv base ## PostgreSQL with 1 GB under writes: what a standby costs, moves and failovers: about twenty minutes
 	$(BIN)/pytest -s tests/bench/bench_volumes.py
 
+# Both take packages from Debian's testing suite, which moves.
+.PHONY: test-ubuntu test-engine-update
+test-ubuntu: venv apt-lists base ## the main road on hosts like a current Ubuntu: docker 28 with containerd's store, ufw, systemd-resolved
+	$(BIN)/pytest -rP tests/ubuntu
+
+test-engine-update: venv apt-lists base ## docker goes from 20.10 to 28 under an application, with engines and image stores mixed
+	$(BIN)/pytest tests/engine_update
+
 .PHONY: test-quadlets
 test-quadlets: venv apt-lists base ## what podman's generator makes of Quadlets, and a folder of them on three hosts: about five minutes
 	$(BIN)/pytest -rP tests/quadlets

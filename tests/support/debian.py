@@ -55,6 +55,12 @@ def unpack(*packages: str, suite: str = "") -> Path:
     return root
 
 
+def download(folder: Path, *packages: str, suite: str) -> None:
+    """Download packages of another release of Debian into a folder."""
+    names = " ".join(packages)
+    _run(["bash", "-ec", f". {_RELEASES}; debian {suite} {names}"], f"apt cannot download {names} of {suite}", folder)
+
+
 def program(name: str, package: str) -> Path:
     """A program from PATH, or else from its unpacked package."""
     found = shutil.which(name)
