@@ -19,5 +19,7 @@ def version_error(text: str) -> str:
     :param text: what ``lego --version`` prints, or the URL of a release archive, whose name has the version
     """
     if (match := _VERSION.search(text)) and int(match["major"]) > 4:
-        return f"lego {match['version']} is not supported, as its command line differs from that of lego 4: {OTHER_LEGO}"
+        return (
+            f"lego {match['version']} is not supported, as its command line differs from that of lego 4: {OTHER_LEGO}"
+        )
     return ""
