@@ -23,6 +23,6 @@ scenario:
     - converge
     - check # it needs the Python of the bundle
     - idempotence
-    - verify ../default/tests/test_etcd.py ../default/tests/test_firewall.py ../default/tests/test_fleet.py
+    - verify tests # links to those of default: Molecule takes folders only, and skips files in silence
     - verify ../default/shop
     - destroy
