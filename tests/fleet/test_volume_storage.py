@@ -107,3 +107,11 @@ def test_a_copy_keeps_one_name_of_each_file_for_the_next_pass(folder: Path) -> N
         (folder / name).hardlink_to(folder / "a")
     volume_tasks._unlink_shared(folder)
     assert [one.stat().st_nlink for one in folder.iterdir()] == [1]
+
+
+def test_a_volume_that_binds_a_folder_may_be_restored(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    known = {"Mountpoint": str(folder), "Options": {"o": "bind", "device": "/srv/shop"}}
+    monkeypatch.setattr(storage, "inspect_volume", lambda _name: known)
+    monkeypatch.setattr(volume_tasks, "_is_restoring", lambda _unit: True)
+    volume_tasks.check(VolumeTask("check", "bound", 2, final=True, units=("db@1.service",)))
+    assert Storage("bound").marker() == Marker(2, restorer="db@1.service")

@@ -170,7 +170,8 @@ def check(task: VolumeTask) -> VolumeReport:
     with locked(task.name) as storage:
         if restorer := next(filter(_is_restoring, task.units), ""):
             if task.final:
-                storage.create()
+                if storage.is_plain:  # any other one exists, and has no folder of its own
+                    storage.create()
                 storage.mark(Marker(task.generation, restorer=restorer))
             return VolumeReport(task.name, exists=True)
         require_current(storage, task.generation)
