@@ -80,7 +80,7 @@ sanity: venv ## ansible-test sanity: on the oldest Python here and that of .venv
 integration: venv apt-lists ## modules on a real etcd, the distribution's, and a real fleet
 	$(BIN)/pytest $(PARALLEL) tests/integration -m 'not slow'
 
-molecule: venv base ## the Molecule scenario: three hosts become a cluster, and run a shop through an update, a rollback and a dead machine
+molecule: venv base ## the Molecule scenario: three hosts become a cluster, and a user without root deploys and operates examples/gallery
 	$(BIN)/molecule test --scenario-name default
 
 # the newest release is whatever the package index has today, which must not break a build.
@@ -152,7 +152,7 @@ test-firstboot: venv base pinned-etcd ## three hosts that get user-data and noth
 	$(BIN)/molecule test --scenario-name firstboot
 
 .PHONY: test-immutable test-ignition test-bundle
-test-immutable: venv apt-lists base bundle ## hosts like Flatcar: the shop, bundles that are new or bad, updates of the OS: about twenty minutes
+test-immutable: venv apt-lists base bundle ## hosts like Flatcar: examples/gallery, bundles that are new or bad, updates of the OS: about twenty minutes
 	$(BIN)/molecule test --scenario-name immutable
 	$(BIN)/pytest -v -rP tests/immutable --ignore=tests/immutable/test_bundle.py
 

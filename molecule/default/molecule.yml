@@ -1,5 +1,5 @@
 ---
-# A cluster of three fresh hosts: made by the same play and program as `make up`, inspected (tests/), used (shop/), removed.
+# A cluster of three fresh hosts: made by site.yml as a user with sudo, inspected (tests/), used (road/), removed.
 platforms:
   - {name: mol-01, packages: cached}
   - {name: mol-02, packages: cached}
@@ -12,9 +12,6 @@ provisioner:
         service_monitor: 1
         # The key is of no worth, but it is encrypted like one that is.
         pki_ca_passphrase: not a secret
-ansible:
-  playbooks:
-    converge: ../../playbooks/site.yml
 scenario:
   test_sequence:
     - destroy
@@ -26,5 +23,5 @@ scenario:
     - converge
     - idempotence
     - verify tests
-    - verify shop
+    - verify road
     - destroy

@@ -24,5 +24,5 @@ scenario:
     - check # it needs the Python of the bundle
     - idempotence
     - verify tests # links to those of default: Molecule takes folders only, and skips files in silence
-    - verify ../default/shop
+    - verify ../default/road
     - destroy

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import shlex
 import subprocess
@@ -96,7 +97,8 @@ async def test_fleetd_gives_the_last_lines_of_a_period() -> None:
 
 async def test_following_begins_with_the_last_lines() -> None:
     text = ""
-    async with aclosing(run(Request("journal", UNIT, 3, "cat", follow=True, since=START + 100))) as answers:
+    request = Request("journal", UNIT, 3, "cat", follow=True, since=START + 100)
+    async with asyncio.timeout(120), aclosing(run(request)) as answers:
         while "line 299\n" not in text:
             text += (answer := await anext(answers)).text
             assert answer.code is None, text

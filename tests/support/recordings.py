@@ -32,21 +32,16 @@ from support.planning import Planned, StillCluster, plan_sources, report
 
 FOLDER = ROOT / "tests/recordings"
 ROLE = "flotilla.cluster.service"
+#: The example with backups. It adds to the compose.yaml beside it.
+PRODUCTION = ROOT / "examples/gallery/production.yaml"
 #: What the examples ask their users for.
 VARIABLES = {
     "domain": "shop.example",
     "service_compose_variables": dict.fromkeys(
         ("DB_PASSWORD", "SECRET_KEY", "PG_PASSWORD", "PG_REPLICATION_PASSWORD"), "example"
     ),
-    "shop_acme_url": "https://acme.example/directory",
     "pki_host_directory": "/etc/flotilla/pki",
     "shop_password": "example",
-    "shop_variables": {
-        "VERSION": "1",
-        "DB_PASSWORD": "example",
-        "BACKUP_TARGET": "rest:https://backup.example/shop",
-        "BACKUP_PASSWORD": "example",
-    },
     "ansible_play_hosts_all": ["core-01"],
     "hostvars": {"core-01": {"fleet_listen": "192.0.2.11:49153"}},
 }
@@ -61,16 +56,18 @@ INSPECTED = {
 def sources() -> dict[str, Path]:
     """The playbooks and compose files that are recorded, by the file names of their recordings."""
     playbooks = [path for path in ROOT.glob("examples/*/*.yml") if f"role: {ROLE}\n" in path.read_text()]
-    # no example has backups
-    playbooks.append(ROOT / "molecule/default/shop/deploy.yml")
     deployed = {path.parent for path in playbooks}
     files = [*ROOT.glob("examples/*/compose.yaml"), *ROOT.glob("tests/compose/apps/*/compose.yaml")]
-    found = {f"{path.parent.name}-{path.stem}.txt": path for path in playbooks}
+    found = {f"{path.parent.name}-{path.stem}.txt": path for path in (*playbooks, PRODUCTION)}
     return found | {f"{path.parent.name}-compose.txt": path for path in files if path.parent not in deployed}
 
 
 def _variables(source: Path) -> dict[str, Any]:
     """The variables with which a playbook calls the role, or with which playbooks/compose.yml would."""
+    if source.name == PRODUCTION.name:
+        more = {"DOMAIN": "shop.example", "BACKUP_TARGET": "rest:https://backup.example", "BACKUP_PASSWORD": "example"}
+        given = {**VARIABLES["service_compose_variables"], **more}
+        return {"service_compose": ["compose.yaml", source.name], "service_compose_variables": given}
     if source.name == "compose.yaml":
         has_own = source.with_name(".env").exists()
         return {"service_compose": [source.name], **({"service_compose_variables": {}} if has_own else {})}

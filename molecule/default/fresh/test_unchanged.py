@@ -8,7 +8,7 @@ from __future__ import annotations
 from testinfra.host import Host
 
 # What a system writes by itself, and what any module call leaves: Ansible's folder for temporary files, and the log.
-OWN = ("/var/log", "/var/lib/systemd", "/var/tmp", "/tmp", "/root/.ansible", "/run", "/proc", "/sys", "/dev")
+OWN = ("/var/log", "/var/lib/systemd", "/var/tmp", "/tmp", "/home/*/.ansible", "/run", "/proc", "/sys", "/dev")
 
 
 def test_mark_works(host: Host) -> None:
@@ -20,7 +20,7 @@ def test_mark_works(host: Host) -> None:
 
 
 def test_no_file_has_changed(host: Host) -> None:
-    pruned = " -o ".join(f"-path {path}" for path in OWN)
+    pruned = " -o ".join(f"-path '{path}'" for path in OWN)
     # folders are left out: the probe above changed /etc, and a file that is new or gone is what counts
     changed = host.check_output(rf"find / -xdev \( {pruned} \) -prune -o ! -type d -cnewer /run/molecule-mark -print")
     assert changed == ""

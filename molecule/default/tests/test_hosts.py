@@ -109,11 +109,12 @@ def test_passwords_are_kept_for_their_owner_alone() -> None:
     assert {path.stat().st_mode & 0o777 for path in folder.glob("[!.]*")} == {0o600}
 
 
-def test_only_root_can_log_in_and_nobody_else_has_its_powers(host: Host) -> None:
+def test_only_administrators_can_log_in_and_nobody_else_has_their_powers(host: Host) -> None:
+    """core is the user with sudo whom prepare.yml has made, and as whom Ansible logs in."""
     shells = host.check_output("awk -F: '$7 !~ /(nologin|false|sync)$/ {print $1}' /etc/passwd")
-    assert shells.split() == ["root"]
-    groups = host.check_output("getent group docker fleet").split()
-    assert [group for group in groups if not group.endswith(":")] == []
+    assert shells.split() == ["root", "core"]
+    groups = [line.split(":") for line in host.check_output("getent group docker fleet").split()]
+    assert {group[0]: group[-1] for group in groups} == {"docker": "", "fleet": "core"}
 
 
 def test_nobody_writes_what_belongs_to_others(host: Host) -> None:

@@ -122,6 +122,8 @@ class Road:
             replicas = self.list_replicas()
             running = [one["service"] for one in replicas if one["state"] == "running" and one["machine"] in hosts]
             assert sorted(name for name in running if name in RUNNING) == RUNNING, replicas
+            # ps lists a timer only while it does not work
+            assert not [one for one in replicas if one["unit"].endswith(".timer")], replicas
             return True
 
         wait("all replicas", SECONDS, is_running, pause=2)
@@ -203,8 +205,8 @@ class Road:
         volume = self.inspect_volume()
         target = target or self.lab.others(volume["machine"], volume["standby"])[0]
         self.flotilla("volume", "move", "gallery_db", target)
-        assert {one["machine"] for one in self.list_replicas() if one["service"] in RUNNING} == {target}
         self.check()
+        assert {one["machine"] for one in self.list_replicas() if one["service"] in RUNNING} == {target}
 
     def reboot(self, *hosts: str) -> None:
         """Reboot hosts with reboot.yml; by default the one that has the data."""
