@@ -1034,3 +1034,17 @@ def test_the_takeover_limit_does_not_hold_up_new_units() -> None:
     w.units["new.service"] = unit("new.service")
     w.step()
     assert w.where("new.service") == A
+
+
+@pytest.mark.parametrize("beside", [{}, {"MachineOf": "db.service"}], ids=["a scheduled job", "a backup"])
+def test_a_job_that_was_started_by_hand_still_moves_with_its_timer(beside: dict[str, str]) -> None:
+    timer = unit("job.timer", MachineOf="db.service" if beside else "job.service")
+    # the section X-Flotilla has a key of the name by which a socket names its service
+    timer = replace(timer, options=(*timer.options, UnitOption("X-Flotilla", "Service", "db")))
+    w = world(*([unit("db.service")] if beside else []), unit("job.service", **beside), timer)
+    finish(w, "job.service")
+    w.step()
+    w.lose(A)
+    w.settle()
+    assert w.where("job.service") == w.where("job.timer") == B
+    assert w.assigns[B, "job.service"].done

@@ -246,7 +246,7 @@ def triggered(name: str, options: Iterable[UnitOption]) -> str:
     stem, _dot, kind = name.rpartition(".")
     if kind not in ("path", "socket", "timer"):
         return ""
-    named = [option.value for option in options if option.name in ("Unit", "Service")]
+    named = [one.value for one in options if one.section == kind.capitalize() and one.name in ("Unit", "Service")]
     return meant(name, named[-1]) if named else f"{stem}.service"
 
 

@@ -14,6 +14,7 @@ from dataclasses import replace
 from ...common.unit.claim import collision
 from ...common.unit.file import Requirements, requirements
 from ...common.unit.glob import glob_match
+from ...common.unit.quadlet import triggered
 from ...common.unit.records import HAS_RUN, KEPT, MOVING
 from ...common.volumes import Home
 from ..model import INACTIVE, Failed, Target, Unit
@@ -56,6 +57,10 @@ class Placement:
         for machine_id, name in snapshot.states:
             self.running.setdefault(name, set()).add(machine_id)
         self.done: dict[str, int] = {}
+        self.triggered = {
+            triggered(name, unit.options) for name, unit in self.snap.units.items() if unit.desired != INACTIVE
+        }
+        """The units that a timer, path or socket starts."""
 
     def place_all(self) -> None:
         """Give each unit a machine, or the reason why it has none."""
@@ -132,8 +137,8 @@ class Placement:
         target = self.snap.targets.get(unit.name, Target())
         if self._is_done(unit, target):
             self.done[unit.name] = unit.revision
-        # among Quadlets it moves with the others, which need its service
-        if unit.name in self.done and unit.name not in self.grouped:
+        # it moves like any other unit if a timer, or the other Quadlets of its group, need its service
+        if unit.name in self.done and unit.name not in self.grouped and unit.name not in self.triggered:
             # those that share its data follow it there, also when the machine comes back
             if home := self.homes.get(unit.name, Home()).machine:
                 self._fix(unit, home)
