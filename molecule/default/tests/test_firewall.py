@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._common.layout import OPT, USR
 from support.cluster_access import Machine
 from support.stranger import HOST4, HOST6, Stranger, beside
 from support.wait import wait
@@ -17,8 +18,8 @@ IMAGE = "flotilla/busybox:1"
 PRIVATE = 62500
 START = (
     "systemd-run --quiet --collect --unit=private --service-type=notify --property=NotifyAccess=all"
-    f" /usr/lib/flotilla/container private started --publish={PRIVATE}:5432 --publish=50001:5432"
-    f" {IMAGE} httpd -f -p 5432 -h /etc"
+    f" $(ls {USR.library}/container {OPT.library}/container 2>/dev/null) private started"
+    f" --publish={PRIVATE}:5432 --publish=50001:5432 {IMAGE} httpd -f -p 5432 -h /etc"
 )
 
 
