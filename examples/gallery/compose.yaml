@@ -18,7 +18,6 @@ x-django: &django
 services:
   web:
     <<: *django
-    ports: ["8000:8000"]
     volumes: ["uploads:/uploads"]
     healthcheck:
       test: [CMD, curl, --fail, --silent, "http://127.0.0.1:8000/health"]

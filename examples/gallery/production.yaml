@@ -2,7 +2,6 @@
 # Adds HTTPS and backups: flotilla up -f compose.yaml -f production.yaml
 services:
   web:
-    ports: !reset []
     expose: ["8000"]
   db:
     volumes: ["db-copy:/copy"]

@@ -70,7 +70,8 @@ def _variables(source: Path) -> dict[str, Any]:
         return {"service_compose": ["compose.yaml", source.name], "service_compose_variables": given}
     if source.name == "compose.yaml":
         has_own = source.with_name(".env").exists()
-        return {"service_compose": [source.name], **({"service_compose_variables": {}} if has_own else {})}
+        files = [source.name, *(path.name for path in source.parent.glob("compose.override.yaml"))]
+        return {"service_compose": files, **({"service_compose_variables": {}} if has_own else {})}
     (play,) = (play for play in DataLoader().load_from_file(str(source), trusted_as_template=True) if "roles" in play)
     (role,) = play["roles"]
     return {**play.get("vars", {}), **role["vars"]}

@@ -53,7 +53,7 @@ def use_production(road: Road, authority: pebble.Authority, target: str) -> None
     file.write_text(file.read_text().replace("acme: {", acme))
     with (road.project / ".env").open("a") as variables:
         variables.write(f"DOMAIN={DOMAIN}\nBACKUP_TARGET={target}\nBACKUP_PASSWORD={BACKUP_PASSWORD}\n")
-    road.files += [file.name]
+    road.files = ["compose.yaml", file.name]
     road.visitors.tls = ssl.create_default_context(cafile=authority.roots)
 
 

@@ -65,7 +65,7 @@ class Road:
     lab: Lab
     user: User
     visitors: Visitors
-    files: list[str] = field(default_factory=lambda: ["compose.yaml"])
+    files: list[str] = field(default_factory=lambda: ["compose.yaml", "compose.override.yaml"])
     version: str = "1"
     _edits: int = 1
 
