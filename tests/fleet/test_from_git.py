@@ -18,6 +18,7 @@ from typing import Any
 import pytest
 
 from flotilla.client.errors import CtlError, VersionError
+from flotilla.common.protocol import OURS
 from flotilla.deploy import git as from_git
 from flotilla.deploy.git import Deployer, Record, Repository, after, due, prepare, read_record, why
 
@@ -197,7 +198,7 @@ def test_a_job_that_has_moved_tells_at_once_what_was_wrong(
     shop.machine(tmp_path / "first").look()
     shop.machine(tmp_path / "second")
     settings = tmp_path / "settings@1"
-    settings.write_text('{"files": {}, "variables": {}}')
+    settings.write_text(json.dumps({"files": {}, "variables": {}, "version": OURS.text}))
     told: list[str] = []
 
     def notify(text: str) -> None:

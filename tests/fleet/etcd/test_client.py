@@ -63,7 +63,7 @@ async def test_a_watch_that_a_restarted_member_refuses_asks_for_another_token(
     async def opened(_endpoint: str, _body: object) -> contextlib.AsyncExitStack:
         return contextlib.AsyncExitStack()
 
-    async def refused(_endpoint: str, _response: object) -> AsyncIterator[dict[str, bool]]:
+    async def refused(_endpoint: str, _response: object, _meter: object) -> AsyncIterator[dict[str, bool]]:
         yield {"created": True}
         raise EtcdError(f"the watch was cancelled: {reason}")
 
