@@ -93,3 +93,13 @@ def test_a_published_port_is_a_way_around(files: Files, port: str, count: int) -
     assert len(plan(ADMIN, web={**WEB, "ports": [port]}).errors) == count
     ours = "x-flotilla: {web: {listen: [{host: a.example, target: 80, allow: [192.0.2.1]}]}}"
     assert len(files.read(f"services: {{web: {{image: x, ports: ['{port}']}}}}\n{ours}").errors) == count
+
+
+@pytest.mark.parametrize(
+    ("port", "count"),
+    [("8000-8010:80", 1), ("192.0.2.5::80", 1), ("127.0.0.1::80", 0), ("8000-8010:80/udp", 0), ("8000-8010:90", 0)],
+)
+def test_a_port_that_the_engine_chooses_is_a_way_around(files: Files, port: str, count: int) -> None:
+    assert len(plan(ADMIN, web={**WEB, "arguments": ["-p", port]}).errors) == count
+    ours = "x-flotilla: {web: {listen: [{host: a.example, target: 80, allow: [192.0.2.1]}]}}"
+    assert len(files.read(f"services: {{web: {{image: x, ports: ['{port}']}}}}\n{ours}").errors) == count

@@ -5,15 +5,19 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from ipaddress import ip_address
 
 from ..common.network import Route, title
 from ..common.releases import ClusterState
+from .claims import docker_options
 from .render import proxy
 from .spec.deployment import Deployment
+from .spec.service import Service
 
 _EVERYBODY = 'allow: [0.0.0.0/0, "::/0"]'
+_TCP_TARGETS = re.compile(r"(?P<first>[0-9]{1,5})(?:-(?P<last>[0-9]{1,5}))?(?:/tcp)?")
 
 
 def _is_below(path: str, above: str) -> bool:
@@ -60,18 +64,27 @@ def _describe(route: Route) -> str:
     return f"{route.host or 'any host'}{route.path} at port {route.port}{stripped}"
 
 
+def _open_ports(service: Service) -> Iterator[tuple[str, range]]:
+    """Yield each text that publishes TCP ports of a service's containers to other machines, with these ports.
+
+    A range of host ports, and an address without a port, are among its ``arguments``.
+    """
+    texts = [port[0] for port in service.published if port["host"] or port["protocol"]]
+    texts += [value for name, value in docker_options(service.arguments) if name == "--publish"]
+    for text in texts:
+        if (match := _TCP_TARGETS.fullmatch(text.rpartition(":")[2])) and not text.startswith(("127.", "[::1]")):
+            yield text, range(int(match["first"]), int(match["last"] or match["first"]) + 1)
+
+
 def _published_errors(deployment: Deployment, guarded: Route) -> Iterator[str]:
     """Yield an error for each port at which a guarded service's containers are published past the proxy."""
     for service in deployment.services:
-        for port in (one for one in service.published if one["protocol"] in (None, "tcp")):
-            number, is_published = int(port["container"]), bool(port["host"] or port["protocol"])
-            is_guarded = (
-                number in service.announce and title(service.name, service.announce, number) == guarded.announced
-            )
-            if is_guarded and is_published and not (port["address"] or "").startswith(("127.", "[::1]")):
+        behind = [one for one in service.announce if title(service.name, service.announce, one) == guarded.announced]
+        for text, ports in _open_ports(service):
+            if any(one in ports for one in behind):
                 yield (
                     f"service {service.name} is guarded for {_describe(guarded)}, and open to everybody by"
-                    f' "{port[0]}" in ports: remove that, or publish it at 127.0.0.1'
+                    f' "{text}" in ports: remove that, or publish it at 127.0.0.1'
                 )
 
 
