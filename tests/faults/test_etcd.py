@@ -109,10 +109,11 @@ def test_f1_killing_etcds_leader_again_and_again_touches_no_unit(cluster: FaultC
 # -- another registry ----------------------------------------------------------
 
 RESTORE = """
+set -e
 systemctl stop etcd
 rm -rf /var/lib/etcd.restored
-set -a; . /etc/flotilla/etcdctl.env; ETCDCTL_API=3; set +a
-etcdctl snapshot restore /root/snapshot --name {name} --data-dir /var/lib/etcd.restored \\
+# etcd 3.4 has no etcdutl
+$(command -v etcdutl || echo etcdctl) snapshot restore /root/snapshot --name {name} --data-dir /var/lib/etcd.restored \\
   --initial-cluster {cluster} --initial-cluster-token flotilla --initial-advertise-peer-urls https://{address}:2380
 rm -rf /var/lib/etcd/member && mv /var/lib/etcd.restored/member /var/lib/etcd/ && chown -R etcd:etcd /var/lib/etcd
 """
