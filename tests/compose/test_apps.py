@@ -44,12 +44,10 @@ class Application:
     project: str = ""
     also: tuple[tuple[int, str, str], ...] = ()
     keeps_data: bool = False
-    home: Path = HERE / "apps"
 
 
 APPLICATIONS = {
     "blog": Application(8080, "wordpress:6.8-apache", "wordpress:6.9-apache", keeps_data=True),
-    "counter": Application(8089, '"1"', '"2"', file="app/app.py", home=HERE.parents[1] / "examples"),
     "documents": Application(8085, "s4.9", "s4.10", keeps_data=True),
     "feeds": Application(8081, "2.2.9", "2.2.10"),
     "git": Application(3000, "gitea:1.24", "gitea:1.25", keeps_data=True),
@@ -77,13 +75,13 @@ class Deployments:
         self.versions: dict[str, str] = {}
         """The version of each application that is deployed."""
         self.visits: dict[str, int] = {}
-        for name, application in APPLICATIONS.items():
-            shutil.copytree(application.home / name, lab.folder / name)
+        for name in APPLICATIONS:
+            shutil.copytree(HERE / "apps" / name, lab.folder / name)
 
     def deploy(self, name: str, version: str) -> int:
         """Deploy its ``old`` or its ``new`` version; returns the number of changed tasks."""
         application = APPLICATIONS[name]
-        text = (application.home / name / application.file).read_text()
+        text = (HERE / "apps" / name / application.file).read_text()
         (self.lab.folder / name / application.file).write_text(text.replace(application.old, version))
         self.versions[name] = version
         return changes(self.lab.play("compose.yml", compose=str(self.lab.folder / name)))
@@ -144,7 +142,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """The cluster of site.yml, with all images."""
     archive = images.archive()
     with restore(tmp_path_factory.mktemp("compose")) as made:
-        made.environment = {"PATH": docker_compose.path(), "COUNTER_PASSWORD": "of-the-example"}
+        made.environment = {"PATH": docker_compose.path()}
         made.play(HERE / "images.yml", archive=str(archive))
         yield made
 

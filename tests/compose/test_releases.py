@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from support import docker_compose, project_folder
 from support.lab import Lab, get
-from support.restored import restore, set_up_with_podman_on_the_third
+from support.restored import PREFIX, restore, set_up_with_podman_on_the_third
 from support.shared import shared
 from support.wait import wait
 
@@ -179,4 +179,4 @@ def test_a_version_that_turns_unhealthy_during_the_watch_is_rolled_back(project:
 
     project.up(web=web(":"))
     said = project.up("--wait", "--monitor=10", fails=True, web=web("sleep 5; rm /well"))
-    assert "was rolled back: Unit shop-web@1.service turned unhealthy on machine rl-0" in said
+    assert f"was rolled back: Unit shop-web@1.service turned unhealthy on machine {PREFIX}0" in said
