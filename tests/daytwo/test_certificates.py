@@ -9,6 +9,7 @@ Part of make test-etcd, as root: three hosts with etcd, docker and fleet, as sit
 from __future__ import annotations
 
 import http.client
+import json
 import re
 import socket
 import ssl
@@ -162,13 +163,13 @@ def an_authority_that_changed_restarts_members_one_at_a_time(lab: Lab) -> None:
     """Whoever changed it: what a member was started with decides."""
     peers, clients = (lab.folder / f"pki/etcd-{name}-ca.crt" for name in ("peer", "client"))
     peers.write_text(peers.read_text() + clients.read_text())
-    leader = re.search(r"https://(\S+):2379(, [^,]+){3}, true", lab.etcdctl("endpoint status --cluster"))
+    members = json.loads(lab.etcdctl("endpoint status --cluster --write-out=json"))
+    (leader,) = (one["Endpoint"] for one in members if one["Status"]["leader"] == one["Status"]["header"]["member_id"])
     with under_load(lab, "a changed authority"):
         said = lab.play("site.yml")
     restarted = re.findall(r"roll_member \| Restart] \**\nchanged: \[(\S+)]", said)
     assert sorted(restarted) == lab.hosts
-    assert leader
-    assert restarted[-1] == lab.hosts[lab.addresses.index(leader[1])]
+    assert f"https://{lab.address(restarted[-1])}:2379" == leader
     assert unchanged(lab.play("site.yml"))
 
 
