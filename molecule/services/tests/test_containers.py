@@ -19,7 +19,8 @@ UNIT = "trial@1.service"
 SERVICE = {
     "name": "trial",
     "image": "flotilla/busybox:1",
-    "volumes": ["/run/database:/database", "/scratch"],
+    # an anonymous volume at any folder but one for scratch is kept, and ties the service to its machine
+    "volumes": ["/run/database:/database", "/cache"],
     "command": ["/bin/sh", "-c", "test -e /database/up && exec sleep 1000000"],
     "stop_timeout": 1,
 }
