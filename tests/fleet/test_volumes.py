@@ -653,6 +653,27 @@ def test_a_copy_has_to_be_a_folder_of_its_volume_with_files(saved: Machine, link
     assert saved.ids == ["saved-0"]
 
 
+@pytest.mark.parametrize(("copy", "left_out"), [("/srv", []), ("/srv/copy", ["/srv/copy"])])
+def test_no_volume_is_left_out_with_a_copy_above_it(
+    saved: Machine, monkeypatch: pytest.MonkeyPatch, copy: str, left_out: list[str]
+) -> None:
+    for name in ("db", "outer/copy"):
+        (saved.folder / name).mkdir(parents=True)
+        (saved.folder / name / "rows").touch()
+    saved.more = [f"{saved.folder}/outer:/srv", f"{saved.folder}/db:/srv/db"]
+    saved.configure(copies={"/srv/db": copy})
+    said: list[str] = []
+
+    def run(words: Sequence[str], *more: Any) -> str:
+        said.extend(words)
+        return saved.run(words, *more)
+
+    monkeypatch.setattr(restic, "run", run)
+    saved.call("save")
+    option = f"--exclude={restic.MOUNTS}"
+    assert [word.removeprefix(option) for word in said if word.startswith(option)] == left_out
+
+
 def test_a_volume_inside_another_is_not_followed_out_of_it(saved: Machine) -> None:
     """A restore would empty the folder that the link leads to."""
     foreign = saved.folder / "foreign"

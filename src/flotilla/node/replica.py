@@ -26,7 +26,7 @@ from ..common.backups import BackupState
 from ..common.sd_notify import notify
 from ..common.unit.name import expand
 from ..common.unit.records import FILES, SYSTEM_FOLDERS
-from ..common.volumes import is_bind, is_folder, is_old_copy
+from ..common.volumes import covers, is_bind, is_folder, is_old_copy
 from . import restic
 from .container.subfolders import open_below
 from .restic import GOES_ON, OLD, REPLACED, RESTORED, Backup, Repository
@@ -340,6 +340,8 @@ class Replica:
         marks += [RESTORED] if self.record.restored_by_hand and REPLACED not in tags else []
         # a restore removes the copies too, and they may be all that is left
         copies = [] if REPLACED in tags else [one.rstrip("/") for one in self.settings["copies"].values()]
+        # to leave out a folder would leave out the volumes that are mounted below it
+        copies = [one for one in copies if not any(covers(one, folder) for folder in folders)]
         try:
             self.repository.save(folders, marks, date, copies)
         except restic.IncompleteError as exc:
