@@ -77,3 +77,19 @@ def test_docker_reads_live_restore_before_it_stops(programs: Path, tmp_path: Pat
             daemon.kill()
     assert done.returncode == 0, done.stderr
     assert (tmp_path / "told").exists() is told
+
+
+@pytest.mark.parametrize(("tag", "removed"), [("shop:flotilla-kept", False), ("shop:flotilla-gone", True)])
+def test_an_unused_image_stays_while_a_release_has_its_tag(
+    programs: Path, tmp_path: Path, tag: str, removed: bool
+) -> None:
+    """The release knows the image by the id that another machine's image store gave it."""
+    (notes := tmp_path / "images").mkdir()
+    (notes / "1f").write_text("unused")
+    os.utime(notes / "1f", (1, 1))
+    script = tmp_path / "script"
+    script.write_text((FILES / "docker-images.sh").read_text().replace("/var/lib/flotilla/images", str(notes)))
+    play(programs, "fleetctl", '[ "$1" != kept-images ] || printf "sha256:2e\\nshop:flotilla-kept\\n"')
+    play(programs, "docker", f"case $2 in inspect) echo {tag} ;; rm) touch {tmp_path}/removed ;; esac")
+    assert run(programs, str(script)).returncode == 0
+    assert (tmp_path / "removed").exists() is removed

@@ -36,7 +36,10 @@ for note in *; do
     named=
     if command -v fleetctl >/dev/null; then
         texts=${texts-$(units)} || { unset texts; continue; }
-        case $texts in *"$image"*) named=yes ;; esac
+        # by its tags too, as image stores give one image different ids
+        for name in "$image" $(docker image inspect --format '{{range .RepoTags}}{{println .}}{{end}}' "$image" 2>/dev/null); do
+            case $name in "$image" | *:flotilla-*) case $texts in *"$name"*) named=yes ;; esac ;; esac
+        done
     fi
     if [ -n "$named$(docker ps --all --quiet --filter "ancestor=${image#sha256:}")" ]; then
         : >"$note"
