@@ -90,7 +90,9 @@ _RELEASE = _record(
     message=_hide,
 )
 _HISTORY = _record("name revision", releases=_RELEASE)
-_VOLUME = _record("name machine application generation used size previous target stopped", error=_hide, loss=_hide)
+_VOLUME = _record(
+    "name machine application generation used size previous target stopped kept_until", error=_hide, loss=_hide
+)
 _APPLICATION = _record(
     "missing announced",
     application=_HISTORY,
@@ -137,6 +139,7 @@ RESOURCES: dict[str, Filter | None] = {
     "unit": _UNIT,
     "units": _record("nextPageToken", units=_UNIT),
     "usage": _record("at", units=_each(_record("cpu memory since restarts status result"))),
+    "version": None,
     "volume": _record(
         volumes=_record(
             "host present units writers saved_by backup",
