@@ -124,6 +124,10 @@ test-faults-quick: venv base ## some faults on three local hosts, about three mi
 test-faults: venv base ## every fault on three local hosts, and broken variants that must be found: about an hour
 	$(BIN)/pytest tests/faults -v --durations=0
 
+.PHONY: test-faults-old-etcd
+test-faults-old-etcd: venv base ## the faults that only Debian 12's etcd 3.4 has
+	HOSTS_ETCD=distribution FAULTS_CLUSTER=old-etcd $(BIN)/pytest tests/faults -v -k 'lease_etcd_forgot or causes_no_election'
+
 .PHONY: soak
 soak: venv base ## thousands of changes and crashes of units, then 29 years without a hand: about twelve minutes (SOAK_MINUTES=5)
 	FAULTS_CLUSTER=$${FAULTS_CLUSTER:-soak} $(BIN)/pytest tests/soak -rP
