@@ -2,12 +2,15 @@
 - name: Inspect and plan the host
   ansible.builtin.import_tasks: plan.yml
 
+# The hosts answer one another, so all must take part. One that joins runs this file alone, after they have.
 - name: Check that the hosts reach one another
   ansible.builtin.include_role:
     name: flotilla.cluster.bootstrap
     tasks_from: ports
     rolespec_validate: false
-  when: "'ports' in __flotilla_plan.hosts[inventory_hostname].due"
+  when:
+    - __etcd_joiner is not defined
+    - "'ports' in __flotilla_plan.hosts[inventory_hostname].due"
 
 - name: Install missing packages or the release
   ansible.builtin.import_tasks: install.yml
