@@ -173,14 +173,15 @@ class Lanes:
 
     def start(self, suite: str) -> None:
         """Start a suite in the frozen copy, in a process group of its own."""
-        usage = (LOGS / f"{suite}.usage").absolute()
+        usage, tests = ((LOGS / f"{suite}.{kind}").absolute() for kind in ("usage", "tests"))
         usage.write_text("")
+        tests.write_text("")
         environment = {name: value for name, value in os.environ.items() if not SETTINGS.fullmatch(name)}
         with (LOGS / f"{suite}.log").open("wb") as log:
             process = subprocess.Popen(
                 ["make", suite],
                 cwd=FROZEN,
-                env={**environment, USAGE_VARIABLE: str(usage)},
+                env={**environment, USAGE_VARIABLE: str(usage), "TEST_LOG": str(tests)},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,

@@ -722,7 +722,8 @@ def deployed(variables: Mapping[str, Any] | None = None) -> Iterator[FaultCluste
     """
     folder, count = Path("/run") / f"flotilla-{CLUSTER}", int(os.environ.get("FAULTS_HOSTS", "3"))
     folder.mkdir(exist_ok=True)
-    lab = Lab(folder, CLUSTER, "f-", count, packages="installed", variables={**VARIABLES, **(variables or {})})
+    variables = {**VARIABLES, **(variables or {})}
+    lab = Lab(folder, CLUSTER, "f-", count, packages="installed", variables=variables, priority=True)
     with contextlib.ExitStack() as stack:
         if os.environ.get("FAULTS_KEEP"):
             network.mend(CLUSTER, [])

@@ -76,6 +76,7 @@ class Lab:
     :arg variables: for all hosts, in the inventory. The cluster runs the pinned release of etcd, built with Go, unless
         they have ``etcd_source`` or HOSTS_ETCD is "distribution"
     :arg first_boot: a folder whose subfolder HOST is copied to that host before its first boot
+    :arg priority: whether the hosts get the processor before other suites do, for tests that race against a lease
     :ivar extra_vars: given to every playbook with ``-e``
     :ivar environment: added to the environment of ansible-playbook
     :ivar as_user: the beginning of a command that runs ansible-playbook as another user
@@ -92,6 +93,7 @@ class Lab:
         suite: str | None = None,
         variables: Mapping[str, Any] | None = None,
         first_boot: Path | None = None,
+        priority: bool = False,
     ) -> None:
         self.folder = folder
         self.cluster = cluster
@@ -99,6 +101,7 @@ class Lab:
         self.packages = packages
         self.suite = suite
         self.first_boot = first_boot
+        self.priority = priority
         self.variables = {"pki_directory": str(folder / "pki"), "service_monitor": MONITOR, **(variables or {})}
         if packages == "immutable":
             self.variables = {**AS_CORE, "bootstrap_bundle": str(BUNDLES), **self.variables}
@@ -140,6 +143,8 @@ class Lab:
 
     def up(self) -> None:
         """Make those of ``hosts`` that do not exist yet."""
+        if self.priority:
+            guest.raise_priority(self.cluster)
         clusters.up(self._make_order(), _Quiet())
         self._read_hosts()
         if self._pins_etcd and self.packages == "installed":

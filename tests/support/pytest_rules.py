@@ -4,6 +4,7 @@
 """A pytest plugin for all suites (see pyproject.toml): no test is skipped, and none depends on the order.
 
 ``TEST_ORDER=reverse`` runs the tests from the last to the first, which shows those that need an earlier one.
+``TEST_LOG=FILE`` appends each test's seconds and failure to that file at once: pytest prints them only at its end.
 """
 
 from __future__ import annotations
@@ -39,7 +40,12 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    return _failed_if_skipped((yield))
+    report = _failed_if_skipped((yield))
+    if os.environ.get("TEST_LOG") and (report.when == "call" or report.failed or report.duration >= 1):
+        line = f"{report.duration:7.1f} s {report.outcome} {report.when} {report.nodeid}\n"
+        with open(os.environ["TEST_LOG"], "a") as log:
+            log.write(f"{line}{report.longreprtext}\n" if report.failed else line)
+    return report
 
 
 @pytest.hookimpl(wrapper=True)

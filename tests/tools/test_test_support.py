@@ -77,6 +77,7 @@ def test_wait_returns_the_answer_or_names_the_last_error() -> None:
 def run_pytest(folder: Path, text: str, order: str = "") -> subprocess.CompletedProcess[str]:
     (folder / "test_it.py").write_text(text)
     settings = {"PYTHONPATH": str(ROOT / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "TEST_ORDER": order}
+    settings["TEST_LOG"] = str(folder / "log")
     command = [sys.executable, "-m", "pytest", "-s", "-p", "support.pytest_rules", f"--basetemp={folder}/tmp"]
     return subprocess.run(command, cwd=folder, env=os.environ | settings, capture_output=True, text=True, check=False)
 
@@ -86,6 +87,11 @@ def test_a_skip_fails(tmp_path: Path, line: str) -> None:
     done = run_pytest(tmp_path, f"import pytest\n{line}\n")
     assert done.returncode != 0
     assert "No test may skip" in done.stdout
+
+
+def test_a_failure_is_in_the_log_before_the_next_test_starts(tmp_path: Path) -> None:
+    tests = "def test_first(): raise OSError('no luck')\ndef test_second(): assert 'no luck' in open('log').read()\n"
+    assert "1 failed, 1 passed" in run_pytest(tmp_path, tests).stdout
 
 
 @pytest.mark.parametrize(("order", "times"), [("", 1), ("reverse", 4)])

@@ -402,6 +402,7 @@ def down(name: str, inventories: bool, progress: Progress) -> None:
             guest.remove_cgroup(path)
             with contextlib.suppress(OSError):
                 path.parent.rmdir()  # refused while another cluster is in it
+        guest.remove_cgroup(guest.locate_priority_cgroup(name))
         network.remove_network(name, progress)
         with ThreadPoolExecutor(max_workers=4) as pool:
             list(pool.map(lambda place: remove_tree(place.disk), places))

@@ -32,6 +32,8 @@ _LOOP_DEVICES, _LOOP_CTL_ADD = 32, 0x4C80
 
 _CGROUPS = Path("/sys/fs/cgroup")
 _POWEROFF = signal.SIGRTMIN + 4
+#: A cluster with priority weighs as much as this many sessions or cgroups without.
+_PRIORITY = 20
 
 # Runs "$3..." in the cgroups "$1" and "$2" (which may be empty), and again when the host reboots: systemd-nspawn
 # that is told to keep its unit ends with 133 then. The keeper itself has cgroups of its own below them, because the
@@ -107,6 +109,25 @@ def hierarchies() -> list[Path]:
 def cgroups_of(cluster: str) -> list[Path]:
     """The cgroup of a cluster in each hierarchy."""
     return [path / "flotilla" / cluster for path in hierarchies()]
+
+
+def locate_priority_cgroup(cluster: str) -> Path:
+    """Return the cgroup that `raise_priority` makes where the kernel keeps the controller cpu in version 1."""
+    return _CGROUPS / "cpu" / f"flotilla-{cluster}"
+
+
+def raise_priority(cluster: str) -> None:
+    """Give the hosts that a cluster starts from now on most of the processor time when other work competes for it."""
+    old = locate_priority_cgroup(cluster)
+    if (old.parent / "cpu.shares").exists():
+        old.mkdir(exist_ok=True)
+        (old / "cpu.shares").write_text(str(1024 * _PRIORITY))
+        return
+    cgroup = cgroups_of(cluster)[0]
+    cgroup.mkdir(parents=True, exist_ok=True)
+    _delegate(cgroup / "host")
+    if (cgroup / "cpu.weight").exists():
+        (cgroup / "cpu.weight").write_text(str(100 * _PRIORITY))
 
 
 def read_processor_seconds(cluster: str) -> float:
@@ -278,6 +299,8 @@ def start(cluster: Cluster, host: Host, mtu: int, files: Path | None = None) -> 
         "--boot",
     ]
     groups = [str(path) for path in place.cgroups]
+    if (priority := locate_priority_cgroup(cluster.name)).exists():
+        argv = ["sh", "-euc", 'echo $$ > "$0/cgroup.procs"; exec "$@"', str(priority), *argv]
     environment = {name: value for name, value in os.environ.items() if name in ("PATH", "LANG", "LC_ALL")} | {
         "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY": "1"
     }
