@@ -42,8 +42,11 @@ _GET = (
 )
 
 
-def wait(what: str, seconds: float, ready: t.Callable[[], T], pause: float = 0.2) -> T:
-    """Call ``ready`` every ``pause`` seconds until it returns something true, and return that.
+def wait(what: str, seconds: float, ready: t.Callable[[], T], pause: float | None = None) -> T:
+    """Call ``ready`` until it returns something true, and return that.
+
+    ``pause`` is the seconds between two calls. By default it is three times what the last call took, from 0.2 to 3, so
+    that asking leaves the processor to the hosts that are waited for.
 
     An exception counts as "not yet", since what is waited for often refuses connections until it is there. After
     ``seconds`` this raises an AssertionError that names ``what`` and the last answer or exception. To end the wait
@@ -52,6 +55,7 @@ def wait(what: str, seconds: float, ready: t.Callable[[], T], pause: float = 0.2
     end = time.monotonic() + seconds
     while True:
         last: object
+        begun = time.monotonic()
         try:
             if answer := ready():
                 return answer
@@ -59,7 +63,7 @@ def wait(what: str, seconds: float, ready: t.Callable[[], T], pause: float = 0.2
         except Exception as error:
             last = error
         give_up_after(end, what, seconds, last)
-        time.sleep(pause)
+        time.sleep(min(max(3 * (time.monotonic() - begun), 0.2), 3) if pause is None else pause)
 
 
 def give_up_after(end: float, what: str, seconds: float, last: object) -> None:

@@ -112,7 +112,7 @@ class Fleet:
         begun = time.monotonic()
         for name, text in units.items():
             self.api.put_unit(name, "launched", parse_unit(text))
-        wait(f"{len(units)} units to be active", timeout, lambda: units.keys() <= self.active().keys())
+        wait(f"{len(units)} units to be active", timeout, lambda: units.keys() <= self.active().keys(), 0.2)
         return time.monotonic() - begun
 
     def destroy(self, units: Sequence[str], timeout: float = 180.0) -> float:

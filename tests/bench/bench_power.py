@@ -47,7 +47,7 @@ def power_cut(lab: Lab, hosts: Sequence[str]) -> float:
         lab.kill(host)
     begun = time.monotonic()
     lab.start(*hosts)
-    wait(f"{COUNT} units to be active", 300, all_active)
+    wait(f"{COUNT} units to be active", 300, all_active, pause=0.2)
     return max(moments) / 1e6 - begun
 
 

@@ -21,6 +21,7 @@ from compose import images
 from support import docker_compose
 from support.http_client import Client
 from support.lab import Lab, changes, words
+from support.project_folder import Project
 from support.restored import restore
 from support.wait import wait
 
@@ -64,6 +65,8 @@ APPLICATIONS = {
     "wiki": Application(8083, "wiki:2.5", "wiki:2.6"),
     "workflows": Application(8082, "airflow:3.0.2", "airflow:3.1.0", keeps_data=True),
 }
+#: The others are deployed by the command, which plans with the same code in a third of the processor time.
+BY_PLAYBOOK = ("blog", "site")
 each = pytest.mark.parametrize("name", APPLICATIONS)
 
 
@@ -78,24 +81,31 @@ class Deployments:
         for name in APPLICATIONS:
             shutil.copytree(HERE / "apps" / name, lab.folder / name)
 
-    def deploy(self, name: str, version: str) -> int:
-        """Deploy its ``old`` or its ``new`` version; returns the number of changed tasks."""
+    def _project(self, name: str) -> Project:
+        return Project(self.lab, self.lab.folder / name, APPLICATIONS[name].project or name)
+
+    def deploy(self, name: str, version: str) -> bool:
+        """Deploy its ``old`` or its ``new`` version; returns whether that changed anything."""
         application = APPLICATIONS[name]
         text = (HERE / "apps" / name / application.file).read_text()
         (self.lab.folder / name / application.file).write_text(text.replace(application.old, version))
         self.versions[name] = version
-        return changes(self.lab.play("compose.yml", compose=str(self.lab.folder / name)))
+        if name in BY_PLAYBOOK:
+            return changes(self.lab.play("compose.yml", compose=str(self.lab.folder / name))) > 0
+        return "up to date" not in self._project(name).up("--wait", "--monitor=1")
 
     def ensure(self, name: str) -> None:
         if name not in self.versions:
             self.deploy(name, APPLICATIONS[name].old)
             self.works(name)
 
-    def remove(self, name: str) -> int:
-        """Returns the number of changed tasks."""
+    def remove(self, name: str) -> None:
         del self.versions[name]
         self.visits.pop(name, None)
-        return changes(self.lab.play("compose.yml", compose=str(self.lab.folder / name), service_state="absent"))
+        if name in BY_PLAYBOOK:
+            assert changes(self.lab.play("compose.yml", compose=str(self.lab.folder / name), service_state="absent"))
+        else:
+            self._project(name).flotilla("down")
 
     def works(self, name: str) -> None:
         """Its page shows the version, and its counts go on from where they were."""
@@ -157,12 +167,12 @@ def test_it_comes_up_and_is_updated(lab: Lab, apps: Deployments, name: str) -> N
     application = APPLICATIONS[name]
     if name in apps.versions:
         apps.remove(name)
-    assert apps.deploy(name, application.old) > 0
+    assert apps.deploy(name, application.old)
     apps.works(name)
-    assert apps.deploy(name, application.old) == 0
+    assert not apps.deploy(name, application.old)
     # Each question connects to the database, which takes its time on small machines that are being updated.
     with Client(lab.addresses[0], application.port, application.path, pause=0.5, patience=10) as client:
-        assert apps.deploy(name, application.new) > 0
+        assert apps.deploy(name, application.new)
     times = [begun for begun, _reason in client.failures]
     print(f"{name} answered nobody for {max(times, default=0) - min(times, default=0):.1f} s of its update")
     assert application.keeps_data or not client.failures
@@ -228,5 +238,5 @@ def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) ->
 def test_it_is_removed(lab: Lab, apps: Deployments, name: str) -> None:
     apps.ensure(name)
     project = APPLICATIONS[name].project or name
-    assert apps.remove(name) > 0
+    apps.remove(name)
     assert not [container for container in apps.containers(*lab.hosts) if container.startswith(project)]

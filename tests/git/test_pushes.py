@@ -123,7 +123,7 @@ def test_a_version_that_fails_is_taken_back_and_the_reason_is_told(lab: Lab, pag
 @pytest.mark.usefixtures("page")
 def test_another_machine_goes_on_in_the_middle_of_a_deployment(lab: Lab) -> None:
     push(lab, "four")
-    wait("a deployment", 60, lambda: job_of(lab)["active"] == "reloading")
+    wait("a deployment", 60, lambda: job_of(lab)["active"] == "reloading", pause=0.2)
     lost = job_of(lab)["host"]
     lab.kill(lost)
     wait("the version that it had begun", 400, lambda: says(lab, "four"))

@@ -318,10 +318,13 @@ def test_images_go_a_week_after_their_last_container(docker: Docker) -> None:
 def test_an_image_stays_while_a_unit_or_a_release_names_it(docker: Docker) -> None:
     """Nobody could pull it when the unit moves here."""
     script = docker.root / "docker-images"
-    script.write_text(IMAGES_SCRIPT.read_text().replace("/var/lib/flotilla", str(docker.root)))
+    text = IMAGES_SCRIPT.read_text()
+    script.write_text(text.replace("/var/lib/flotilla", str(docker.root)).replace("/run/flotilla", str(docker.root)))
     path = {"PATH": f"{docker.root}/bin:{os.environ['PATH']}"}
-    subprocess.run(["sh", script, "shop/web:0a", "shop/web:0b", "sha256:ab"], check=True, env=path, timeout=30)
-    assert (docker.root / "systemd-run").read_text().split()[-1] == str(script), "no unit may ever start here"
+    for names in (["shop/web:0a"], ["shop/web:0b", "sha256:ab"]):
+        subprocess.run(["sh", script, *names], check=True, env=path, timeout=30)
+    # no unit may ever start here, so noting an image starts the removal, once a day
+    assert [line.split()[-1] for line in (docker.root / "systemd-run").read_text().splitlines()] == [str(script)]
 
     def removed(fleetctl: str) -> set[str]:
         for note in (docker.root / "images").iterdir():

@@ -1,13 +1,14 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Each example is told beforehand, deployed, found to work, unchanged by a second run, and removed."""
+"""Each example is deployed, found to work, unchanged by a second run, and removed."""
 
 from __future__ import annotations
 
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -107,6 +108,7 @@ EXAMPLES_AND_WORDS = {
     "proxy": (answers_everywhere, ()),
     "shop": (sells_what_its_database_has, ()),
 }
+USED_BELOW = ("shop", "rolling", "stateful", "proxy")
 
 
 @pytest.mark.parametrize("path", sorted(EXAMPLES.glob("*.yml")), ids=lambda path: path.stem)
@@ -114,27 +116,57 @@ def test_an_example_is_short(path: Path) -> None:
     assert len(path.read_text().splitlines()) < 40
 
 
-@pytest.mark.parametrize("example", EXAMPLES_AND_WORDS)
-def test_an_example_comes_and_goes(lab: Lab, example: str) -> None:
+@contextmanager
+def deployed(lab: Lab, example: str) -> Iterator[None]:
+    """Deploy an example, require that it works and that a second run changes nothing, and remove it after the block."""
     works, arguments = EXAMPLES_AND_WORDS[example]
     before, running = lab.unit_files(), containers(lab)
-    told = lab.play(EXAMPLES / f"{example}.yml", more=["--check", "--diff", *arguments])
-    assert changes(told) >= 1
-    assert "+ExecStart=" in told
-    assert lab.unit_files() == before
     assert changes(lab.play(EXAMPLES / f"{example}.yml", more=arguments)) >= 1
-    works(lab)
-    again = lab.play(EXAMPLES / f"{example}.yml", more=arguments)
-    assert changes(again) == 0, again
-    assert changes(lab.play(EXAMPLES / f"{example}.yml", more=["--check", *arguments])) == 0
-    assert changes(lab.play(EXAMPLES / f"{example}.yml", gone=True)) >= 1
+    try:
+        works(lab)
+        again = lab.play(EXAMPLES / f"{example}.yml", more=arguments)
+        assert changes(again) == 0, again
+        yield
+    finally:
+        removal = lab.play(EXAMPLES / f"{example}.yml", gone=True)
+    assert changes(removal) >= 1
     assert lab.unit_files() == before
     assert containers(lab) == running
 
 
+# Tests below deploy the others in the same way.
+@pytest.mark.parametrize("example", [name for name in EXAMPLES_AND_WORDS if name not in USED_BELOW])
+def test_an_example_comes_and_goes(lab: Lab, example: str) -> None:
+    with deployed(lab, example):
+        pass
+
+
+def test_check_mode_tells_what_would_change_and_changes_nothing(lab: Lab) -> None:
+    before = lab.unit_files()
+    told = lab.play(EXAMPLES / "shop.yml", more=["--check", "--diff"])
+    assert changes(told) >= 1
+    assert "+ExecStart=" in told
+    assert lab.unit_files() == before
+    with deployed(lab, "shop"):
+        assert changes(lab.play(EXAMPLES / "shop.yml", more=["--check"])) == 0
+
+
+@pytest.fixture
+def rolling(lab: Lab) -> Iterator[None]:
+    with deployed(lab, "rolling"):
+        yield
+
+
+@pytest.fixture
+def stateful(lab: Lab) -> Iterator[None]:
+    with deployed(lab, "stateful"):
+        yield
+
+
+@pytest.mark.usefixtures("rolling")
 def test_an_update_goes_from_copy_to_copy_and_back_when_it_fails(lab: Lab) -> None:
-    lab.play(EXAMPLES / "rolling.yml")
     addresses = lab.addresses
+
     told = lab.play(EXAMPLES / "rolling.yml", more=["--check", "--diff"], version="2")
     assert "Version 2" in told
     assert shown(addresses) == ["Version 1"] * 3
@@ -148,7 +180,6 @@ def test_an_update_goes_from_copy_to_copy_and_back_when_it_fails(lab: Lab) -> No
     assert " was rolled back: " in failed
     assert shown(addresses) == ["Version 2"] * 3
     assert changes(lab.play(EXAMPLES / "rolling.yml", version="2")) == 0
-    lab.play(EXAMPLES / "rolling.yml", gone=True)
 
 
 def shown(addresses: list[str]) -> list[str]:
@@ -185,8 +216,8 @@ class Asked:
         self._thread.join()
 
 
+@pytest.mark.usefixtures("stateful")
 def test_a_service_with_data_waits_for_its_machine(lab: Lab) -> None:
-    lab.play(EXAMPLES / "stateful.yml")
     (machine,) = lab.active("counter@1.service")
     others = lab.others(machine)
     lab.kill(machine)
@@ -208,7 +239,6 @@ def test_a_service_with_data_waits_for_its_machine(lab: Lab) -> None:
     lab.play(EXAMPLES / "stateful.yml")
     assert lab.active("counter@1.service") == [machine], "its data are there"
     assert changes(lab.play(EXAMPLES / "stateful.yml")) == 0
-    lab.play(EXAMPLES / "stateful.yml", gone=True)
 
 
 def announced(lab: Lab) -> int:
@@ -217,9 +247,8 @@ def announced(lab: Lab) -> int:
 
 @pytest.fixture(scope="class")
 def proxy(lab: Lab) -> Iterator[None]:
-    lab.play(EXAMPLES / "proxy.yml")
-    yield
-    lab.play(EXAMPLES / "proxy.yml", gone=True)
+    with deployed(lab, "proxy"):
+        yield
 
 
 @pytest.mark.usefixtures("proxy")

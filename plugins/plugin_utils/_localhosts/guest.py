@@ -250,6 +250,7 @@ def _prepare(place: Place, cluster: Cluster, host: Host, mtu: int, files: Path |
     write_file(root / "etc/machine-id", f"{host.machine_id}\n", 0o444)
     write_file(root / "etc/resolv.conf", image.machine_resolver())
     write_file(root / "etc/systemd/network/10-host0.network", render.network_file(cluster, host, mtu))
+    write_file(root / "etc/ssh/sshd_config.d/local-hosts.conf", render.SSHD_SETTINGS)
     (root / "root/.ssh").mkdir(mode=0o700, exist_ok=True)
     write_file(root / "root/.ssh/authorized_keys", (keys / "id_ed25519.pub").read_text(), 0o600)
     for end, mode in (("", 0o600), (".pub", 0o644)):

@@ -16,6 +16,8 @@ from .plan import Cluster, Host
 CLUSTER_VARIABLE = "flotilla_local_cluster"
 #: Test clusters need nothing but package sources.
 ROLE_VARIABLES = {"etcd_source": "distribution"}
+#: OpenSSH 9's default takes most of the processor time of a short command, and this traffic stays on the machine.
+SSHD_SETTINGS = "KexAlgorithms curve25519-sha256\n"
 
 
 def network_file(cluster: Cluster, host: Host, mtu: int) -> str:
@@ -73,8 +75,6 @@ def ssh_config(cluster: Cluster, directory: Path) -> str:
         f"    User root\n    IdentityFile {directory}/id_ed25519\n    IdentitiesOnly yes\n"
         f"    UserKnownHostsFile {directory}/known_hosts\n    GlobalKnownHostsFile /dev/null\n"
         "    StrictHostKeyChecking yes\n    LogLevel ERROR\n"
-        # OpenSSH 9's default takes most of the processor time of a short command, and this traffic stays on the machine
-        "    KexAlgorithms curve25519-sha256\n"
     )
     entries = [
         f"Host {host.name} {cluster.address(host)}\n    HostName {cluster.address(host)}\n{common}"

@@ -12,7 +12,12 @@ if [ $# -gt 0 ]; then
     for image; do
         : >"$notes/$(echo "${image#sha256:}" | tr / +)"
     done
-    # a machine gets all that is built, also one on which no container ever starts
+    # A machine gets all that is built, also one on which no container ever starts. "container" has the same daily mark:
+    # a pass asks docker about every noted image, and a deployment notes many.
+    mark=/run/flotilla/images-looked-at
+    [ -z "$(find "$mark" -mmin -1440 2>/dev/null)" ] || exit 0
+    mkdir -p "${mark%/*}"
+    touch "$mark"
     exec systemd-run --quiet --collect --no-block "$0"
 fi
 
