@@ -227,7 +227,7 @@ class Etcd:
     async def _log_in(self) -> None:
         self._token = ""
         try:
-            answer = await self._call(_LOGIN, {"name": self._username, "password": self._password})
+            answer = await self._call(_LOGIN, {"name": self._username, "password": self._password}, linearizable=False)
         except e.EtcdError as exc:
             if exc.code != e.PRECONDITION or "not enabled" not in str(exc):
                 raise
@@ -281,11 +281,13 @@ class Etcd:
             ) from None
         if not isinstance(answer, dict):
             raise e.Unreachable(f"{endpoint} answered {status} with a JSON {type(answer).__name__}")
-        if status != 200 or "code" in answer:
+        if status != 200 or "code" in answer or "error" in answer:
             raise self._error(endpoint, answer)
         return answer
 
     def _error(self, endpoint: str, answer: Json) -> e.EtcdError:
+        if isinstance(answer.get("error"), dict):  # that of a stream, which a renewal of a lease is too
+            answer = answer["error"]
         code = int(answer.get("code") or answer.get("grpc_code") or -1)
         message = str(answer.get("message") or answer.get("error") or answer)
         kind = e.Compacted if code == e.COMPACTED else e.EtcdError
@@ -332,7 +334,7 @@ class Etcd:
 
     async def _prepare(self, path: str) -> None:
         """What has to be done before a request: to refuse it, to log in, or to look which etcd would be written to."""
-        if self.cluster.refusal and path != _RENEW:
+        if self.cluster.refusal and path not in (_RENEW, _LOGIN):  # newer releases renew for a valid token only
             raise e.ForeignCluster(self.cluster.refusal)
         if self._generation != self.cluster.generation:
             self._generation, self._token, self._anonymous = self.cluster.generation, "", False
@@ -552,8 +554,7 @@ class Etcd:
                 answer = json.loads(line)
                 del line  # a silent watch would keep it
                 if "error" in answer:
-                    error = answer["error"]
-                    raise self._error(endpoint, error if isinstance(error, dict) else answer)
+                    raise self._error(endpoint, answer)
                 result = answer.get("result", {})
                 self._check_header(endpoint, result, 0, linearizable=False)
                 if result.get("canceled") and not int(result.get("compact_revision", 0)):

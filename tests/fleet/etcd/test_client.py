@@ -75,6 +75,29 @@ async def test_a_watch_that_a_restarted_member_refuses_asks_for_another_token(
     assert client._token == kept
 
 
+async def answer_after_restart(request: web.Request) -> web.Response:
+    """Answer as a member of etcd 3.6.14 does that has restarted at revision 2, and so has forgotten its tokens."""
+    header = {"cluster_id": "1", "revision": "2"}
+    if request.path == "/v3/auth/authenticate":
+        return web.json_response({"header": header, "token": "new"})
+    if request.headers.get("Authorization") != "new":
+        return web.json_response({"error": {"code": 16, "message": "etcdserver: invalid auth token"}}, status=401)
+    return web.json_response({"result": {"header": header, "ID": "7", "TTL": "5"}})
+
+
+@pytest.mark.parametrize(("seen", "refusal"), [(2, ""), (9, "etcd went back in time")], ids=["restarted", "restored"])
+async def test_a_lease_is_renewed_at_a_member_that_has_forgotten_the_token(seen: int, refusal: str) -> None:
+    application = web.Application()
+    application.router.add_post("/{path:.*}", answer_after_restart)
+    async with TestServer(application) as server:
+        client = Etcd([str(server.make_url("/"))], None, 30, "machine", "secret")
+        client._token, client.cluster.revision, client.cluster.refusal = "old", seen, refusal
+        try:
+            assert await client.lease_keepalive(7) == 5
+        finally:
+            await client.close()
+
+
 class Behind:
     """An etcd that was emptied: it holds back what comes with the token of its past, and gives new ones."""
 

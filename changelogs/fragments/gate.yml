@@ -1,0 +1,5 @@
+bugfixes:
+  - >-
+    fleetd logs in again when a restarted member of etcd 3.6 refuses the renewal of its lease. Before, the lease could run out, and the
+    machine's units moved.
+  - Unused images are looked for once a day, and no longer for each image that a deployment brings.
