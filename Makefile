@@ -155,10 +155,12 @@ test-netboot: venv apt-lists ## a bare virtual machine installs itself from the 
 test-firstboot: venv base pinned-etcd ## three hosts that get user-data and nothing else become a cluster, about two minutes
 	$(BIN)/molecule test --scenario-name firstboot
 
-.PHONY: test-immutable test-ignition test-bundle
-test-immutable: venv apt-lists base bundle ## hosts like Flatcar: examples/gallery, bundles that are new or bad, updates of the OS: about twenty minutes
-	$(BIN)/molecule test --scenario-name immutable
+.PHONY: test-immutable test-immutable-road test-ignition test-bundle
+test-immutable: venv apt-lists base bundle ## hosts like Flatcar: applications, bundles that are new or bad, updates of the OS
 	$(BIN)/pytest -v -rP tests/immutable --ignore=tests/immutable/test_bundle.py
+
+test-immutable-road: venv apt-lists base bundle ## the stage molecule, with examples/gallery, on hosts like Flatcar
+	$(BIN)/molecule test --scenario-name immutable
 
 test-ignition: venv base bundle ## three hosts like Flatcar that get an Ignition document and nothing else become a cluster: about two minutes
 	$(BIN)/molecule test --scenario-name ignition
@@ -251,7 +253,7 @@ test-releases: venv base ## the stage releases with the newest ansible-core as w
 	$(BIN)/pytest tests/releases -v
 
 test-trixie: export HOSTS_SUITE = trixie
-test-trixie: venv base pinned-etcd ## all Molecule scenarios on hosts with Debian 13: about twenty minutes
+test-trixie: venv base pinned-etcd bundle ## all Molecule scenarios on hosts with Debian 13: about twenty minutes
 	$(BIN)/molecule test --all
 
 .PHONY: test-in-use
@@ -267,7 +269,7 @@ test-etcd-%: venv base
 
 # Versions, systems and drivers beyond one of each kind, and machines that are emulated in software.
 MATRICES := test-pythons test-releases test-integration test-trixie test-etcd-dnf test-project-drivers test-cloud \
-	test-bundle test-netboot test-vagrant-libvirt
+	test-immutable-road test-bundle test-netboot test-vagrant-libvirt
 # Every other target test-* is in the gate. Each file of test-etcd has hosts of its own, and so a result of its own.
 GATE = $(filter-out $(MATRICES) test-all test-etcd test-faults-quick,$(STAGES) sanity soak site \
 	$(filter-out $(STAGES),$(shell sed -n 's/^\(test-[a-z-]*\):.*\#\#.*/\1/p' Makefile)) \
