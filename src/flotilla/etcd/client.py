@@ -286,7 +286,7 @@ class Etcd:
         return answer
 
     def _error(self, endpoint: str, answer: Json) -> e.EtcdError:
-        if isinstance(answer.get("error"), dict):  # that of a stream, which a renewal of a lease is too
+        if isinstance(answer.get("error"), dict):  # that of a stream (findings/etcd-keepalive-token.sh)
             answer = answer["error"]
         code = int(answer.get("code") or answer.get("grpc_code") or -1)
         message = str(answer.get("message") or answer.get("error") or answer)
