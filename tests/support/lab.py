@@ -389,7 +389,8 @@ def changes(said: str) -> int:
 
 
 def unchanged(said: str) -> bool:
-    """Whether the output of a playbook shows that it changed none of its hosts."""
+    """Whether the output of a playbook shows that it changed none of its hosts. Prints the tasks that did."""
+    print(*(task for task in said.split("\nTASK ") if "\nchanged: " in task), sep="\n", end="")
     return changes(said) == 0
 
 

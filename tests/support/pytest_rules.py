@@ -44,7 +44,7 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
     if os.environ.get("TEST_LOG") and (report.when == "call" or report.failed or report.duration >= 1):
         line = f"{report.duration:7.1f} s {report.outcome} {report.when} {report.nodeid}\n"
         with open(os.environ["TEST_LOG"], "a") as log:
-            log.write(f"{line}{report.longreprtext}\n" if report.failed else line)
+            log.write(f"{line}{report.longreprtext}\n{report.capstdout}\n" if report.failed else line)
     return report
 
 

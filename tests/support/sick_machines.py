@@ -33,7 +33,9 @@ FAULTS = {
     "broken": (
         "cp /etc/docker/daemon.json /root; docker ps -q | xargs -r docker kill; echo { >/etc/docker/daemon.json;"
         " systemctl stop docker.socket docker",
-        "cp /root/daemon.json /etc/docker; systemctl reset-failed 'docker.*'; systemctl start docker.socket docker",
+        # a dockerd that is older than its file, as one of the failing tries may be, would be restarted by site.yml
+        "cp /root/daemon.json /etc/docker; systemctl reset-failed 'docker.*'; systemctl start docker.socket;"
+        " systemctl restart docker",
     ),
     "hung": ("systemctl kill --kill-whom=main -s STOP docker", "systemctl kill --kill-whom=main -s CONT docker"),
     "full": ("fallocate --length=3G /var/lib/docker/filler || :", "rm /var/lib/docker/filler"),
