@@ -3,3 +3,4 @@ bugfixes:
     fleetd logs in again when a restarted member of etcd 3.6 refuses the renewal of its lease. Before, the lease could run out, and the
     machine's units moved.
   - Unused images are looked for once a day, and no longer for each image that a deployment brings.
+  - Volumes with ``driver_opts`` work on machines with podman.

@@ -12,6 +12,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
+import pytest
 from support.lab import Lab, changes
 from support.shop_with_data import DESCRIBED, IDLE, LEDGER, ODD_FILES, Shop, gap, writing
 from support.wait import wait
@@ -245,13 +246,16 @@ def test_modules_and_backups(shop: Shop, lab: Lab) -> None:
     assert shop.sh("db", "cat /d/file") == "saved"
 
 
-def test_volumes_with_a_driver_are_restored_also_after_a_wrong_guess(shop: Shop, lab: Lab) -> None:
+@pytest.mark.parametrize("number", [0, 2], ids=["docker", "podman"])
+def test_volumes_with_a_driver_are_restored_also_after_a_wrong_guess(shop: Shop, lab: Lab, number: int) -> None:
     lab.on_all("mkdir -p /srv/shop/bound")
     bound = {"driver_opts": {"type": "none", "o": "bind", "device": "${FOLDER:-/srv/shop}/bound"}}
     db = {**IDLE, "volumes": ["data:/a", "more:/b"]}
     file = {"services": {"vault": db}, "volumes": {"data": {"driver": "local"}, "more": bound}}
-    backup = {"target": "/srv/shop/backups", "password": "word", "keep": "1h"}
-    shop.write({"compose.yaml": json.dumps({**file, "x-flotilla": {"vault": {"backup": backup}}})})
+    # the cluster remembers each repository, and would miss the backups of an earlier test in it
+    backup = {"target": f"/srv/shop/backups-{number}", "password": "word", "keep": "1h"}
+    ours = {"backup": backup, "constraints": {"machine_id": lab.machine_id(lab.hosts[number])}}
+    shop.write({"compose.yaml": json.dumps({**file, "x-flotilla": {"vault": ours}})})
     shop.up()
     host, times = shop.host(), []
     for row in ("good", "bad"):

@@ -162,7 +162,7 @@ def test_a_volume_of_another_machine_keeps_nobody() -> None:
     assert described == {
         "restart": "on-failure",
         "arguments": [
-            "--mount=type=volume,source=shop_data,target=/d,volume-driver=local,volume-opt=type=nfs,"
+            "--mount=type=volume,source=shop_data,target=/d,volume-opt=type=nfs,"
             '"volume-opt=o=addr=192.0.2.1,rw",volume-opt=device=:/a'
         ],
     }

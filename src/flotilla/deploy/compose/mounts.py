@@ -260,7 +260,9 @@ def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report
     mounts.origins.append((name, "the volume of that name"))
     flags = ["ro"] * bool(mount.get("read_only")) + ["nocopy"] * bool(extra.get("nocopy"))
     if driver not in (None, "local") or driver_opts:
-        texts = ["type=volume", f"source={name}", f"target={target}", f"volume-driver={driver or 'local'}"]
+        texts = ["type=volume", f"source={name}", f"target={target}"]
+        # podman refuses the option, also with the default as its value
+        texts += [f"volume-driver={driver}"] * (driver not in (None, "local"))
         texts += [f"volume-opt={key}={value}" for key, value in (driver_opts or {}).items()]
         texts += [{"ro": "readonly", "nocopy": "volume-nocopy"}[flag] for flag in flags]
         mounts.arguments.append(f"--mount={options.fields(*texts)}")
