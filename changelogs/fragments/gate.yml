@@ -4,3 +4,4 @@ bugfixes:
     machine's units moved.
   - Unused images are looked for once a day, and no longer for each image that a deployment brings.
   - Volumes with ``driver_opts`` work on machines with podman.
+  - A playbook refuses to run on hosts that the inventory's ``etcd_group`` and ``fleet_group`` leave out.

@@ -5,7 +5,7 @@ platforms:
   - {name: md-01, packages: cached, groups: [machines, cluster]}
   - {name: md-02, packages: cached, groups: [machines, cluster]}
   - {name: md-03, packages: cached, groups: [machines, cluster]}
-  - {name: md-04, packages: cached, groups: [machines, stranger]}
+  - {name: md-04, packages: cached, groups: [stranger]}
 provisioner:
   inventory:
     group_vars:

@@ -70,10 +70,16 @@ ETCD = {"etcd": {"hosts": {"one": LOST}}}
             [],
             "add -e fleet_group=web to the command",
         ),
+        (
+            "site",
+            {**ETCD, "machines": {"hosts": {"one": LOST, "two": LOST}}, "all": {"vars": {"fleet_group": "etcd"}}},
+            [],
+            "add -e fleet_group=etcd to the command",
+        ),
     ],
-    ids=["empty", "misspelt", "unknown", "limit", "named-in-the-inventory"],
+    ids=["empty", "misspelt", "unknown", "limit", "named-in-the-inventory", "fewer-in-the-inventory"],
 )
-def test_hosts_that_a_playbook_would_skip_are_an_error(
+def test_a_playbook_that_would_run_on_the_wrong_hosts_is_refused(
     tmp_path: Path, name: str, inventory: dict[str, Any], options: list[str], message: str
 ) -> None:
     code, output = run(tmp_path, ROOT / f"playbooks/{name}.yml", inventory, *options)

@@ -39,7 +39,13 @@ def plan_groups(
     meant = {item["key"]: item["value"] for item in named}
     used = dict(zip(meant, cluster.pattern))
     found = {name for group in used.values() for name in cluster.group(group)}
-    if unseen := [f"-e {variable}={group}" for variable, group in meant.items() if {*cluster.group(group)} - found]:
+    strangers = (found & {*cluster.playing}) - {name for group in meant.values() for name in cluster.group(group)}
+    # the play would skip hosts of the cluster, or give others its certificates
+    if unseen := [
+        f"-e {variable}={group}"
+        for variable, group in meant.items()
+        if {*cluster.group(group)} - found or strangers & {*cluster.group(used.get(variable, group))}
+    ]:
         reason = "Ansible chooses the hosts of a play before it reads the inventory's variables"
         return GroupsPlan([f"{reason}: add {' '.join(unseen)} to the command."])
     if misspelt := list(group_problems(used.values(), cluster.groups)):
