@@ -5,3 +5,4 @@ bugfixes:
   - Unused images are looked for once a day, and no longer for each image that a deployment brings.
   - Volumes with ``driver_opts`` work on machines with podman.
   - A playbook refuses to run on hosts that the inventory's ``etcd_group`` and ``fleet_group`` leave out.
+  - The old container of an update stops, and a machine without fleetd is fenced in time, also while systemd is reloaded again and again.

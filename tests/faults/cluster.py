@@ -715,15 +715,16 @@ VARIABLES = {
 
 
 @contextlib.contextmanager
-def deployed(variables: Mapping[str, Any] | None = None) -> Iterator[FaultCluster]:
+def deployed(variables: Mapping[str, Any] | None = None, priority: bool = False) -> Iterator[FaultCluster]:
     """The cluster, deployed with playbooks/site.yml; ``variables`` are added to those of all hosts.
 
+    ``priority`` is that of ``Lab``; hosts that are always busy would starve other suites with it.
     With FAULTS_KEEP, the hosts of the last run are used again, and stay for the next.
     """
     folder, count = Path("/run") / f"flotilla-{CLUSTER}", int(os.environ.get("FAULTS_HOSTS", "3"))
     folder.mkdir(exist_ok=True)
     variables = {**VARIABLES, **(variables or {})}
-    lab = Lab(folder, CLUSTER, "f-", count, packages="installed", variables=variables, priority=True)
+    lab = Lab(folder, CLUSTER, "f-", count, packages="installed", variables=variables, priority=priority)
     with contextlib.ExitStack() as stack:
         if os.environ.get("FAULTS_KEEP"):
             network.mend(CLUSTER, [])

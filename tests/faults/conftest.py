@@ -37,7 +37,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
 
 @pytest.fixture(scope="session")
 def hosts() -> Iterator[FaultCluster]:
-    with deployed() as made:
+    with deployed(priority=True) as made:
         yield made
 
 

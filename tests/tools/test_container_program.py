@@ -503,9 +503,9 @@ def test_a_new_version_is_healthy_before_the_old_one_stops(engine: Engine) -> No
     old = aside.removeprefix("rename web-1 ")
     assert old.startswith("web-1.old-")
     later = (engine.root / "systemd-run").read_text()
-    assert later.startswith("--quiet --collect --timer-property=AccuracySec=100ms --on-active=5 --setenv=PATH=")
+    assert later.startswith("--quiet --collect --setenv=PATH=")
     assert "docker-images" in later, "a unit that is only ever updated would fill the disk"
-    assert f"docker stop --time=7 {old}; docker rm --force --volumes {old}" in later
+    assert f"sleep 5; docker stop --time=7 {old}; docker rm --force --volumes {old}" in later
 
 
 def test_waiting_for_the_check_of_an_image_that_has_none_is_an_error(engine: Engine) -> None:

@@ -47,9 +47,10 @@ def must_fence(service_result: str, deadline: float, moment: float) -> bool:
 
 def fence_later(seconds: float, command: Sequence[str]) -> None:
     """Have systemd decide again when the lease is over: the fleetd that is started now may hang before it is ready."""
-    timer = [f"--on-active={max(seconds, 0.1):.1f}s", "--timer-property=AccuracySec=100ms"]
+    # no timer, which each daemon-reload would start anew (findings/systemd-timer-reload.sh)
+    delayed = ["sh", "-c", f'sleep {max(seconds, 0.1):.1f} && exec "$@"', "sh", *command]
     subprocess.run(
-        ["systemd-run", "--quiet", "--collect", *timer, f"--setenv=SERVICE_RESULT={LATER}", "--", *command],
+        ["systemd-run", "--quiet", "--collect", f"--setenv=SERVICE_RESULT={LATER}", "--", *delayed],
         check=False,
         timeout=10,
     )

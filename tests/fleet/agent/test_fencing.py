@@ -94,7 +94,7 @@ def test_a_crash_is_looked_at_again_when_the_lease_is_over(
     StateFiles(tmp_path / "state").write("deadline", {"boottime": now() + 20})
     assert main(["-config", str(conf), "--fence"]) == 0
     called = (tmp_path / "log").read_text() if (tmp_path / "log").exists() else ""
-    assert bool(re.search(r"--on-active=(19|20)\.\ds .*SERVICE_RESULT=later .*--fence$", called, re.M)) == looks_again
+    assert bool(re.search(r"SERVICE_RESULT=later .* sleep (19|20)\.\d .*--fence$", called, re.M)) == looks_again
     assert bool(called) == looks_again
 
 

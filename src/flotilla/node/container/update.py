@@ -163,10 +163,10 @@ def update(way: str, grace: str) -> int:
     for volume in volumes:
         volume.commit()
     notify("STATUS=container runs its new version")
-    # by a unit of its own, as nobody has to wait for that
-    remove = f"docker stop --time={grace} {old}; docker rm --force --volumes {old}"
-    later = [f"--on-active={TOLD if way == 'beside' else 0}", f"--setenv=PATH={os.environ['PATH']}", "sh", "-c", remove]
-    punctual = "--timer-property=AccuracySec=100ms"  # by default, a timer may be a minute late
-    os.waitpid(spawn(["systemd-run", "--quiet", "--collect", punctual, *later], []), 0)
+    # By a unit of its own, as nobody has to wait for that. No timer, which each daemon-reload would start anew.
+    delay = TOLD if way == "beside" else 0
+    remove = f"sleep {delay}; docker stop --time={grace} {old}; docker rm --force --volumes {old}"
+    later = [f"--setenv=PATH={os.environ['PATH']}", "sh", "-c", remove]
+    os.waitpid(spawn(["systemd-run", "--quiet", "--collect", *later], []), 0)
     remove_old_images()
     return 0
