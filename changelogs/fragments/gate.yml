@@ -6,3 +6,4 @@ bugfixes:
   - Volumes with ``driver_opts`` work on machines with podman.
   - A playbook refuses to run on hosts that the inventory's ``etcd_group`` and ``fleet_group`` leave out.
   - The old container of an update stops, and a machine without fleetd is fenced in time, also while systemd is reloaded again and again.
+  - etcd - the preflight refuses members whose packages, or package and bundle, are more than one minor version apart.

@@ -23,7 +23,7 @@ NO_SOURCE = (
 
 
 def test_all_three_kinds_make_one_cluster(tmp_path: Path) -> None:
-    with Lab(tmp_path, "readonly", "ro-", 3, packages="installed", variables=DISTRIBUTION_ETCD) as lab:
+    with Lab(tmp_path, "readonly", "ro-", 3, packages="installed") as lab:
         _usual, merged, offline = lab.hosts
         lab.on(merged, MERGE)
         lab.on(offline, NO_SOURCE)
@@ -32,6 +32,7 @@ def test_all_three_kinds_make_one_cluster(tmp_path: Path) -> None:
         (tmp_path / f"host_vars/{offline}.yml").write_text(json.dumps(bundled))
         refusal = words(lab.play("site.yml", fails=True, bootstrap_extra_packages=["tree"]))
         assert f"{merged}: tree cannot be installed, as /usr is read-only" in refusal
+        assert "cannot be in one cluster with" in words(lab.play("site.yml", fails=True, **DISTRIBUTION_ETCD))
         lab.play("site.yml")
         assert unchanged(lab.play("site.yml"))
         web = {**WEB, "deploy": {"replicas": 3}, "ports": ["80:8000"]}

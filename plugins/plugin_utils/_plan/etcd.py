@@ -457,6 +457,7 @@ def plan_etcd(
         by_host={member["host"]: member for member in members},
         problems=_data_problems(host, asked.data_dir)
         + (list(_upgrade_problems(asked, release)) if options.upgrade else [])
+        + ([] if release or options.report else list(etcd_programs.find_version_gaps(host, group)))
         + (_token_problems(settings, controller) if discovers and decision["forms"] else [])
         + etcd_values.problems(
             members,

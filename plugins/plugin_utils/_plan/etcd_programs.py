@@ -116,6 +116,23 @@ def origin(settings: Etcd, members: t.Sequence[Host]) -> str:
     return "distribution" if settings.enable_v2 or is_bundled or any(map(_runs_own_etcd, members)) else ""
 
 
+def find_version_gaps(host: Host, members: t.Sequence[Host]) -> t.Iterator[str]:
+    """Yield a refusal if a member's package of etcd cannot form a cluster with what the others have.
+
+    Versions must be at most one minor version apart. A package that is not installed yet has an unknown version, which
+    is refused only beside the bundle: distributions lag behind it.
+    """
+    own = parse(host.version("etcd-server"))
+    for other in members if host.facts else ():
+        theirs = parse(version := other.version("etcd-server"))
+        if theirs and (theirs[:2] > (own[0], own[1] + 1) if own else _has_only_bundled_etcd(other)):
+            yield (
+                f"the distribution's etcd ({host.version('etcd-server') or 'not installed yet'}) cannot be in one"
+                f" cluster with {version} on {other.name}: set etcd_source to release, which gives all the same version"
+            )
+            return
+
+
 def describe_unobtainable(wanted: Release, reason: str) -> str:
     """Return the refusal for a new cluster whose release cannot be had, with the three ways out."""
     return (

@@ -9,6 +9,7 @@ import typing as t
 from ansible_collections.flotilla.cluster.plugins.module_utils._common import etcd_versions as versions
 from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.etcd_programs import (
     Release,
+    find_version_gaps,
     has,
     installed_release,
     origin,
@@ -72,6 +73,20 @@ def test_a_release_whose_folder_is_gone_is_missing():
     assert has(seen(1, name), one)
     assert not has(seen(1, "3.7.1-e8cd3fa8"), one)
     assert not has(host(1, {"paths": {"etcd_release": {"kind": "absent", "target": name}}}), one)
+
+
+def test_packages_that_cannot_form_one_cluster_are_refused():
+    old, newer = seen(1, **{"etcd-server": "3.4.23-4+b4"}), seen(2, **{"etcd-server": "3.5.16-4"})
+    bundled, bare = host(3, {"packages": {}, "bundled": {"etcd-server": "3.6.14"}}), seen(4)
+
+    def refused(*members: Host) -> list[str]:
+        return [one.name for one in members if list(find_version_gaps(one, members))]
+
+    assert refused(old, newer, bare) == refused(newer, bundled) == []
+    assert refused(old, newer, bundled, bare) == [old.name, bare.name]
+    assert f"(3.4.23-4+b4) cannot be in one cluster with 3.6.14 on {bundled.name}" in next(
+        find_version_gaps(old, [old, bundled])
+    )
 
 
 def test_where_the_programs_come_from():
