@@ -1,3 +1,4 @@
+---
 bugfixes:
   - >-
     fleetd logs in again when a restarted member of etcd 3.6 refuses the renewal of its lease. Before, the lease could run out, and the
