@@ -208,7 +208,7 @@ def test_they_survive_the_loss_of_a_machine(lab: Lab, apps: Deployments) -> None
 
 
 def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) -> None:
-    """The play ends with docker's own sentence: at once, or on a busy machine from the unit's journal."""
+    """The play ends with docker's own sentence, and not after the ten seconds in which a program may fail."""
     service = "image: python:3.13-slim, command: [sleep, infinity]"
     file = lab.folder / "refused/compose.yaml"
     file.parent.mkdir()
@@ -223,7 +223,7 @@ def test_what_docker_refuses_leaves_all_as_it_is(lab: Lab, apps: Deployments) ->
     assert f"service refused-web needs port 22, which is taken on {lab.hosts[0]} by sshd" in said
     # the preflight leaves a port at one address to docker
     said = deploy(", ports: [{target: 80, published: 22, mode: host, host_ip: 127.0.0.1}]", fails=True)
-    assert re.search(r"rolled back: Unit refused-web@1.service .*: docker: .* address already in use", said)
+    assert re.search(r"refused-web@1.service was not started on machine \S+: docker: .* address already in use", said)
     assert "refused" not in lab.on(lab.hosts[0], "fleetctl list-unit-files")
     deploy()
     before = apps.containers(*lab.hosts)
