@@ -509,6 +509,33 @@ async def test_why_a_service_has_ended_is_told_until_it_is_started_again(tmp_pat
     assert errors() == ["", ""]
 
 
+async def test_a_service_that_fails_again_is_never_seen_without_its_reason(tmp_path: Path) -> None:
+    """Few of a failing unit's states are written, and any may be the last that a waiting client sees."""
+    rig = Rig(tmp_path)
+    await rig.list(want())
+
+    def fail(reason: str) -> str:
+        rig.agent.on_state("u.service", ActiveState("", "activating", "start"))
+        rig.systemd.reasons["u.service"] = reason
+        rig.systemd.active.clear()
+        rig.systemd.failed.add("u.service")
+        rig.agent.on_state("u.service", ActiveState("", "failed", "failed"))
+        return read_error()
+
+    def read_error() -> str:
+        state = rig.agent.state_of("u.service")
+        assert state
+        return state.error
+
+    fail("the port is taken")
+    await asyncio.sleep(5 * GATHER_STATES)
+    assert fail("the image is missing") == "the port is taken"
+    await asyncio.sleep(5 * GATHER_STATES)
+    assert read_error() == "the image is missing"
+    rig.agent.on_state("u.service", ActiveState("", "active", "running"))
+    assert fail("") == ""
+
+
 async def test_what_keeps_a_service_from_being_up_is_told_while_it_starts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
