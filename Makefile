@@ -32,12 +32,15 @@ ssh: ## open a shell on a local host (HOST=core-01), or run one command there (C
 check: venv ## linters and the tests of what has changed, without root (BASE=COMMIT: changed since that commit)
 	@$(BIN)/python tools/check.py --base '$(BASE)'
 
-STAGES := lint pytest test-page units integration molecule releases test-faults-quick
+# The first keep all processors busy, and the others wait for hosts much of their time.
+BUSY_STAGES := lint pytest test-page units integration
+HOST_STAGES := molecule releases test-faults-quick
+STAGES := $(BUSY_STAGES) $(HOST_STAGES)
 # sanity only computes, on a copy of the checkout, while most others wait for hosts. units has time-outs that a low priority breaks.
 # Building the pinned etcd would take a fresh machine minutes.
 test: export HOSTS_ETCD = distribution
 test: venv ## all of the stages below, up to the first that fails (KEEP_GOING=1: to the last)
-	@BESIDE=sanity tools/stages.sh $(STAGES)
+	@BESIDE=sanity tools/stages.sh $(BUSY_STAGES) base '$(HOST_STAGES)'
 
 LINTERS := lint-python lint-types lint-yaml lint-ansible lint-docs
 .PHONY: $(LINTERS)
@@ -276,7 +279,7 @@ GATE = $(filter-out $(MATRICES) test-all test-etcd test-faults-quick,$(STAGES) s
 	$(patsubst tests/daytwo/test_%.py,test-etcd-%,$(wildcard tests/daytwo/test_*.py)))
 LANES ?= 3
 RUN_SUITES = $(BIN)/python tools/run_suites.py --lanes $(LANES) $(if $(AGAIN),--again) --only $(SUITES) \
-	--prepare venv apt-lists base chromium --alone lint pytest test-page units integration --
+	--prepare venv apt-lists base chromium --alone $(BUSY_STAGES) --
 
 .PHONY: gate test-all
 gate: venv ## all suites but matrices and emulations, on the last commit; resumes (SUITES='test-git ...', AGAIN=1, LANES=3)

@@ -1,14 +1,22 @@
 #!/usr/bin/env bash
-# Runs targets of the Makefile as stages: BESIDE=sanity tools/stages.sh lint pytest ...
-# The arguments run one after the other. The stages in BESIDE run meanwhile, at the lowest priority, on the processor time
-# that the others leave; their output is shown when they have ended. No further stage starts after a failure, unless
-# KEEP_GOING is set. Ends with a table of results and times. Exit status 1 unless all stages passed.
+# Runs targets of the Makefile as stages: BESIDE=sanity tools/stages.sh lint pytest 'molecule releases'
+# The arguments run one after the other, and the stages of one argument at the same time. The stages in BESIDE run
+# meanwhile, at the lowest priority, on the processor time that the others leave. Only one stage shows its output at once.
+# No further stage starts after a failure, unless KEEP_GOING is set. Ends with a table of results and times.
+# Exit status 1 unless all stages passed.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 
 read -ra beside <<<"${BESIDE:-}"
-results=$(mktemp -d) background='' begun=$SECONDS
-trap '[[ -z $background ]] || kill -- "-$background" 2>/dev/null; rm -rf "$results"' EXIT
+read -ra stages <<<"$*"
+results=$(mktemp -d) begun=$SECONDS
+
+clean_up() {
+    local job
+    for job in $(jobs -pr); do kill -INT -- "-$job"; done # SIGINT, so that pytest removes its hosts
+    rm -rf "$results"
+}
+trap clean_up EXIT
 
 # run STAGE [COMMAND...]: make the stage, through COMMAND if there is one, and leave its verdict in $results/STAGE
 run() {
@@ -21,21 +29,35 @@ run() {
     printf '%s %5d s\n' "$verdict" $((SECONDS - start)) >"$results/$stage"
 }
 
-# in a process group of its own, so that all of it can be ended
+# run_together STAGE...: make the stages at the same time
+run_together() {
+    local stage others=()
+    set -m # each in a process group of its own, so that all of it can be ended
+    for stage in "${@:2}"; do
+        run "$stage" >"$results/$stage.output" 2>&1 &
+        others+=($!)
+    done
+    set +m
+    run "$1"
+    [[ ${#others[@]} = 0 ]] || wait "${others[@]}"
+    for stage in "${@:2}"; do cat "$results/$stage.output"; done
+}
+
 set -m
 for stage in "${beside[@]}"; do run "$stage" nice -n 19; done >"$results/output" 2>&1 &
-background=$!
 set +m
 
-for stage in "$@"; do run "$stage"; done
+for argument in "$@"; do
+    read -ra together <<<"$argument"
+    run_together "${together[@]}"
+done
 [[ ${#beside[@]} = 0 ]] || printf '\n=== the stages that ran beside the others: %s\n' "${beside[*]}"
-wait "$background"
-background=''
+wait
 cat "$results/output"
 
 passed=0 failed=0 skipped=0
 printf '\n=== summary, %d s in all\n' $((SECONDS - begun))
-for stage in "$@" "${beside[@]}"; do
+for stage in "${stages[@]}" "${beside[@]}"; do
     result=$(cat "$results/$stage" 2>/dev/null)
     printf '%-18s %s\n' "$stage" "${result:-skipped}"
     case $result in

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -27,6 +28,8 @@ right: ; @timeout 60 sh -c 'echo >pipe'
     ("stages", "variables", "status", "counts"),
     [
         ("left good", {"BESIDE": "right later"}, 0, "4 passed, 0 failed, 0 skipped"),
+        ("'left right' later", {}, 0, "3 passed, 0 failed, 0 skipped"),
+        ("'left right bad' later", {"KEEP_GOING": "1"}, 1, "3 passed, 1 failed, 0 skipped"),
         ("good bad later", {}, 1, "1 passed, 1 failed, 1 skipped"),
         ("bad later", {"KEEP_GOING": "1"}, 1, "1 passed, 1 failed, 0 skipped"),
         ("left", {"BESIDE": "right bad later"}, 1, "2 passed, 1 failed, 1 skipped"),
@@ -40,6 +43,7 @@ def test_it_passes_only_when_all_stages_do(
     (tmp_path / "Makefile").write_text(MAKEFILE)
     os.mkfifo(tmp_path / "pipe")
     environment = {"PATH": os.environ["PATH"], **variables}
-    done = subprocess.run([script, *stages.split()], env=environment, capture_output=True, text=True, check=False)
+    command = [script, *shlex.split(stages)]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout.splitlines()[-1]) == (status, f"stages: {counts}"), done.stdout
     assert ("output of later" in done.stdout) == counts.endswith("0 skipped")

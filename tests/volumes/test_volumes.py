@@ -123,12 +123,15 @@ def test_a_move_that_is_refused_or_cut_loses_nothing(shop: Shop, lab: Lab) -> No
 
 def test_a_full_target_is_refused(shop: Shop, lab: Lab) -> None:
     shop.deploy({"db": {**LEDGER, "volumes": ["/usr:/usr:ro", "/srv/shop/data:/data"]}})
-    target = lab.others(shop.host("/srv/shop/data"))[0]
+    first = shop.host("/srv/shop/data")
+    target = lab.others(first)[0]
+    started = "docker inspect --format '{{.State.Status}} {{.State.StartedAt}}' shop-db-1"
+    before = lab.on(first, started)
     lab.on(target, "mkdir /srv/shop; mount -t tmpfs -o size=10m small /srv/shop")
     try:
-        with writing(lab) as times:
+        with writing(lab):
             assert "has 10 MiB free, and needs" in shop.flotilla("volume", "move", "/srv/shop/data", target, fails=True)
-        assert gap(times) < 2
+        assert lab.on(first, started) == before, "the service was stopped for a move that could not work"
         wait("no part of the copy", 60, lambda: not lab.on(target, "ls /srv/shop"))
     finally:
         lab.on(target, "umount /srv/shop")
