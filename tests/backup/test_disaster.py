@@ -75,7 +75,15 @@ def test_one_playbook_brings_all_back_on_new_machines(tmp_path: Path) -> None:
         )
         said = words(lab.play("disaster_recovery.yml", fails=True, **given))
         assert "no service that uses shop_cache has backups" in said
-        wait("the site", 120, lambda: page(lab, tmp_path) == {before}, pause=1)
+        assert "cannot move" not in said, "notes restores itself"
+        addresses = lab.on_all("ip -4 -oneline address show dev flotilla-mesh").values()
+        assert [len(one.splitlines()) for one in addresses] == [1, 1, 1], addresses
+
+        def serves_the_same_page() -> bool:
+            assert page(lab, tmp_path) == {before}
+            return True
+
+        wait("the site", 120, serves_the_same_page, pause=1)
         assert not lab.active("shop-cache@1.service")
 
         lab.on(lab.hosts[0], "flotilla volume rm --yes shop_cache")

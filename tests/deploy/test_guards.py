@@ -76,6 +76,42 @@ def test_what_leads_around_no_guard_is_accepted(listen: list[Entry]) -> None:
     assert plan(*listen).errors == []
 
 
+OFFICE = {"allow": ["192.0.2.0/24"]}
+LOGIN = {"basic_auth": {"ada": f"$6$salt${'x' * 86}"}}
+
+
+@pytest.mark.parametrize(
+    ("guard", "other", "is_refused"),
+    [
+        (GUARD, OFFICE, True),
+        (GUARD, LOGIN, True),
+        (LOGIN, GUARD, True),
+        ({**GUARD, **LOGIN}, GUARD, True),
+        (LOGIN, {"basic_auth": {"bob": LOGIN["basic_auth"]["ada"]}}, True),
+        (OFFICE, {"allow": ["192.0.2.1", "2001:db8::/32"]}, True),
+        (OFFICE, GUARD, False),
+        (LOGIN, {**OFFICE, **LOGIN}, False),
+    ],
+    ids=str,
+)
+def test_a_weaker_guard_leads_around_that_of_a_path(guard: Entry, other: Entry, is_refused: bool) -> None:
+    admin, api = {**SITE, "path": "/admin", **guard}, {**SITE, "path": "/api", **STRIP, **other}
+    assert len(plan(admin, api).errors) == is_refused
+    assert len(plan({**admin, "host": "*.example"}, {**SITE, **other}).errors) == is_refused
+    assert plan(admin, {**SITE, **other}).errors == []
+    assert plan({**SITE, **guard}, {**SITE, "port": 81, **other}).errors == []
+    assert plan(admin, {**SITE, "port": 81, **other}, {**admin, "port": 81, **other}).errors == []
+
+
+@pytest.mark.parametrize(
+    ("key", "count"), [("x-flotila", 1), ("x-Flotilla", 1), ("x-floatilla", 1), ("x-flotilla-db", 0), ("x-shell", 0)]
+)
+def test_a_misspelt_section_drops_no_guard(files: Files, key: str, count: int) -> None:
+    ours = f"{key}: {{web: {{listen: [{{port: 81, allow: [192.0.2.1]}}]}}}}"
+    assert len(files.read(f"services: {{web: {{image: x, ports: ['81:80']}}}}\n{ours}").errors) == count
+    assert len(files.read(f"services: {{web: {{image: x, ports: ['81:80'], {ours}}}}}").errors) == count
+
+
 def test_a_guard_on_some_machines_does_not_hold_on_others() -> None:
     edge = {"name": "edge", "listen": [{"service": "web", **ADMIN}], "metadata": ["edge=yes"]}
     (error,) = service_plan([WEB], proxies=[edge, {"name": "all", "listen": [{"service": "web", **SITE}]}]).errors

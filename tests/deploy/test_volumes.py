@@ -114,6 +114,53 @@ def test_an_empty_volume_does_not_take_the_place_of_one_with_data(name: str) -> 
     assert service_plan(edited, **{**there, "volumes": [RECORD, Volume("other", "one", used=True)]}).errors == []
 
 
+BUILT = {"name": "shop-db", "image": "shop-db", "volumes": ["/state"]}
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "said"),
+    [
+        (BUILT, {**BUILT, "name": "shop-rows", "image": "shop-rows"}, "an empty shop_rows_state at /state"),
+        (BUILT, {**BUILT, "replicas": 2}, "no volume at /state"),
+        (BUILT, {**BUILT, "volumes": []}, "no volume at /state"),
+        (NOTES, {**NOTES, "replicas": 2, "volumes": ["/data"]}, "no volume at /data"),
+        (NOTES, {**NOTES, "global": True, "volumes": ["other:/data"]}, "an empty other at /data"),
+        (NOTES, {**NOTES, "global": True}, ""),
+        (BUILT, {**BUILT, "image": "not-pulled-yet", "volumes": []}, ""),
+        (NOTES, {**NOTES, "volumes": []}, ""),
+        (BUILT, {**BUILT, "volumes": ["shop_db_state:/state"]}, ""),
+    ],
+)
+def test_no_other_edit_starts_a_service_without_its_data(
+    before: dict[str, Any], after: dict[str, Any], said: str
+) -> None:
+    there = {**running([before]), "volumes": [RECORD, replace(RECORD, name="shop_db_state")]}
+    assert [said in error for error in service_plan([after], **there).errors] == [True] * bool(said)
+    assert service_plan([after], **there, new_volumes=True).errors == []
+
+
+def test_data_that_were_left_by_down_are_named_when_a_volume_is_new() -> None:
+    (warning,) = service_plan([{**NOTES, "volumes": ["other:/data"]}], reports=BOTH, volumes=[RECORD]).plan.warnings
+    assert "other begins empty, and no service uses notes" in warning
+    assert not service_plan([NOTES], reports=BOTH, volumes=[RECORD]).plan.warnings
+
+
+@pytest.mark.parametrize(
+    ("folder", "is_data"),
+    [
+        ("/srv/app/cache/uploads", True),
+        ("/data/tmp/db", True),
+        ("/srv/app/cache", False),
+        ("/var/cache/nginx", False),
+        ("/tmp/work", False),
+        ("/root/.cache/pip", False),
+        ("/app/node_modules/a", False),
+    ],
+)
+def test_which_anonymous_volumes_are_data(folder: str, is_data: bool) -> None:
+    assert bool(data(service_plan([{**NOTES, "volumes": [folder]}]))["notes"]) == is_data
+
+
 @pytest.mark.parametrize(("left", "said"), [([RECORD], "the older notes"), ([], "an empty notes")])
 def test_no_rollback_returns_to_a_volume_that_was_left(left: list[Volume], said: str) -> None:
     first, there = running([NOTES]), running([{**NOTES, "volumes": ["other:/data"]}])

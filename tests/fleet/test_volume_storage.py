@@ -7,13 +7,16 @@
 from __future__ import annotations
 
 import os
+import shutil
+import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from flotilla.client.errors import CtlError
 from flotilla.common.machine_requests import VolumeTask
-from flotilla.node import storage, volume_tasks
+from flotilla.node import pool, storage, volume_tasks
 from flotilla.node.container.subfolders import open_below
 from flotilla.node.storage import Marker, Storage
 
@@ -115,3 +118,21 @@ def test_a_volume_that_binds_a_folder_may_be_restored(folder: Path, monkeypatch:
     monkeypatch.setattr(volume_tasks, "_is_restoring", lambda _unit: True)
     volume_tasks.check(VolumeTask("check", "bound", 2, final=True, units=("db@1.service",)))
     assert Storage("bound").marker() == Marker(2, restorer="db@1.service")
+
+
+def test_a_subvolume_goes_with_volumes_that_are_removed_at_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folders, remove = [tmp_path / "shop/live-1" / name for name in "abc"], shutil.rmtree
+    for one in folders:
+        one.mkdir(parents=True)
+
+    def remove_slowly(path: Path) -> None:
+        time.sleep(0.1)
+        remove(path)
+
+    monkeypatch.setattr(shutil, "rmtree", remove_slowly)
+    monkeypatch.setattr(pool, "delete", remove)
+    with ThreadPoolExecutor(len(folders)) as threads:
+        list(threads.map(pool.remove_data, folders))
+    assert [*(tmp_path / "shop").iterdir()] == []

@@ -32,13 +32,13 @@ def test_paths_wildcards_redirects_and_guards(shop: Application, lab: Lab) -> No
         {"host": f"closed.{HOST}", "maintenance": "<p>Back at 10, 100% sure</p>"},
         {"host": f"quick.{HOST}", "timeout": 1},
         {"host": f"slow.{HOST}", "timeout": 90},
-        {"port": 8081, "mode": "tcp", "allow": ["192.0.2.1"]},
     ]
     api = [{"host": HOST, "path": "/api/", "strip_path": True}, {"host": f"*.{HOST}"}]
     urls = ["--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://rpc:2379"]
     rpc = {**peer("rpc"), "command": ["etcd", *urls], "expose": ["2379"]}
     ours = {"web": {"listen": web}, "api": {"listen": api}, "rpc": {"listen": [{"port": 8082, "mode": "grpc"}]}}
-    shop.deploy({"web": app("web"), "api": app("api"), "rpc": rpc}, ours=ours)
+    ours["inner"] = {"listen": [{"port": 8081, "mode": "tcp", "allow": ["192.0.2.1"]}]}
+    shop.deploy({"web": app("web"), "api": app("api"), "rpc": rpc, "inner": app("inner")}, ours=ours)
 
     def ask(path: str, host: str = HOST, **headers: str) -> object:
         status, body = get(lab.addresses[1], path, seconds=100, Host=host, **headers)

@@ -24,7 +24,12 @@ SERVICES: dict[str, Any] = {"db": LEDGER, "files": {**IDLE, "volumes": ["more:/m
 def no_snapshot_is_left(lab: Lab) -> Iterator[None]:
     yield
     listing = "find /var/lib/flotilla/pool -mindepth 2 -maxdepth 2 -type d 2>/dev/null || :"
-    wait("empty pools", 90, lambda: not "".join(lab.on_all(listing).values()), pause=2)
+
+    def are_empty() -> bool:
+        assert lab.on_all(listing) == dict.fromkeys(lab.hosts, "")
+        return True
+
+    wait("empty pools", 90, are_empty, pause=2)
 
 
 def deploy(shop: Shop, interval: str = "10s") -> str:

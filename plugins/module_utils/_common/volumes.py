@@ -149,6 +149,7 @@ class VolumeStatus:
     :ivar saved_by: the one whose backups have it, or ""
     :ivar backup: when the newest of those was made, in ISO 8601; "" if there is none
     :ivar standby: None if its application asks for none
+    :ivar may_be_left: whether its units go on without its machine by themselves, from a backup or with no data
     """
 
     volume: Volume
@@ -159,6 +160,7 @@ class VolumeStatus:
     saved_by: str = ""
     backup: str = ""
     standby: StandbyStatus | None = None
+    may_be_left: bool = False
 
     @property
     def at_risk(self) -> str:

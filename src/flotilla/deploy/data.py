@@ -25,7 +25,10 @@ from .spec.deployment import Deployment
 from .spec.service import Service
 
 #: Folders whose content programs make again.
-SCRATCH = re.compile(r"(/var)?/(run|log)(/.*)?|.*/\.?(tmp|temp|cache|node_modules|venv|next|__pycache__)(/.*)?")
+SCRATCH = re.compile(
+    r"((/var)?/(run|log|tmp|cache)|.*/(\.(tmp|temp|cache|next)|\.?venv|node_modules|__pycache__))(/.*)?"
+    r"|.*/(tmp|temp|cache|next)"  # below an application's own folder of such a name anything may lie
+)
 
 
 def word_of(path: str) -> str:

@@ -1,15 +1,15 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Finds ways around the guards of routes (``allow``, ``basic_auth``): entries that serve the same without one. Pure."""
+"""Finds ways around the guards of routes (``allow``, ``basic_auth``): entries that serve the same to more. Pure."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 
-from ..common.network import Route, title
+from ..common.network import Route, RouteOptions, title
 from ..common.releases import ClusterState
 from .claims import docker_options
 from .render import proxy
@@ -42,14 +42,41 @@ def _takes_over(other: Route, entry: Route, path: str) -> bool:
     return is_beside and fits and other.precedence < entry.precedence
 
 
+def _is_within(network: str, other: str) -> bool:
+    inner, outer = ip_network(network, strict=False), ip_network(other, strict=False)
+    return inner.network_address in outer and inner.broadcast_address in outer
+
+
+def _admits_more(entry: RouteOptions, guard: RouteOptions) -> bool:
+    """Return whether an entry admits an address or a user that a guard turns away."""
+    fits = bool(entry.allow) and all(any(_is_within(one, other) for other in guard.allow) for one in entry.allow)
+    is_known = bool(entry.basic_auth) and entry.basic_auth.keys() <= guard.basic_auth.keys()
+    return bool((guard.allow and not fits) or (guard.basic_auth and not is_known))
+
+
+def _is_weaker(entry: Route, guarded: Route) -> bool:
+    """Return whether an entry has no guard, or a weaker one that was not written for the guarded path.
+
+    Two guards for the same path, such as a password at one port and addresses at another, are both meant.
+    """
+    if not entry.options.guards:
+        return True
+    is_for_more = _path_at_service(guarded) not in ("", _path_at_service(entry))
+    return is_for_more and not entry.options.admits_everybody and _admits_more(entry.options, guarded.options)
+
+
+def _path_at_service(route: Route) -> str:
+    return "" if route.options.strip_path else route.path
+
+
 def _leads_around(entry: Route, guarded: Route, routes: Sequence[Route]) -> bool:
-    """Return whether an entry without a guard passes on a request that the service cannot tell from a guarded one.
+    """Return whether an entry passes on a request that the service cannot tell from a guarded one.
 
     An entry for a path below the guarded one is an exception that the user has made, and no way around.
     """
     if entry.announced != guarded.announced or _is_local(entry) or _is_another_site(entry, guarded):
         return False
-    inner = "" if guarded.options.strip_path else guarded.path  # as the service sees it
+    inner = _path_at_service(guarded)
     if entry.options.strip_path:
         asked = entry.path + inner
     elif _is_below(inner.lower(), entry.path.lower()):
@@ -92,7 +119,6 @@ def bypass_errors(deployment: Deployment, state: ClusterState) -> list[str]:
     """Return an error for each way around a guard in which a valid deployment has a part."""
     own = [route for one in deployment.proxies for route in proxy.routes(one, deployment.services)]
     routes = [*own, *(route for network in state.other_networks.values() for route in network.routes)]
-    unguarded = [route for route in routes if route.announced and not route.options.guards]
     errors: list[str] = []
     for guarded in (route for route in routes if route.announced and route.options.guards):
         if guarded.options.admits_everybody:
@@ -100,9 +126,9 @@ def bypass_errors(deployment: Deployment, state: ClusterState) -> list[str]:
         errors += _published_errors(deployment, guarded)
         errors += [
             f"proxy {guarded.proxy} guards {guarded.announced} for {_describe(guarded)}, and proxy {entry.proxy} leaves"
-            f" it open for {_describe(entry)}: guard it there too, or remove that entry or port; if it is meant to be"
-            f" open, say so in listen with {_EVERYBODY}"
-            for entry in unguarded
-            if _leads_around(entry, guarded, routes) and (entry in own or guarded in own)
+            f" it open{' to more clients' * entry.options.guards} for {_describe(entry)}: give it the same guard there,"
+            f" or remove that entry or port; if it is meant to be open, say so in listen with {_EVERYBODY}"
+            for entry in routes
+            if _is_weaker(entry, guarded) and _leads_around(entry, guarded, routes) and (entry in own or guarded in own)
         ]
     return list(dict.fromkeys(errors))

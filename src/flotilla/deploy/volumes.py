@@ -20,6 +20,7 @@ from ..common.unit.name import expand
 from ..common.unit.records import BUILT
 from ..common.volumes import Home, Volume, VolumeIndex, is_folder, overlaps
 from . import data
+from .claims import mounts_of
 from .spec.deployment import Deployment
 from .spec.service import Service
 from .stored import claims_of
@@ -49,6 +50,11 @@ def _mounted_by(unit: StoredUnit) -> list[str]:
 def _repository(image: str) -> str:
     name = image.partition("@")[0]
     return name if "/" in name.rpartition(":")[2] or ":" not in name else name.rpartition(":")[0]
+
+
+def _may_be_renamed(old: Service, new: Service) -> bool:
+    """Return whether two services have the same image, or each one that is named after it, as a built one is."""
+    return _repository(old.image) == _repository(new.image) or all(_repository(s.image) == s.name for s in (old, new))
 
 
 class VolumePlanner:
@@ -101,6 +107,7 @@ class VolumePlanner:
             self._plan.errors += self.replaced(new if self._reports is not None else set())
         if self._reports is not None and not self._new_volumes:
             self._plan.errors += [text for name, text in self._deployment.uncopied.items() if name in new]
+            self._warn_of_unused(new)
         errors, warnings = (map(self._state.with_names, some) for some in (self._plan.errors, self._plan.warnings))
         return VolumePlan(self._plan.records, list(dict.fromkeys(errors)), list(dict.fromkeys(warnings)))
 
@@ -189,35 +196,58 @@ class VolumePlanner:
             elif not owners and len(found) == 1:
                 self._add([replace(found[0], application=self._deployment.name)])
 
+    def _warn_of_unused(self, new: Collection[str]) -> None:
+        """Name the data that an application has left by ``down``: no record says where they were mounted."""
+        ours = (one for one in self._state.volumes if one.application == self._deployment.name and not one.kept_until)
+        unused = sorted({one.name for one in ours if one.used and not self._is_needed(one.name)})
+        if new and unused and not self._state.own_units:
+            self._plan.warnings.append(
+                f"{', '.join(sorted(new))} begins empty, and no service uses {', '.join(unused)}, which this"
+                " application has left: if a volume was renamed, stop it and run 'flotilla volume cp OLD: NEW:'"
+            )
+
+    def _find_earlier_data(self, service: Service, before: Deployment) -> dict[str, str]:
+        """Return by folder the volumes with data that a service, or one of its image, has had, and none needs now."""
+        filled = {one.name for one in self._state.volumes if one.used}
+        same = before.service(service.name)
+        renamed = [
+            one for one in before.services if not self._deployment.service(one.name) and _may_be_renamed(one, service)
+        ]
+        return {
+            mount.target: name
+            for old in ([same] if same else renamed)
+            for mount in data.local_mounts(old)
+            if (name := expand(mount.source, old.unit("1"))) in filled and not self._is_needed(name)
+            if not (mount.read_only or old.may_leave_data)
+        }
+
     def replaced(self, new: Collection[str]) -> Iterator[str]:
         """Yield an error for each folder at which a service, or one of its image, would lose the data that it has.
 
-        That is for one of the ``new`` volumes, and for one that the application has used and left. A copy has no
-        application until it is deployed.
+        That is for one of the ``new`` volumes, for one that the application has used and left, and for none where one
+        was anonymous or is now. A copy has no application until it is deployed.
         """
         left = {one.name for one in self._state.volumes if one.application == self._deployment.name and one.used}
         before = Deployment.from_json(self._state.release.description) or Deployment("")
         left -= {expand(name, one.unit("1")) for one in before.services for name in data.own_data(one)}
-        filled = {one.name for one in self._state.volumes if one.used}
+        recorded = {one.name for one in self._state.volumes}
         for service in self._deployment.services:
-            same = before.service(service.name)
-            renamed = [
-                one
-                for one in before.services
-                if not self._deployment.service(one.name) and _repository(one.image) == _repository(service.image)
-            ]
-            had = {
-                mount.target: name
-                for old in ([same] if same else renamed)
-                for mount in data.local_mounts(old)
-                if (name := expand(mount.source, old.unit("1"))) in filled and not self._is_needed(name)
-                if not (mount.read_only or old.may_leave_data)
-            }
-            for mount in data.local_mounts(service):
-                if mount.target in had and (name := expand(mount.source, service.unit("1"))) in {*new, *left}:
-                    old_name, kind = had[mount.target], "an empty" if name in new else "the older"
+            mounts = {one.target: one for one in mounts_of(service.volumes, service.arguments)}
+            # a dry run does not know the VOLUME of an image that has yet to be pulled or built
+            is_known = service.pinned_image or any(one.image == service.image for one in before.services)
+            for folder, old_name in self._find_earlier_data(service, before).items():
+                mount, leaves = mounts.get(folder), f"at {folder}, and leave its data in {old_name}"
+                name = expand(mount.source, service.unit("1")) if mount else ""
+                # volumes of global services are not recorded
+                is_new = name in new or (service.is_global and name not in recorded)
+                if not name and (mount or (is_known and old_name.endswith(f"_{data.word_of(folder)}"))):
                     yield (
-                        f"service {service.name} would start with {kind} {name} at {mount.target}, and leave its data"
-                        f" in {old_name}: keep that name, or stop it and run 'flotilla volume cp {old_name}: {name}:',"
+                        f"service {service.name} would start with no volume {leaves}: mount that there by its name, or"
+                        f" {NEW_VOLUMES}"
+                    )
+                elif mount in data.local_mounts(service) and name != old_name and (is_new or name in left):
+                    yield (
+                        f"service {service.name} would start with {'an empty' if is_new else 'the older'} {name}"
+                        f" {leaves}: keep that name, or stop it and run 'flotilla volume cp {old_name}: {name}:',"
                         f" or deploy its file and {NEW_VOLUMES}"
                     )

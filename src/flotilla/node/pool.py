@@ -136,10 +136,17 @@ def delete(subvolume: Path) -> None:
 
 def remove_data(folder: Path) -> None:
     """Remove the folder of a volume, and its subvolume with the last one."""
-    if [*folder.parent.glob("*")] == [folder]:
-        delete(folder.parent)
-    elif folder.exists():
-        shutil.rmtree(folder)
+    if not folder.parent.exists():
+        return
+    lock = os.open(folder.parent, os.O_RDONLY)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # of several that go at the same time, none would be the last
+        if [*folder.parent.glob("*")] == [folder]:
+            delete(folder.parent)
+        elif folder.exists():
+            shutil.rmtree(folder)
+    finally:
+        os.close(lock)
 
 
 def trim() -> None:

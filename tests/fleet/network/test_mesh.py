@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -30,3 +31,20 @@ async def test_wg_gets_a_key_that_apparmor_lets_it_read(monkeypatch: pytest.Monk
     for machine in "ab":
         await mesh.Mesh(SETTINGS, machine).apply(PEERS[machine], {}, {})
     assert len({*read}) == 2  # also from one cloned disk
+
+
+async def test_a_machine_that_got_another_subnet_gives_up_its_old_address(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Another machine may get the old subnet, and answers to its proxy would stay on this one."""
+    changes = []
+
+    async def run(*words: str, text: str = "") -> str:
+        changes.extend(text.splitlines() if "-batch" in words else ())
+        if "-details" in words:
+            return '[{"linkinfo": {"info_kind": "wireguard"}}]'
+        if "address" in words:
+            return json.dumps([{"addr_info": [{"local": PEERS[one].gateway, "prefixlen": 32} for one in "ab"]}])
+        return "(none)\t(none)\t0\toff\n" if "dump" in words else ""
+
+    monkeypatch.setattr(mesh, "run", run)
+    await mesh.Mesh(SETTINGS, "b").apply(PEERS["b"], {"c": PEERS["c"]}, {})
+    assert [one for one in changes if "delete" in one] == ["address delete 10.68.0.1/32 dev flotilla-mesh"]

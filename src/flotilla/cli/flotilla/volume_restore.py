@@ -86,6 +86,8 @@ def _restore(context: Context, status: VolumeStatus, moment: str) -> list[str]:
     name = status.volume.name
     if context.arguments.standby or (context.arguments.lost and not moment and _has_newer_copy(context, status)):
         return list(_elsewhere(context, status, STANDBY, "").units)
+    if context.arguments.lost and status.may_be_left and not (status.present or moment):
+        return list(status.units)  # the leader has yet to give them another machine
     if status.standby and status.standby.host:
         err(f"{name} has a standby copy of {time_text(status.standby.time)}: --standby starts from that.")
     if not status.saved_by:

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import dataclasses
+import difflib
 import re
 import typing as t
 
@@ -310,6 +311,7 @@ def _ours(model: Model, report: Report) -> Model:
         report.refuse(
             f"services.{name}.{OURS}", f"has no effect here: write it at the top of the file, as {OURS}.{name}"
         )
+    _refuse_misspelt(report)
     if not isinstance(ours, dict):
         report.refuse(OURS, "must map service names to service_list keys, such as web: {replicas: 2}")
         return {}
@@ -318,6 +320,20 @@ def _ours(model: Model, report: Report) -> Model:
         report.refuse(f"{OURS}.{name}", "must be the name of a service, with service_list keys under it")
     _refuse_dropped(ours, report)
     return {name: _without_empty(name, more, report) for name, more in ours.items() if name not in invalid}
+
+
+def _refuse_misspelt(report: Report) -> None:
+    """Refuse keys that look like x-flotilla: docker compose accepts any that begins with x-, and guards would be lost.
+
+    One such as x-flotilla-defaults may hold an anchor.
+    """
+    places = [("", content) for content in report.source.contents()]
+    for services in filter(lambda one: isinstance(one, dict), report.source.values("services")):
+        places += [(f"services.{name}.", service) for name, service in services.items()]
+    for place, content in places:
+        for key in map(str, content) if isinstance(content, dict) else ():
+            if not re.fullmatch(f"{OURS}([-_.].+)?", key) and difflib.get_close_matches(key.lower(), [OURS], 1, 0.85):
+                report.refuse(f"{place}{key}", f"would be ignored: write {OURS}, at the top of the file")
 
 
 def _refuse_dropped(ours: Model, report: Report) -> None:

@@ -142,7 +142,7 @@ RESOURCES: dict[str, Filter | None] = {
     "version": None,
     "volume": _record(
         volumes=_record(
-            "host present units writers saved_by backup",
+            "host present units writers saved_by backup may_be_left",
             volume=_VOLUME,
             standby=_record("host time late", error=_hide),
         )

@@ -45,6 +45,12 @@ async def uplink_mtu() -> int:
     return min([1500, *(int(Path(f"/sys/class/net/{name}/mtu").read_text("ascii")) for name in names)])
 
 
+async def _list_addresses() -> list[str]:
+    """Return the interface's IPv4 addresses as ADDRESS/LENGTH. A restored etcd may have changed the machine's."""
+    links = json.loads(await run("ip", "-4", "-json", "address", "show", "dev", MESH) or "[]")
+    return [f"{one['local']}/{one['prefixlen']}" for link in links for one in link.get("addr_info", ())]
+
+
 class Mesh:
     """The interface of the machine with this id. Its private key is made here, and never leaves it."""
 
@@ -131,6 +137,8 @@ class Mesh:
         lines += [f"route replace {network} {way}" for network, way in wanted.items()]
         present = json.loads(await run("ip", "-4", "-json", "route", "show", "dev", MESH) or "[]")
         lines += [f"route delete {route['dst']} dev {MESH}" for route in present if route["dst"] not in wanted]
+        # last, as routes go with their source address
+        lines += [f"address delete {one} dev {MESH}" for one in await _list_addresses() if one != f"{own.gateway}/32"]
         await run("ip", "-batch", "-", text="".join(f"{line}\n" for line in lines))
 
 

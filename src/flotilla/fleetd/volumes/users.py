@@ -159,7 +159,8 @@ class Users:
         backup = datetime.fromisoformat(times[saver]).astimezone(UTC) if times.get(saver) else None
         host, is_present = image.host_name(volume.machine), not image.is_gone(volume.machine)
         saved = backup.isoformat() if backup else ""
-        return VolumeStatus(volume, host, is_present, units, writers, saver, saved, self._standby(volume))
+        may_be_left = bool(units) and all(self.units[name].needs.may_leave_data for name in units)
+        return VolumeStatus(volume, host, is_present, units, writers, saver, saved, self._standby(volume), may_be_left)
 
     def _with_followers(self, names: Collection[str]) -> list[str]:
         found = list(names)
