@@ -233,8 +233,9 @@ class VolumePlanner:
         recorded = {one.name for one in self._state.volumes}
         for service in self._deployment.services:
             mounts = {one.target: one for one in mounts_of(service.volumes, service.arguments)}
+            same = before.service(service.name)
             # a dry run does not know the VOLUME of an image that has yet to be pulled or built
-            is_known = service.pinned_image or any(one.image == service.image for one in before.services)
+            is_known = same and (service.pinned_image or same.image == service.image)
             for folder, old_name in self._find_earlier_data(service, before).items():
                 mount, leaves = mounts.get(folder), f"at {folder}, and leave its data in {old_name}"
                 name = expand(mount.source, service.unit("1")) if mount else ""
