@@ -256,6 +256,8 @@ test-releases: venv base ## the stage releases with the newest ansible-core as w
 	$(BIN)/pytest tests/releases -v
 
 test-trixie: export HOSTS_SUITE = trixie
+# Molecule keeps a scenario's state there, and the same scenarios may run on Debian 12 meanwhile.
+test-trixie: export ANSIBLE_HOME = $(HOME)/.ansible/trixie
 test-trixie: venv base pinned-etcd bundle ## all Molecule scenarios on hosts with Debian 13: about twenty minutes
 	$(BIN)/molecule test --all
 
@@ -278,8 +280,9 @@ GATE = $(filter-out $(MATRICES) test-all test-etcd test-faults-quick,$(STAGES) s
 	$(filter-out $(STAGES),$(shell sed -n 's/^\(test-[a-z-]*\):.*\#\#.*/\1/p' Makefile)) \
 	$(patsubst tests/daytwo/test_%.py,test-etcd-%,$(wildcard tests/daytwo/test_*.py)))
 LANES ?= 3
+# test-releases has the hosts of the stage releases, and so cannot run beside it.
 RUN_SUITES = $(BIN)/python tools/run_suites.py --lanes $(LANES) $(if $(AGAIN),--again) --only $(SUITES) \
-	--prepare venv apt-lists base chromium --alone $(BUSY_STAGES) --
+	--prepare venv apt-lists base chromium --alone $(BUSY_STAGES) test-releases --
 
 .PHONY: gate test-all
 gate: venv ## all suites but matrices and emulations, on the last commit; resumes (SUITES='test-git ...', AGAIN=1, LANES=3)
