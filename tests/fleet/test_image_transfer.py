@@ -179,3 +179,10 @@ def test_a_machine_gives_the_tag_of_a_release_to_its_own_image_of_that_content(
     assert not images.keep(f"app:flotilla-{'0' * 32}")
     assert images.keep(name := f"app:flotilla-{own.content[:32]}")
     assert (engine / "tags").read_text() == f"sha256:own {name}\n"
+
+
+def test_a_machine_listens_without_a_configuration_of_openssl(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The bundle's openssl looks for it where Debian has it, and other systems do not."""
+    monkeypatch.setenv("OPENSSL_CONF", "/nowhere/openssl.cnf")
+    with image_transfer.listening("app:1", "127.0.0.1") as receiver:
+        assert len(receiver.delivery.fingerprint) == 64

@@ -165,7 +165,8 @@ def listening(name: str, address: str) -> Iterator[Receiver]:
     with tempfile.TemporaryDirectory() as folder:
         key, certificate = Path(folder, "key"), Path(folder, "certificate")
         kind = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=flotilla image")
-        output("openssl", "req", "-x509", *kind, "-days", "1", "-keyout", str(key), "-out", str(certificate))
+        files = ("-config", "/dev/null", "-keyout", str(key), "-out", str(certificate))  # the bundle has no openssl.cnf
+        output("openssl", "req", "-x509", *kind, "-days", "1", *files)
         context.load_cert_chain(certificate, key)
         fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(certificate.read_text())).hexdigest()
     delivery = ImageDelivery(name, address, next_replica_port(), fingerprint, secrets.token_hex(16))
