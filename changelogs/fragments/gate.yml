@@ -14,3 +14,4 @@ bugfixes:
   - A plan is refused if a built service that is renamed, gets more replicas or becomes global would start without its data.
   - An anonymous volume inside an application's own ``cache`` or ``tmp`` folder is kept.
   - Volumes that leave the pool of standby copies together leave no empty subvolume.
+  - Images are copied between machines that run the bundle and have no ``/usr/lib/ssl/openssl.cnf``.

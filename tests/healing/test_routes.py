@@ -38,7 +38,8 @@ def test_paths_wildcards_redirects_and_guards(shop: Application, lab: Lab) -> No
     rpc = {**peer("rpc"), "command": ["etcd", *urls], "expose": ["2379"]}
     ours = {"web": {"listen": web}, "api": {"listen": api}, "rpc": {"listen": [{"port": 8082, "mode": "grpc"}]}}
     ours["inner"] = {"listen": [{"port": 8081, "mode": "tcp", "allow": ["192.0.2.1"]}]}
-    shop.deploy({"web": app("web"), "api": app("api"), "rpc": rpc, "inner": app("inner")}, ours=ours)
+    services = {"web": app("web"), "api": app("api"), "rpc": rpc, "inner": app("inner")}
+    shop.deploy(services, ours=ours)
 
     def ask(path: str, host: str = HOST, **headers: str) -> object:
         status, body = get(lab.addresses[1], path, seconds=100, Host=host, **headers)
@@ -60,7 +61,7 @@ def test_paths_wildcards_redirects_and_guards(shop: Application, lab: Lab) -> No
     assert ("hidden" in logs, "/near" in logs) == (False, False)
 
     ours["api"]["listen"] = [*api, {"host": HOST, "path": "/admin"}]
-    said = shop.deploy({"web": app("web"), "api": app("api"), "rpc": rpc}, ours=ours, fails=True)
+    said = shop.deploy(services, ours=ours, fails=True)
     assert f"{HOST}/admin more than once" in said
 
 
