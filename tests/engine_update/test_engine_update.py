@@ -181,7 +181,9 @@ def test_an_application_lives_through_an_update_of_docker(lab: Lab, tmp_path: Pa
     # Two machines pull an image, and its registry is gone when the one with containerd's store needs it.
     with registry(lab.gateway, debian.unpack("busybox-static") / "bin/busybox") as url:
         service = {"image": f"{url.removeprefix('http://')}/public:1", "command": "server"}
-        public.up(public=service)
+        ours = {"public": {"constraints": {"machine_id": lab.machine_id(FIRST)}}}
+        public.write({"compose.yaml": json.dumps({"services": {"public": service}, "x-flotilla": ours})})
+        public.up()
     assert "public" not in lab.on(THIRD, "docker image ls --all")
     public.up(public={**service, "deploy": {"mode": "global"}})
     assert set(lab.on_all("docker exec public-public cat /www/index.html").values()) == {"stand-in\n"}

@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import ipaddress
 import itertools
+import uuid
 
 import pytest
 from hypothesis import given
@@ -109,6 +110,13 @@ def test_growing_keeps_hosts_and_members() -> None:
     assert {host.layers for host in grown.hosts[3:]} == {("newer",)}
     assert grown.etcd == small.etcd
     assert len({host.machine_id for host in grown.hosts}) == 5
+
+
+@given(st.lists(st.uuids(), min_size=3, max_size=3))
+def test_machine_ids_have_the_same_order_in_every_cluster(drawn: list[uuid.UUID]) -> None:
+    hosts = plan.grow(Cluster("local", "core-", SUBNET), 3, (), [one.hex for one in drawn]).hosts
+    assert [host.number for host in sorted(hosts, key=lambda host: host.machine_id)] == [3, 1, 2]
+    assert [host.machine_id[4:] for host in hosts] == [one.hex[4:] for one in drawn]
 
 
 def test_asking_for_fewer_changes_nothing() -> None:

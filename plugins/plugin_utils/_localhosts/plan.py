@@ -152,6 +152,14 @@ def check_host_name(name: str) -> str:
     return name
 
 
+def _fix_order(machine_id: str, number: int) -> str:
+    """Return a machine id whose first four digits follow from the host's number.
+
+    fleet chooses among equal machines by their ids, so a test finds its units on the same hosts in every run.
+    """
+    return hashlib.sha256(str(number).encode()).hexdigest()[:4] + machine_id[4:]
+
+
 def grow(
     cluster: Cluster, count: int, layers: Sequence[str], machine_ids: Iterable[str], names: Sequence[str] = ()
 ) -> Cluster:
@@ -163,7 +171,12 @@ def grow(
     fresh_id = iter(machine_ids)
     have = {host.number for host in cluster.hosts}
     added = [
-        Host(names[number - 1] if names else host_name(cluster.prefix, number), number, next(fresh_id), tuple(layers))
+        Host(
+            names[number - 1] if names else host_name(cluster.prefix, number),
+            number,
+            _fix_order(next(fresh_id), number),
+            tuple(layers),
+        )
         for number in range(1, count + 1)
         if number not in have
     ]
