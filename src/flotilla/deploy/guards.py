@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Finds ways around the guards of routes (``allow``, ``basic_auth``): entries that serve the same to more. Pure."""
+"""Finds entries and ports by which clients get around the guard of a route (``allow``, ``basic_auth``). Pure."""
 
 from __future__ import annotations
 
