@@ -129,6 +129,6 @@ def bypass_errors(deployment: Deployment, state: ClusterState) -> list[str]:
             f" it open{' to more clients' * entry.options.guards} for {_describe(entry)}: give it the same guard there,"
             f" or remove that entry or port; if it is meant to be open, say so in listen with {_EVERYBODY}"
             for entry in routes
-            if _is_weaker(entry, guarded) and _leads_around(entry, guarded, routes) and (entry in own or guarded in own)
+            if _leads_around(entry, guarded, routes) and _is_weaker(entry, guarded) and (entry in own or guarded in own)
         ]
     return list(dict.fromkeys(errors))
