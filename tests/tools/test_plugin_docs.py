@@ -36,7 +36,7 @@ def documentation(kind: str, names: tuple[str, ...]) -> dict[str, Any]:
         [*command, *(f"flotilla.cluster.{name}" for name in names)], cwd=ROOT, check=True, capture_output=True
     )
     # ansible-core warns of a collection within itself, which is not ours to mend
-    assert "flotilla" not in done.stderr.decode()
+    assert not [line for line in done.stderr.decode().splitlines() if "ansible/_protomatter" not in line]
     result: dict[str, Any] = json.loads(done.stdout)
     return result
 
