@@ -378,7 +378,7 @@ class EtcdClient:
                     if not self.deadline.passed or url not in self._failures:
                         self._failures[url] = error
                     failures[url] = self._failures[url]
-                    if write and (isinstance(error, EtcdError) or error.sent):
+                    if write and (not error.is_from_learner if isinstance(error, EtcdError) else error.sent):
                         raise EtcdUncertain(
                             f"{error}; the write may have succeeded: read the key before you retry"
                         ) from error
@@ -416,7 +416,7 @@ class EtcdClient:
             self._token = answer.text("token")
         except EtcdError as error:
             # with authentication off a user is not needed yet
-            if error.code != FAILED_PRECONDITION:
+            if error.code != FAILED_PRECONDITION or error.is_from_learner:
                 raise
         self._authenticated = True
 
@@ -443,7 +443,7 @@ def _outdated_token(error: EtcdError) -> bool:
 def passing(error: HttpError | EtcdError) -> bool:
     """Whether another member, or the same one later, may well do what this one did not."""
     if isinstance(error, EtcdError):
-        return error.code in (UNAVAILABLE, DEADLINE_EXCEEDED)
+        return error.code in (UNAVAILABLE, DEADLINE_EXCEEDED) or error.is_from_learner
     return error.kind != "answer"
 
 

@@ -21,6 +21,8 @@ FAILED_PRECONDITION = 9
 UNAVAILABLE = 14
 UNAUTHENTICATED = 16
 
+_LEARNER = "not supported for learner"  # findings/etcd-learner-code.sh
+
 
 class EtcdError(ClusterError):
     """An answer of etcd that is an error.
@@ -34,6 +36,11 @@ class EtcdError(ClusterError):
         self.code = code
         self.message = message
         self.fix = fix
+
+    @property
+    def is_from_learner(self) -> bool:
+        """Whether the member has no vote yet, and so has done nothing. Its code for that changed in etcd 3.6."""
+        return _LEARNER in self.message
 
 
 class EtcdUnavailable(ClusterError):
@@ -111,6 +118,7 @@ def _fix(code: int, message: str) -> str:
         ("connection reset", _GATEWAY_FIX),
         ("remote error: tls", _GATEWAY_FIX),
         ("SubConns", _GATEWAY_FIX),
+        (_LEARNER, "that member has no vote yet: add a voting member to endpoints"),
         ("request is too large", "one value is larger than the members' --max-request-bytes; store less in it"),
         ("too many operations", "the members' --max-txn-ops is below its default of 128; raise it"),
         ("database space exceeded", "compact, defragment, and disarm the NOSPACE alarm, or raise the quota"),

@@ -290,6 +290,8 @@ class Etcd:
             answer = answer["error"]
         code = int(answer.get("code") or answer.get("grpc_code") or -1)
         message = str(answer.get("message") or answer.get("error") or answer)
+        if "not supported for learner" in message:  # etcd 3.6 has another code (findings/etcd-learner-code.sh)
+            code = e.UNAVAILABLE
         kind = e.Compacted if code == e.COMPACTED else e.EtcdError
         hint = _NO_SPACE if code == e.EXHAUSTED and "space" in message else ""
         return kind(f"{endpoint} says: {message}{hint}", code)

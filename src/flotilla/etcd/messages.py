@@ -23,8 +23,9 @@ FORBIDDEN = 7
 EXHAUSTED = 8
 PRECONDITION = 9
 COMPACTED = 11
+UNAVAILABLE = 14
 UNAUTHENTICATED = 16
-RETRY_ELSEWHERE = {4, EXHAUSTED, 14}
+RETRY_ELSEWHERE = {4, EXHAUSTED, UNAVAILABLE}
 """Codes after which another member may answer: deadline exceeded, resource exhausted, unavailable."""
 
 Json = dict[str, Any]

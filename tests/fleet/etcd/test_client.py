@@ -33,6 +33,22 @@ async def revision_of(url: str) -> int:
         await client.close()
 
 
+@pytest.mark.parametrize(("code", "status"), [(14, 503), (9, 400)], ids=["etcd 3.5", "etcd 3.6"])
+async def test_what_a_learner_refuses_goes_to_the_next_member(
+    etcd_process: EtcdProcess, code: int, status: int
+) -> None:
+    async def refuse(_request: web.Request) -> web.Response:
+        return web.json_response({"code": code, "message": "etcdserver: rpc not supported for learner"}, status=status)
+
+    (application := web.Application()).router.add_post("/{path:.*}", refuse)
+    async with TestServer(application) as learner:
+        client = Etcd([str(learner.make_url("")), etcd_process.url])
+        try:
+            assert (await client.txn([], [op_put("/x", "y")])).succeeded
+        finally:
+            await client.close()
+
+
 async def test_one_stale_answer_is_no_reason_to_freeze(etcd_process: EtcdProcess) -> None:
     client = Etcd([etcd_process.url])
     known = await revision_of(etcd_process.url)

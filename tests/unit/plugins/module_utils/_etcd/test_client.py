@@ -92,6 +92,17 @@ def test_a_write_that_was_not_sent_goes_to_the_next_endpoint(serve):
     assert EtcdClient(["http://127.0.0.1:1", server.url]).txn([], [_etcd.request_put(b"k", b"v")]).revision == 5
 
 
+@pytest.mark.parametrize(("code", "status"), [(14, 503), (9, 400)], ids=["etcd 3.5", "etcd 3.6"])
+@pytest.mark.parametrize("username", [None, "u"])
+def test_what_a_learner_refuses_goes_to_the_next_endpoint(serve, code, status, username):
+    said = {"code": code, "message": "etcdserver: rpc not supported for learner"}
+    learner = serve(post("/auth/authenticate" if username else "/kv/txn", said, status=status))
+    login = [post("/auth/authenticate", {"token": "t"})] if username else []
+    voter = serve(*login, post("/kv/txn", {"header": {"revision": "5"}, "responses": [{}]}))
+    client = EtcdClient([learner.url, voter.url], username=username, password="p")
+    assert client.txn([], [_etcd.request_put(b"k", b"v")]).revision == 5
+
+
 def test_a_read_goes_round_all_endpoints_and_says_what_each_said(serve):
     no_leader = [post("/kv/range", {"code": 14, "message": "etcdserver: no leader"}, status=503)] * 3
     server = serve(*no_leader)
