@@ -13,5 +13,7 @@ bugfixes:
   - A plan is refused if a weaker guard leads around that of a path, or if ``x-flotilla`` is misspelt.
   - A plan is refused if a built service that is renamed, gets more replicas or becomes global would start without its data.
   - An anonymous volume inside an application's own ``cache`` or ``tmp`` folder is kept.
+  - With etcd 3.6, modules and fleetd ask the next member when one is still a learner. ``etcd_replace.yml`` failed for the first host.
+  - "``flotilla volume rm`` no longer forgets a copy that a move or failover has left on another machine."
   - Volumes that leave the pool of standby copies together leave no empty subvolume.
   - Images are copied between machines that run the bundle and have no ``/usr/lib/ssl/openssl.cnf``.

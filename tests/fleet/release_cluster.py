@@ -183,7 +183,7 @@ class ReleaseCluster:
             if task.action == MARK or (task.action == RECEIVE and task.final):
                 here.add(task.name)
             elif task.action == DISCARD and task.keep_as:
-                here ^= {task.name, task.keep_as}
+                here ^= {task.name, task.keep_as} if task.name in here else set()
                 reports.append(VolumeReport(task.keep_as, exists=True))
                 continue
             elif task.action == DISCARD and task.generation:
@@ -194,7 +194,7 @@ class ReleaseCluster:
     def _with_snapshots(self, letter: str, task: VolumeTask) -> VolumeReport:
         here = self.volumes[letter]
         if task.action == KEEP_ASIDE:
-            here ^= {task.name, f"{task.name}.{task.token}"}
+            here ^= {task.name, f"{task.name}.{task.token}"} if task.name in here else set()
             return VolumeReport(f"{task.name}.{task.token}", exists=True)
         if task.action == PROMOTE:
             here.update(task.volumes)

@@ -18,7 +18,7 @@ from support.wait import wait
 from flotilla.cli.fleetctl.main import main as fleetctl
 from flotilla.common.volumes import MoveRequest, Volume
 from flotilla.fleetd.agent import agent
-from flotilla.fleetd.volumes import upkeep
+from flotilla.fleetd.volumes import store
 
 DB = "db: {image: db, volumes: ['data:/data', '/logs']}"
 MIGRATION = "migrate: {image: db, volumes: ['data:/data']}"
@@ -104,7 +104,7 @@ def test_an_old_copy_that_a_service_is_given_stays_for_good(shop: Shop) -> None:
 def test_all_volumes_of_a_unit_move_and_the_old_copies_go_at_their_time(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(upkeep, "OLD_COPY_SECONDS", 2)
+    monkeypatch.setattr(store, "OLD_COPY_SECONDS", 2)
     said = shop.ok("volume", "move", "shop_data", "core-c", "--dry-run")
     assert ("shop_db_logs" in said, "up to 2 s" in said, runs_on(shop)) == (True, True, "a")
     assert "shop_data is on core-c, after a pause of" in shop.ok("volume", "move", "shop_data", "core-c")
@@ -114,6 +114,18 @@ def test_all_volumes_of_a_unit_move_and_the_old_copies_go_at_their_time(
     assert shop.cluster.volumes == {"a": set(), "b": set(), "c": {"shop_data", "shop_db_logs"}}
     assert "is up to date" in shop.ok("up")
     assert "is on core-c already" in shop.ok("volume", "move", "shop_data", "core-c")
+
+
+def test_a_volume_is_not_forgotten_while_its_source_has_it_under_the_same_name(shop: Shop) -> None:
+    shop.cluster.failures["a", "discard", False] = "docker is busy"
+    shop.ok("volume", "move", "shop_data", "core-c")
+    shop.ok("down")
+    said = shop.refused("volume", "rm", "--yes", "shop_data")
+    assert "core-a cannot give up its earlier copy of shop_data: docker is busy" in said
+    assert "shop_data" in shop.cluster.volumes["c"]
+    shop.cluster.failures.clear()
+    shop.ok("volume", "rm", "--yes", "shop_data")
+    assert not any("shop_data" in names for names in shop.cluster.volumes.values())
 
 
 def test_a_unit_runs_during_the_first_copy_and_not_during_the_last(shop: Shop) -> None:

@@ -259,7 +259,7 @@ class Storage:
         """Remove what keeps the engine from removing a volume: containers that a power cut has left, and a link."""
         ended = ("--filter=label=flotilla", "--filter=status=exited", "--filter=status=created")
         if ids := output("docker", "ps", "--all", "--quiet", f"--filter=volume={self.name}", *ended).split():
-            output("docker", "rm", *ids)
+            run("docker", "rm", *ids)  # they may go with another of their volumes; one that stays is refused below
         if self.subvolume and self.path:
             if output("docker", "ps", "--all", "--quiet", f"--filter=volume={self.name}").strip():
                 raise CtlError(f"cannot remove {self.name}, which a container has mounted: remove that first")

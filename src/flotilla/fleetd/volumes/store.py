@@ -15,8 +15,19 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 
 from ... import etcd as e
-from ...common.machine_requests import INSPECT, MachineReport, MachineRequest, VolumeTask
-from ...common.volumes import ASIDE, OLD, MovePlan, MoveRequest, StoredSnapshot, Volume, VolumeStatus, is_folder
+from ...common.machine_requests import DISCARD, INSPECT, KEEP_ASIDE, MachineReport, MachineRequest, VolumeTask
+from ...common.volumes import (
+    ASIDE,
+    OLD,
+    OLD_COPY_SECONDS,
+    MovePlan,
+    MoveRequest,
+    StoredSnapshot,
+    Volume,
+    VolumeStatus,
+    is_folder,
+    old_copy_name,
+)
 from ..engine.image import Image
 from ..keys import Keys
 from ..model import encode_record
@@ -66,6 +77,28 @@ async def record_volumes(client: e.Etcd, keys: Keys, volumes: Iterable[Volume]) 
             new = replace(known, application=volume.application or known.application) if known else first
             if new == known or await write_records(client, image, [new]):
                 break
+
+
+async def clear_leftover(client: e.Etcd, image: Image, ask: Ask, volume: Volume, machine: str) -> str:
+    """Have a machine remove or rename what a volume has left there, and record what it keeps.
+
+    Returns why the machine has failed, or "". It may be repeated. Raises EtcdError.
+    """
+    token = volume.leftovers[machine]
+    is_in_use = (machine, volume.name) in image.volumes
+    action = KEEP_ASIDE if token.startswith(ASIDE) and not is_in_use else DISCARD
+    task = VolumeTask(action, volume.name, 0 if is_in_use else volume.generation, token.removeprefix(OLD))
+    if token.startswith(OLD) and not is_folder(volume.name):
+        task = replace(task, keep_as=old_copy_name(volume.name, task.token))
+    report = await ask(machine, MachineRequest(volume_tasks=(task,)))
+    until = int(time.time()) + OLD_COPY_SECONDS if task.keep_as else 0
+    kept = (
+        Volume(one.name, machine, volume.application, used=True, size=one.size, kept_until=until)
+        for one in report.volume_reports
+        if one.exists
+    )
+    await record_volumes(client, image.keys, kept)
+    return report.failure
 
 
 def moving(
@@ -217,6 +250,10 @@ class VolumeStore:
         volume = image.volumes.get((machine, name), Volume(name, machine))
         if volume.target:
             raise RefusedError(f"{name} is moving: wait for that, or end it with 'flotilla volume move --cancel'")
+        # only this record knows of them, and a later volume of this name would take them for its data
+        for other in (one for one in volume.leftovers if not image.is_gone(one)):
+            if failure := await clear_leftover(self._etcd, image, self._ask, volume, other):
+                raise RefusedError(f"{image.host_name(other)} cannot give up its earlier copy of {name}: {failure}")
         if not image.is_gone(machine):
             await self._remove_data(image, volume)
         while volume.key in image.volumes:

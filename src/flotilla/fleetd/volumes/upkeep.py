@@ -16,14 +16,14 @@ from functools import partial
 from typing import Any
 
 from ... import etcd as e
-from ...common.machine_requests import DISCARD, INSPECT, KEEP_ASIDE, MARK, MachineRequest, VolumeReport, VolumeTask
+from ...common.machine_requests import INSPECT, MARK, MachineRequest, VolumeReport, VolumeTask
 from ...common.unit.faults import DISK
-from ...common.volumes import ASIDE, OLD, OLD_COPY_SECONDS, STANDBY_RETRY, Volume, is_folder, old_copy_name
+from ...common.volumes import STANDBY_RETRY, Volume
 from ..engine.engine import Engine
 from .leader import Leader, WorkError
 from .moves import Move
 from .standby import OVERDUE, Standbys, fault_of, is_overdue, may_fail_over, needless
-from .store import Ask, record_volumes, write_records
+from .store import Ask, clear_leftover, write_records
 from .users import Key, Protected, Users
 
 log = logging.getLogger(__name__)
@@ -221,20 +221,12 @@ class VolumeUpkeep:
 
     async def _discard(self, volume: Volume, machine: str) -> None:
         token = volume.leftovers[machine]
-        is_in_use = (machine, volume.name) in self._engine.image.volumes
-        action = KEEP_ASIDE if token.startswith(ASIDE) and not is_in_use else DISCARD
-        task = VolumeTask(action, volume.name, 0 if is_in_use else volume.generation, token.removeprefix(OLD))
-        if token.startswith(OLD) and not is_folder(volume.name):
-            task = replace(task, keep_as=old_copy_name(volume.name, task.token))
-        if report := await self._task(machine, task):
-            if report.exists:
-                until = int(time.time()) + OLD_COPY_SECONDS if task.keep_as else 0
-                kept = Volume(report.name, machine, volume.application, used=True, size=report.size, kept_until=until)
-                await record_volumes(self._etcd, self._engine.keys, [kept])
-            await self._change(
-                volume.key,
-                lambda known: replace(
-                    known,
-                    leftovers={key: one for key, one in known.leftovers.items() if (key, one) != (machine, token)},
-                ),
-            )
+        if failure := await clear_leftover(self._etcd, self._engine.image, self._ask, volume, machine):
+            log.warning("machine %s, volume %s: %s", machine, volume.name, failure)
+            return
+        await self._change(
+            volume.key,
+            lambda known: replace(
+                known, leftovers={key: one for key, one in known.leftovers.items() if (key, one) != (machine, token)}
+            ),
+        )
