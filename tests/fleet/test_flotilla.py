@@ -27,6 +27,7 @@ from flotilla.common.machine_requests import Image
 from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link
 from flotilla.common.unit import actions
 from flotilla.fleetd.releases import rollout
+from flotilla.fleetd.systemd import ActiveState
 
 MIGRATION = "migrate: {image: 'migrate:%s', deploy: {mode: replicated-job}}"
 
@@ -170,6 +171,38 @@ def test_a_global_service_may_take_its_time_on_each_machine(shop: Shop, monkeypa
         )
         shop.cluster.hold_updates(False)
         assert process.wait(SECONDS) == 0
+
+
+def test_ps_says_why_a_replica_fails_while_it_waits_for_its_next_try(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shop.up(1)
+    unit = "shop-web@1.service"
+    (systemd,) = (machine.systemd for machine in shop.cluster.machines if unit in machine.systemd.active)
+    state_of = systemd._state
+
+    def enter(active: str, sub: str, reason: str = "") -> None:
+        state, systemd.reasons[unit] = ActiveState("loaded", active, sub), reason
+        monkeypatch.setattr(systemd, "_state", lambda name: state if name == unit else state_of(name))
+        shop.cluster.call(lambda: systemd.on_state(unit, state))
+
+    def await_row(*wanted: str) -> None:
+        def read_row() -> tuple[str, str]:
+            return next(
+                (one["state"], one["reason"])
+                for one in json.loads(shop.ok("ps", "--format=json"))
+                if one["unit"] == unit
+            )
+
+        wait(f"the row {wanted}", SECONDS, lambda: read_row() == wanted, pause=0.05)
+
+    enter("activating", "auto-restart", "the port is taken")
+    await_row("failed", "the port is taken")
+    enter("inactive", "dead")
+    enter("activating", "start")
+    await_row("restarting", "the port is taken")
+    enter("active", "running")
+    await_row("running", "")
 
 
 def test_a_second_deployment_is_refused_and_the_first_goes_on(shop: Shop) -> None:

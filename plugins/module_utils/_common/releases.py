@@ -281,6 +281,7 @@ class Replica:
 
     :ivar error: why fleetd cannot run it there
     :ivar outdated: whether it still has an earlier version of the unit
+    :ivar last_error: why its last start has failed, while it is tried again
     """
 
     machine: str
@@ -288,6 +289,7 @@ class Replica:
     sub: str = ""
     error: str = ""
     outdated: bool = False
+    last_error: str = ""
 
 
 @dataclass(frozen=True)

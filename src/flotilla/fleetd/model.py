@@ -239,6 +239,8 @@ class UnitState:
     """It is down after several failures in a row."""
     was_stable: bool = False
     """Before those it had run well on this machine for a long time."""
+    last_error: str = ""
+    """Why its last start has failed, while systemd tries again; unlike ``error`` it ends nobody's wait."""
 
 
 def _dump(record: dict[str, object], **optional: object) -> str:
@@ -418,6 +420,7 @@ def encode_state(state: UnitState) -> str:
         unhealthy=state.unhealthy,
         keeps_failing=state.keeps_failing,
         was_stable=state.was_stable,
+        last_error=state.last_error,
     )
 
 
@@ -438,6 +441,7 @@ def decode_state(key: str, machine: str, name: str, text: bytes | str) -> UnitSt
         unhealthy=record.get("unhealthy") is True,
         keeps_failing=record.get("keeps_failing") is True,
         was_stable=record.get("was_stable") is True,
+        last_error=_text(key, record, "last_error"),
     )
 
 

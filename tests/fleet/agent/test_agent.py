@@ -515,7 +515,8 @@ async def test_a_service_that_fails_again_is_never_seen_without_its_reason(tmp_p
     await rig.list(want())
 
     def fail(reason: str) -> str:
-        rig.agent.on_state("u.service", ActiveState("", "activating", "start"))
+        for active, sub in (("activating", "auto-restart"), ("inactive", "dead"), ("activating", "start")):
+            rig.agent.on_state("u.service", ActiveState("", active, sub))  # as seen of systemd 252
         rig.systemd.reasons["u.service"] = reason
         rig.systemd.active.clear()
         rig.systemd.failed.add("u.service")

@@ -36,6 +36,8 @@ def _state(unit: StoredUnit, replica: Replica) -> str:
         return "exited" if replica.sub == "exited" else "stopping"
     if replica.outdated and replica.active in ("active", "reloading"):
         return "outdated"  # it does not run the image beside which it is listed
+    if replica.last_error:  # a back-off is part of the next start
+        return _STATES[LOOPING]
     return _STATES.get(standing(replica.active, replica.sub, replica.error), ended)
 
 
@@ -48,7 +50,7 @@ def ps_command(context: Context) -> int:
             "machine": state.machine_name(replica.machine),
             "state": _state(unit, replica),
             "image": held.image,
-            "reason": replica.error or ("" if unit.up else unit.reason),
+            "reason": replica.error or replica.last_error or ("" if unit.up else unit.reason),
         }
         for unit in state.own_units
         if unit.service in services and not is_template(unit.name)

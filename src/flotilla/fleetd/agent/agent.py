@@ -117,6 +117,8 @@ class Agent:
             self.failures.forget(name)
             self._halts.pop(name, None)
         else:
+            if (before := self.local.get(name)) and before.hash != local.hash:
+                self.states.last_reasons.pop(name, None)
             if name not in self.local:
                 self._kick_awaiting(self.local.triggers)
             self.local.keep(name, local)
@@ -585,4 +587,5 @@ class Agent:
         done = local.revision if local.done else 0
         digest = local.digest if local.services else ""
         state = UnitState(name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest)
-        return self.failures.add_to(replace(state, given_up=local.given_up is not None))
+        last_error = self.states.last_reasons.get(name, "") if seen.active == "activating" and not error else ""
+        return self.failures.add_to(replace(state, given_up=local.given_up is not None, last_error=last_error))

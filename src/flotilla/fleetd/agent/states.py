@@ -62,8 +62,8 @@ class UnitStates(dict[str, ActiveState]):
         """How many there were of each unit."""
         self.reasons: dict[str, str] = {}
         """What services say that is wrong: why one does not run, or what one that runs has met in a reload."""
-        self._last_reasons: dict[str, str] = {}
-        """The reason of each service's last failure, until it is up or stopped."""
+        self.last_reasons: dict[str, str] = {}
+        """The reason of each service's last failure, until it is up, stopped or has other content."""
         self._local = local
         self._busy: dict[str, float] = {}
         """Since when units start or reload."""
@@ -80,7 +80,7 @@ class UnitStates(dict[str, ActiveState]):
         self.pop(name, None)
         self.signals.pop(name, None)
         self.reasons.pop(name, None)
-        self._last_reasons.pop(name, None)
+        self.last_reasons.pop(name, None)
         self._busy.pop(name, None)
 
     def on_signal(self, name: str, state: ActiveState) -> None:
@@ -115,7 +115,7 @@ class UnitStates(dict[str, ActiveState]):
                 with suppress(SystemdError):  # systemd has forgotten it
                     reason = await self.systemd.reason(name)
                     if _has_failed(state) and self.get(name) == state:
-                        self._last_reasons[name] = reason
+                        self.last_reasons[name] = reason
                     if reason != self.reasons.get(name, "") and self.get(name) == state:
                         self.reasons[name] = reason
                         self.on_change(name)
@@ -148,11 +148,12 @@ class UnitStates(dict[str, ActiveState]):
                 self.reasons.setdefault(name, "")  # it may have another one when it is through
             elif old.active != "reloading":
                 self.reasons.pop(name, None)
-            if new.active in ("active", "inactive"):
-                self._last_reasons.pop(name, None)
-            elif _has_failed(new) and name in self._last_reasons:
+            # systemd 252 tells of "inactive" between two tries, too
+            if new.active == "active" or (new.active == "inactive" and not old.sub.startswith("auto-restart")):
+                self.last_reasons.pop(name, None)
+            elif _has_failed(new) and name in self.last_reasons:
                 # Until systemd is asked: the state may be written before, and the next write be seconds away.
-                self.reasons[name] = self._last_reasons[name]
+                self.reasons[name] = self.last_reasons[name]
             self.on_change(name)
             if new.active in BUSY:
                 self._busy[name] = time.monotonic()

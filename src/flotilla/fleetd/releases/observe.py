@@ -20,7 +20,7 @@ from ...common.unit.actions import Action, Observation, judge
 from ...common.unit.file import serialize
 from ...common.unit.progress import DONE, ENDED
 from ..engine.image import Image
-from ..model import INACTIVE, LAUNCHED, LOADED, Target, Unit
+from ..model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 
 _text_of = lru_cache(1024)(serialize)
 
@@ -59,6 +59,10 @@ def with_names(image: Image, text: str) -> str:
     return text
 
 
+def _replica(state: UnitState, wanted_hash: str) -> Replica:
+    return Replica(state.machine, state.active, state.sub, state.error, state.hash != wanted_hash, state.last_error)
+
+
 def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUnit, ...]:
     """Return all units of the cluster; those of these applications with how they are doing."""
     owners = {name: unit.application for name, unit in image.units.items()}
@@ -82,9 +86,7 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
                 up=step.kind in (DONE, ENDED),
                 unplaced=record.has_no_place,
                 reason=with_names(image, record.reason) if record.reason else "",
-                replicas=tuple(
-                    Replica(one.machine_id, one.active, one.sub, one.error, one.hash != record.hash) for one in own
-                ),
+                replicas=tuple(_replica(image.states[one.machine_id, name], record.hash) for one in own),
             )
         units.append(stored)
     return tuple(units)
