@@ -16,5 +16,6 @@ bugfixes:
   - With etcd 3.6, modules and fleetd ask the next member when one is still a learner. ``etcd_replace.yml`` failed for the first host.
   - "``flotilla volume rm`` no longer forgets a copy that a move or failover has left on another machine."
   - "``flotilla ps`` says why a replica cannot start, also while it waits for its next try."
+  - A container that restarts keeps its MAC address. With podman its neighbours could not reach it for up to a minute.
   - Volumes that leave the pool of standby copies together leave no empty subvolume.
   - Images are copied between machines that run the bundle and have no ``/usr/lib/ssl/openssl.cnf``.

@@ -180,6 +180,17 @@ def test_connections_go_to_healthy_replicas_and_a_crash_is_noticed(make: Make, l
     assert (logs.count("began"), logs.count("ended with 137")) == (6, 3), logs
 
 
+def test_a_replica_that_restarts_and_its_neighbour_reach_each_other_at_once(make: Make, lab: Lab) -> None:
+    shop = make("shop")
+    shop.deploy({"db": peer("db"), "web": peer("web")}, {"db": 3, "web": 3})  # podman chooses MAC addresses at random
+    assert (shop.ask("web", "db:7000"), shop.ask("db", "web:7000")) == (["db"], ["web"])
+    shop.flotilla("restart", "web")
+    # The machine speaks first, as its proxy may. Else the container would send a broadcast, which db would hear.
+    address = "$(docker inspect --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' shop-web-1)"
+    lab.on(lab.hosts[2], f"ip neighbour flush to {address}; ping -c 1 -W 5 {address}")
+    assert shop.ask("web", "db:7000") == ["db"]
+
+
 def test_a_capture_has_no_marker_unless_encryption_is_left_out(make: Make, lab: Lab) -> None:
     shop = make("shop")
     services = {"db": peer("db", ports=["8080:7000"]), "web": peer("web"), "agent": peer("agent", network_mode="host")}

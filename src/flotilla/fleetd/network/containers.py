@@ -227,6 +227,7 @@ class Containers:
         if mode != "bridge":
             return options
         options += [f"--network={ENGINE_NETWORK}", f"--ip={key}", f"--dns={self._settings.resolver}"]
+        options.append(f"--mac-address={leases.derive_mac(key)}")  # a service's own comes later, and counts
         if is_podman():
             return options
         # docker's own file leads to its resolver, which answers for the containers of all applications

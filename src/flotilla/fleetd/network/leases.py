@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
-from ipaddress import IPv4Network
+from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
 from ...common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY, Endpoint
@@ -88,6 +88,14 @@ def free_address(leases: Mapping[str, Lease], subnet: str, unit: str, now: float
     if free := [lease for lease in unused if not lease.pending or now - lease.since > PENDING_SECONDS]:
         return min(free, key=lambda lease: lease.since).key
     raise OSError(f"all {len(addresses)} addresses of this machine's subnet are taken: run fewer containers here")
+
+
+def derive_mac(address: str) -> str:
+    """Return the MAC address of whichever container has an address, as docker chose it before version 28.
+
+    With a random one, neighbours send to the previous container until their ARP entry fails, for up to a minute.
+    """
+    return f"02:42:{IPv4Address(address).packed.hex(':')}"
 
 
 def observed(lease: Lease, known: Mapping[str, Any]) -> Lease:
