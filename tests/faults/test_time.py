@@ -6,7 +6,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 
 from cryptography.x509 import load_pem_x509_certificate
 from faults import oracle
@@ -137,10 +138,20 @@ def test_f23_a_machine_comes_back_whose_lease_etcd_forgot_to_end(cluster: FaultC
         require(converged, cluster.check_history())
 
 
+@contextmanager
+def _without_watchdogs(host: Host) -> Iterator[None]:
+    """Keep systemd from restarting fleetd when a frozen host wakes: a new process would have the right clock again."""
+    host.run("systemctl service-watchdogs no")
+    try:
+        yield
+    finally:
+        host.run("systemctl service-watchdogs yes")
+
+
 def test_f23_a_machine_that_wakes_in_another_year_comes_back_when_its_clock_is_right(cluster: FaultCluster) -> None:
     """Until then no certificate is good there: it says so, starts nothing, and the others go on."""
     victim = cluster.others(cluster.engine_leader())[-1]
-    with own_clocks([victim]):
+    with own_clocks([victim]), _without_watchdogs(victim):
         units = _units(cluster)
         mine = sorted(cluster.active()[victim.name])
         before = {key: value for key, value in cluster.invocations().items() if not key.startswith(f"{victim}/")}
