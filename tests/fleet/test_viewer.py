@@ -185,6 +185,12 @@ def test_a_field_that_nobody_has_listed_is_hidden() -> None:
     assert shown == {"units": [{"name": "a.service", "machineID": None, "reason": viewer.HIDDEN}]}
 
 
+def test_a_viewer_sees_that_a_start_has_failed_and_not_why() -> None:
+    body = {"units": [{"replicas": [{"active": "activating", "last_error": SECRET}]}]}
+    shown = json.loads(viewer.restrict("application", json.dumps(body).encode()))
+    assert shown == {"units": [{"replicas": [{"active": "activating", "last_error": viewer.HIDDEN}]}]}
+
+
 def test_notices_and_metrics_quote_no_program() -> None:
     machine = Machine("9" * 32, faults={"engine": SECRET}, warnings=("the disk of / is 90% full",))
     image = Image(MagicMock())

@@ -99,7 +99,7 @@ _APPLICATION = _record(
     units=_record(
         "name state content application service up unplaced last_machine",  # content is an index into $texts
         reason=_hide,
-        replicas=_record("machine active sub outdated", error=_hide),
+        replicas=_record("machine active sub outdated", error=_hide, last_error=_hide),
     ),
     machines=_record("id name address draining subnet faults", metadata=_each(_show)),
     volumes=_VOLUME,
