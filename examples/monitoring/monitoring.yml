@@ -20,6 +20,8 @@
             image: prom/prometheus:v3.5.0
             command: [--config.file=/etc/prometheus/prometheus.yml, --storage.tsdb.path=/prometheus]
             announce: 9090
+            # It has to report the loss of its own machine too, so it starts on another one, without its history.
+            constraints: {sticky: false}
             # the whole folder, as a renewed certificate is another file; the keys of others are for root alone
             volumes:
               - prometheus:/prometheus

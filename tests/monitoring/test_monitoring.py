@@ -99,7 +99,7 @@ def test_a_certificate_near_its_end_is_told(lab: Lab) -> None:
 
 @pytest.mark.destructive
 def test_a_lost_machine_is_told(lab: Lab) -> None:
-    """Wherever Prometheus ran."""
-    lost = lab.hosts[2]
+    """The hardest case: the machine on which Prometheus runs."""
+    (lost,) = (host for host in lab.hosts if "prometheus@" in lab.on(host, "systemctl list-units --state=active"))
     lab.kill(lost)
     wait("an alert", 300, lambda: alert(lab, "MachineSilent", f"{lost} does not answer"))
