@@ -118,8 +118,10 @@ def test_journal_and_events_go_on_when_the_machine_of_the_tunnel_dies(lab: Lab) 
         lab.kill(lost)
         host = wait("another machine", 120, lambda: where(lab, f"web@{number}.service").replace(lost, ""))
         wait("its lines from there", 60, lambda: f"replica {number} on {host}" in journal.read_text()[known:])
-        assert not ctl(lab, "stop", "db@1").returncode
-        wait("the next event", 60, lambda: "db@1.service" in events.read_text())
+        # not the database, which may have been lost with the machine
+        other, known = f"web@{number % 3 + 1}.service", len(events.read_text())
+        assert not ctl(lab, "stop", other).returncode
+        wait("the next event", 60, lambda: other in events.read_text()[known:])
     said = ctl(lab, "explain", f"web@{number}").stdout
     assert f"is on {host}." in said
     assert "Why it is not where it was before" in said
