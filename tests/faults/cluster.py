@@ -607,6 +607,7 @@ class FaultCluster:
             host.continue_all()
         self.each(_repair)
         self.whole()
+        self.each(_wait_for_peer_connections)
         # Machines that have all just booted wait for one that is missing, which tests after a power cut do not expect.
         time.sleep(max(0.0, BOOT_SECONDS - max(guest.uptime(host.place) or 0.0 for host in self.hosts)))
         self._empty()
@@ -702,6 +703,16 @@ def _repair(host: Host) -> None:
         timeout=120,
         check=False,
     )
+
+
+def _wait_for_peer_connections(host: Host) -> None:
+    """Wait until none of etcd's connections to other members is stalled by an earlier partition.
+
+    A health check does not use the connection between two followers, which the next election needs. It resumes only
+    with TCP's next retransmission, after up to two minutes (findings/etcd-peer-stream-timeout.sh).
+    """
+    listing = "ss --no-header --tcp --numeric --info state established '( sport = :2380 or dport = :2380 )'"
+    wait(f"etcd's peer connections on {host} have resumed", 120 + SLACK, lambda: "backoff:" not in host.run(listing))
 
 
 # -- making it ----------------------------------------------------------------------
