@@ -272,9 +272,11 @@ test-etcd: venv base ## discovery, certificates, upgrades and losses of etcd on 
 test-etcd-%: venv base
 	$(BIN)/pytest -v tests/daytwo/test_$*.py
 
-# Versions, systems and drivers beyond one of each kind, and machines that are emulated in software.
+# Machines that are emulated in software keep all processors busy, and come near their time limits beside other suites.
+EMULATIONS := test-netboot test-vagrant-libvirt
+# Versions, systems and drivers beyond one of each kind, and the emulations.
 MATRICES := test-pythons test-releases test-integration test-trixie test-etcd-dnf test-project-drivers test-cloud \
-	test-immutable-road test-bundle test-netboot test-vagrant-libvirt
+	test-immutable-road test-bundle $(EMULATIONS)
 # Every other target test-* is in the gate. Each file of test-etcd has hosts of its own, and so a result of its own.
 GATE = $(filter-out $(MATRICES) test-all test-etcd test-faults-quick,$(STAGES) sanity soak site \
 	$(filter-out $(STAGES),$(shell sed -n 's/^\(test-[a-z-]*\):.*\#\#.*/\1/p' Makefile)) \
@@ -282,7 +284,7 @@ GATE = $(filter-out $(MATRICES) test-all test-etcd test-faults-quick,$(STAGES) s
 LANES ?= 3
 # test-releases has the hosts of the stage releases, and so cannot run beside it.
 RUN_SUITES = $(BIN)/python tools/run_suites.py --lanes $(LANES) $(if $(AGAIN),--again) --only $(SUITES) \
-	--prepare venv apt-lists base chromium --alone $(BUSY_STAGES) test-releases --
+	--prepare venv apt-lists base chromium --alone $(BUSY_STAGES) $(EMULATIONS) test-releases --
 
 .PHONY: gate test-all
 gate: venv ## all suites but matrices and emulations, on the last commit; resumes (SUITES='test-git ...', AGAIN=1, LANES=3)
