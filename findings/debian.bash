@@ -30,6 +30,14 @@ debian() {
     done
 }
 
+# build_etcd VERSION FILE: build that release of etcd from its Go module, in the current folder
+build_etcd() {
+    export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -mod=mod'
+    go mod init example.test/etcd 2> /dev/null
+    go get "go.etcd.io/etcd/server/v3@v$1" 2> /dev/null
+    go build -trimpath -o "$2" go.etcd.io/etcd/server/v3
+}
+
 # with_etcd COMMAND...: run it beside the etcd of "programs", in a network namespace of its own, where etcd's ports are free
 with_etcd() {
     unshare --net bash -euo pipefail -s "$@" << 'EOF'

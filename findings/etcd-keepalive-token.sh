@@ -13,10 +13,7 @@ set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
-export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -mod=mod'
-go mod init example.test/etcd 2> /dev/null
-go get go.etcd.io/etcd/server/v3@v3.6.14 2> /dev/null
-go build -trimpath -o programs/usr/bin/etcd go.etcd.io/etcd/server/v3
+build_etcd 3.6.14 programs/usr/bin/etcd
 
 cat > ask.py << 'EOF'
 import json

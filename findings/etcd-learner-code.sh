@@ -13,10 +13,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 debian13 etcd-server=3.5.16
-export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -mod=mod'
-go mod init example.test/etcd 2> /dev/null
-go get go.etcd.io/etcd/server/v3@v3.6.14 2> /dev/null
-go build -trimpath -o etcd-3.6 go.etcd.io/etcd/server/v3
+build_etcd 3.6.14 etcd-3.6
 
 cat > ask.sh << 'EOF'
 etcd=$1
