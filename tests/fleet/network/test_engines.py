@@ -7,11 +7,15 @@ from __future__ import annotations
 
 import json
 import os
+import stat
 import subprocess
 import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Any
 
 import pytest
+from aiohttp import web
 from network_views import PEERS
 from support import debian
 
@@ -38,8 +42,10 @@ class PlayedEngine(engine.Engine):
 
 
 @pytest.fixture(autouse=True)
-def _is_docker(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(engine, "SOCKET", __file__)
+def _is_docker(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> None:
+    path = tmp_path_factory.mktemp("run") / "sock"
+    os.mknod(path, stat.S_IFSOCK)
+    monkeypatch.setattr(engine, "SOCKET", str(path))
     monkeypatch.setattr(engine, "is_podman", lambda: False)
 
 
@@ -65,6 +71,42 @@ async def test_an_unused_network_is_made_anew_if_the_engine_needs_other_options(
 async def test_a_network_in_use_stays_and_what_no_rule_can_repair_is_named() -> None:
     assert (await changed(OLD, NEW, Containers={"id": {}}))[1] == ""
     assert "reboot" in (await changed(OLD, NFTABLES, Containers={"id": {}}))[1]
+
+
+# what podman 4.3.1 has answered to the inspection of a container that was removed meanwhile
+REMOVED = 500, {"cause": "no such container", "message": "container a5f4 does not exist in database: no such container"}
+
+
+@asynccontextmanager
+async def play_answers(answers: list[tuple[int, object]]) -> AsyncIterator[engine.Engine]:
+    """Yield the client of an engine that takes the status and the body of each answer from this list."""
+
+    async def answer(_request: web.BaseRequest) -> web.Response:
+        status, body = answers.pop(0)
+        return web.json_response(body, status=status)
+
+    runner, client = web.ServerRunner(web.Server(answer)), engine.Engine()
+    await runner.setup()
+    await web.UnixSite(runner, engine.SOCKET).start()
+    try:
+        yield client
+    finally:
+        await client.close()
+        await runner.cleanup()
+
+
+async def test_a_container_that_is_removed_during_a_read_is_gone_and_no_error() -> None:
+    async with play_answers([REMOVED, (404, {}), REMOVED, REMOVED, (200, [{"Id": "bf31"}])]) as client:
+        assert await client.inspect("a5f4") is None
+        assert await client.containers() == ["bf31"]
+
+
+async def test_an_error_that_lasts_is_raised_and_no_change_is_repeated() -> None:
+    async with play_answers([(500, "damaged")] * 3 + [(500, "busy"), (200, {})]) as client:
+        with pytest.raises(OSError, match=r"refuses GET /containers/a5f4/json: .*damaged"):
+            await client.inspect("a5f4")
+        with pytest.raises(OSError, match=r"refuses DELETE .*busy"):
+            await client.remove_network()
 
 
 # Runs in a namespace that stands for a machine, and makes three more: another machine's container, one of its own, and

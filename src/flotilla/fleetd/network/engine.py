@@ -23,6 +23,9 @@ Json = dict[str, Any]
 #: Labels of a container that has joined: the key of its lease, and its service.
 LEASE_LABEL, SERVICE_LABEL = "flotilla.lease", "flotilla.network-service"
 SECONDS = 30.0
+# Pauses before a read is repeated. podman 4.3.1 answers with status 500 if a container is removed while it is being
+# inspected; its issues 10120 and 17341 report the same of lists of containers and of networks.
+READ_RETRY_SECONDS = (0.1, 0.5)
 # "died" and "remove" are podman's words
 _EVENTS = ["start", "die", "died", "destroy", "remove", "pause", "unpause", "rename", "health_status"]
 
@@ -55,19 +58,28 @@ class Engine:
     async def close(self) -> None:
         await self._session.close()
 
-    async def _ask(self, method: str, path: str, body: Json | None = None, **query: str) -> Any:
-        """Return the answer; None if there is no such thing."""
+    async def _exchange(self, method: str, path: str, body: Json | None, query: dict[str, str]) -> tuple[int, str]:
+        """Send one request, and return the status and the text of the answer."""
         try:
             async with (
                 asyncio.timeout(SECONDS),
                 self._session.request(method, f"http://docker{path}", json=body, params=query) as response,
             ):
-                text = (await response.read()).decode(errors="replace")  # text() would guess the encoding
+                # text() would guess the encoding
+                return response.status, (await response.read()).decode(errors="replace")
         except (aiohttp.ClientError, TimeoutError) as error:
             raise OSError(f"the container engine does not answer: {str(error) or 'timed out'}") from None
-        if response.status >= 400 and response.status != 404:
+
+    async def _ask(self, method: str, path: str, body: Json | None = None, **query: str) -> Any:
+        """Return the answer; None if there is no such thing."""
+        status, text = await self._exchange(method, path, body, query)
+        for pause in READ_RETRY_SECONDS:
+            if method == "GET" and status == 500:
+                await asyncio.sleep(pause)
+                status, text = await self._exchange(method, path, body, query)
+        if status >= 400 and status != 404:
             raise OSError(f"the container engine refuses {method} {path}: {text.strip()[:300]}")
-        return json.loads(text) if text and response.status != 404 else None
+        return json.loads(text) if text and status != 404 else None
 
     async def ping(self, seconds: float) -> None:
         """Return when it has answered. It is asked every few seconds, and so without aiohttp."""
