@@ -258,7 +258,7 @@ test-releases: venv base ## the stage releases with the newest ansible-core as w
 test-trixie: export HOSTS_SUITE = trixie
 # Molecule keeps a scenario's state there, and the same scenarios may run on Debian 12 meanwhile.
 test-trixie: export ANSIBLE_HOME = $(HOME)/.ansible/trixie
-test-trixie: venv base pinned-etcd bundle ## all Molecule scenarios on hosts with Debian 13: about twenty minutes
+test-trixie: venv base pinned-etcd bundle ## all Molecule scenarios on hosts with Debian 13: about an hour
 	$(BIN)/molecule test --all
 
 .PHONY: test-in-use
