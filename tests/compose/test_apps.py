@@ -34,7 +34,7 @@ class Application:
 
     ``file`` has the text ``old``, which becomes ``new``: the version that the page shows afterwards is part of it.
     ``also`` are further pages, as port, path and what they have to contain. What ``keeps_data`` stops before its next
-    version starts; all others answer all the while. ``broker`` is its container of RabbitMQ, if it has one.
+    version starts; all others answer all the while.
     """
 
     port: int
@@ -45,12 +45,11 @@ class Application:
     project: str = ""
     also: tuple[tuple[int, str, str], ...] = ()
     keeps_data: bool = False
-    broker: str = ""
 
 
 APPLICATIONS = {
     "blog": Application(8080, "wordpress:6.8-apache", "wordpress:6.9-apache", keeps_data=True),
-    "documents": Application(8085, "s4.9", "s4.10", keeps_data=True, broker="documents-rabbitmq-1"),
+    "documents": Application(8085, "s4.9", "s4.10", keeps_data=True),
     "feeds": Application(8081, "2.2.9", "2.2.10"),
     "git": Application(3000, "gitea:1.24", "gitea:1.25", keeps_data=True),
     "monitoring": Application(
@@ -98,7 +97,6 @@ class Deployments:
     def ensure(self, name: str) -> None:
         if name not in self.versions:
             self.deploy(name, APPLICATIONS[name].old)
-            self.wait_for_broker(name)
             self.works(name)
 
     def remove(self, name: str) -> None:
@@ -108,19 +106,6 @@ class Deployments:
             assert changes(self.lab.play("compose.yml", compose=str(self.lab.folder / name), service_state="absent"))
         else:
             self._project(name).flotilla("down")
-
-    def wait_for_broker(self, name: str) -> None:
-        """Wait until its RabbitMQ listens, so that the time limits of `works` are for the cluster's part alone.
-
-        Its health check passes as soon as Erlang runs, and beside other suites it listens half a minute later or more.
-        """
-        if broker := APPLICATIONS[name].broker:
-            probe = f"docker exec {broker} bash -c ': </dev/tcp/127.0.0.1/5672' && echo listens"
-
-            def listens(host: str) -> bool:
-                return "listens" in self.lab.on(host, probe, check=False)
-
-            wait(f"{broker} listens", 300, lambda: any(map(listens, self.lab.hosts)), pause=2)
 
     def works(self, name: str) -> None:
         """Its page shows the version, and its counts go on from where they were."""
@@ -183,7 +168,6 @@ def test_it_comes_up_and_is_updated(lab: Lab, apps: Deployments, name: str) -> N
     if name in apps.versions:
         apps.remove(name)
     assert apps.deploy(name, application.old)
-    apps.wait_for_broker(name)
     apps.works(name)
     assert not apps.deploy(name, application.old)
     # Each question connects to the database, which takes its time on small machines that are being updated.
@@ -220,7 +204,6 @@ def test_they_survive_the_loss_of_a_machine(lab: Lab, apps: Deployments) -> None
     lab.start(lost)
     wait("what has data is back", 90, lambda: waiting <= apps.containers(lost).keys())
     for name in APPLICATIONS:
-        apps.wait_for_broker(name)
         apps.works(name)
 
 
