@@ -281,13 +281,12 @@ MATRICES := test-pythons test-releases test-integration test-trixie test-etcd-dn
 GATE = $(filter-out $(MATRICES) test-all test-etcd test-faults-quick,$(STAGES) sanity soak site \
 	$(filter-out $(STAGES),$(shell sed -n 's/^\(test-[a-z-]*\):.*\#\#.*/\1/p' Makefile)) \
 	$(patsubst tests/daytwo/test_%.py,test-etcd-%,$(wildcard tests/daytwo/test_*.py)))
-LANES ?= 3
 # test-releases has the hosts of the stage releases, and so cannot run beside it.
-RUN_SUITES = $(BIN)/python tools/run_suites.py --lanes $(LANES) $(if $(AGAIN),--again) --only $(SUITES) \
+RUN_SUITES = $(BIN)/python tools/run_suites.py $(if $(LANES),--lanes $(LANES)) $(if $(AGAIN),--again) --only $(SUITES) \
 	--prepare venv apt-lists base chromium --alone $(BUSY_STAGES) $(EMULATIONS) test-releases --
 
 .PHONY: gate test-all
-gate: venv ## all suites but matrices and emulations, on the last commit; resumes (SUITES='test-git ...', AGAIN=1, LANES=3)
+gate: venv ## all suites but matrices and emulations, on the last commit; resumes (SUITES='test-git ...', AGAIN=1, LANES=2)
 	@$(RUN_SUITES) $(GATE)
 
 test-all: venv ## the gate, and the matrices and emulations: for hours

@@ -278,7 +278,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--only", nargs="*", metavar="SUITE", help="run just these of them now")
     parser.add_argument("--alone", nargs="*", default=[], metavar="SUITE", help="those that keep all processors busy")
     parser.add_argument("--prepare", nargs="*", metavar="TARGET", help="what to make first, as suites share it")
-    parser.add_argument("--lanes", type=int, default=3, help="how many suites run at a time")
+    parser.add_argument("--lanes", type=int, default=2, help="how many suites run at a time")
     parser.add_argument("--again", action="store_true", help="begin a new run: void all results of this code")
     options = parser.parse_args(arguments)
     if unknown := [suite for suite in options.only or () if suite not in options.suites]:

@@ -610,7 +610,7 @@ class FaultCluster:
         self.each(_wait_for_peer_connections)
         # Machines that have all just booted wait for one that is missing, which tests after a power cut do not expect.
         time.sleep(max(0.0, BOOT_SECONDS - max(guest.uptime(host.place) or 0.0 for host in self.hosts)))
-        self._empty()
+        self.remove_all_units()
         self.begun = clock()
         self.notes = []
         for host in self.hosts:
@@ -624,7 +624,7 @@ class FaultCluster:
         if recorder is not None:
             recorder.stop()
 
-    def _empty(self) -> None:
+    def remove_all_units(self) -> None:
         """Remove all units and wait until nothing of them is left."""
         kinds = ("unit", "move", "drain", "metadata")
 

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import os
 import random
 import signal
 import time
@@ -12,8 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from faults import oracle
-from faults.cluster import LIGHT, MOVED, PREFIX, TTL, FaultCluster, Host, clock, names, witness
+from faults.cluster import CLUSTER, LIGHT, MOVED, PREFIX, TTL, FaultCluster, Host, clock, names, witness
 from faults.oracle import Wanted, require
+from localhosts import guest
 from localhosts.system import write_file
 from support.wait import wait
 
@@ -66,14 +68,17 @@ def test_f3_a_machine_dies(cluster: FaultCluster) -> None:
 
 
 def test_f3_busy_machines_are_not_taken_for_dead(cluster: FaultCluster) -> None:
-    """21 processes spin for a minute."""
+    """21 processes spin for a minute, on half of the processors: the others are for the suite in the other lane."""
     units = dict.fromkeys(names(21), "[Service]\nExecStart=/usr/bin/timeout 180 sh -c 'while :; do :; done'\n")
-    cluster.submit(units)
-    cluster.until_active(units, 60)
-    before = cluster.invocations()
-    time.sleep(60)
-    assert [change.key for change in cluster.history() if "/presence/" in change.key and change.value is None] == []
-    require(oracle.check_same(before, cluster.invocations()), cluster.check_history())
+    with guest.limit_processors(CLUSTER, len(os.sched_getaffinity(0)) / 2):
+        cluster.submit(units)
+        cluster.until_active(units, 60)
+        before = cluster.invocations()
+        time.sleep(60)
+        lost = [change.key for change in cluster.history() if "/presence/" in change.key and change.value is None]
+        assert lost == []
+        require(oracle.check_same(before, cluster.invocations()), cluster.check_history())
+        cluster.remove_all_units()
 
 
 def test_f3_the_leaders_machine_dies(cluster: FaultCluster) -> None:

@@ -17,7 +17,7 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,6 +34,8 @@ _CGROUPS = Path("/sys/fs/cgroup")
 _POWEROFF = signal.SIGRTMIN + 4
 #: A cluster with priority weighs as much as this many sessions or cgroups without.
 _PRIORITY = 20
+#: The kernel's default, in both versions of cgroups.
+_QUOTA_PERIOD_MICROSECONDS = 100_000
 
 # Runs "$3..." in the cgroups "$1" and "$2" (which may be empty), and again when the host reboots: systemd-nspawn
 # that is told to keep its unit ends with 133 then. The keeper itself has cgroups of its own below them, because the
@@ -128,6 +130,22 @@ def raise_priority(cluster: str) -> None:
     _delegate(cgroup / "host")
     if (cgroup / "cpu.weight").exists():
         (cgroup / "cpu.weight").write_text(str(100 * _PRIORITY))
+
+
+@contextlib.contextmanager
+def limit_processors(cluster: str, processors: float) -> Iterator[None]:
+    """Keep a cluster with priority to the time of so many processors: hosts that never rest would leave others none."""
+    old = locate_priority_cgroup(cluster) / "cpu.cfs_quota_us"
+    path, unlimited = (old, "-1") if old.exists() else (cgroups_of(cluster)[0] / "cpu.max", "max")
+    if not path.exists():
+        # without the controller cpu, the cluster has no priority either
+        yield
+        return
+    path.write_text(str(round(processors * _QUOTA_PERIOD_MICROSECONDS)))
+    try:
+        yield
+    finally:
+        path.write_text(unlimited)
 
 
 def read_processor_seconds(cluster: str) -> float:
