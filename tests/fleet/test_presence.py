@@ -39,6 +39,32 @@ async def test_a_late_answer_does_not_make_the_next_renewal_late(monkeypatch: py
     assert sent == pytest.approx([101.2, 102.4, 103.9, 106.9, 108.1])
 
 
+@pytest.mark.parametrize("unanswered", [1, 2])
+async def test_a_renewal_without_an_answer_does_not_hold_up_the_next(unanswered: int) -> None:
+    """A member that has passed a renewal on to a dead leader keeps it, while the next leader answers new ones."""
+    pending: list[asyncio.Future[int]] = []
+    renewed = asyncio.Event()
+
+    class Electing:
+        async def lease_keepalive(self, _lease: int) -> int:
+            if len(pending) == unanswered:
+                return 5
+            pending.append(asyncio.get_running_loop().create_future())
+            return await pending[-1]
+
+    def note(lease: presence.Lease) -> None:
+        if lease.deadline > first_deadline:
+            renewed.set()
+
+    async def expect_renewal() -> None:
+        await asyncio.wait_for(renewed.wait(), lease.left)
+        assert [answer.cancelled() for answer in pending] == [True] * unanswered
+
+    lease = presence.Lease(Electing(), 1, 5, presence.now())  # type: ignore[arg-type]
+    first_deadline = lease.deadline
+    await lease.hold(expect_renewal(), on_renewed=note)
+
+
 @pytest.mark.parametrize(
     ("left", "overdue", "is_ended"),
     [(-1, [True, True], True), (-1, [True, False], False), (-1, [False], False), (9, [], False)],

@@ -16,7 +16,7 @@ import math
 import os
 import secrets
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
@@ -99,7 +99,7 @@ class Lease:
             due = self.left - self.ttl * (1 - 1 / RENEWALS)
             await asyncio.sleep(min(1.0, self.ttl / 12) if failing else max(0.0, due))
             try:
-                await self.renew()
+                await self._renew_hedged()
             except e.EtcdError as exc:
                 if not failing:
                     log.warning("cannot renew lease %x (%.1f s left): %s", self.id, self.left, exc)
@@ -108,6 +108,23 @@ class Lease:
                 if failing:
                     log.info("lease %x is renewed again", self.id)
                 failing = False
+
+    async def _renew_hedged(self) -> None:
+        """Renew, and send each further renewal when it is due though none has an answer yet; the first to end counts.
+
+        When etcd's leader dies, a renewal waits at each member that passes it on to that leader, for most of the lease
+        in all. One that is sent after the election is answered at once.
+        """
+        tries = [asyncio.ensure_future(self.renew())]
+        try:
+            while True:
+                done, _ = await asyncio.wait(tries, timeout=self.ttl / RENEWALS, return_when=asyncio.FIRST_COMPLETED)
+                if done:
+                    return done.pop().result()
+                if self.left > 0:
+                    tries.append(asyncio.ensure_future(self.renew()))
+        finally:
+            await _cancel(tries)
 
     async def hold(
         self, *jobs: Coroutine[Any, Any, None], on_renewed: Callable[[Lease], None] = lambda _lease: None
@@ -119,9 +136,14 @@ class Lease:
             for task in done:
                 task.result()
         finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await _cancel(tasks)
+
+
+async def _cancel(tasks: Sequence[asyncio.Task[None]]) -> None:
+    """Cancel tasks, and wait until they have ended."""
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
 
 
 class Presence:
