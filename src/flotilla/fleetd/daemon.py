@@ -53,6 +53,7 @@ from .remote_exec import Executor
 from .services import LEASE_SECONDS, ServiceRegistry
 from .state_files import StateFiles
 from .systemd import ActiveState, Ended, Systemd, SystemdError
+from .tasks import cancel_and_wait
 from .upgrade_turn import NoTurnError, give_turn, prepare
 from .volumes.upkeep import VolumeUpkeep
 
@@ -337,9 +338,7 @@ class Daemon:
             await self._shut_down()
         finally:
             notify("STOPPING=1")
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_and_wait(*tasks)
             self.cluster_guard.save()
             await runner.cleanup()
             await self.systemd.close()

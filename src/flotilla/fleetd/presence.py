@@ -16,7 +16,7 @@ import math
 import os
 import secrets
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
@@ -28,6 +28,7 @@ from .clock import now, trusted_until
 from .keys import Keys
 from .model import Machine, RecordError, decode_machine, encode_machine
 from .state_files import StateFiles
+from .tasks import cancel_and_wait
 
 log = logging.getLogger(__name__)
 
@@ -118,13 +119,15 @@ class Lease:
         tries = [asyncio.ensure_future(self.renew())]
         try:
             while True:
-                done, _ = await asyncio.wait(tries, timeout=self.ttl / RENEWALS, return_when=asyncio.FIRST_COMPLETED)
+                done, _pending = await asyncio.wait(
+                    tries, timeout=self.ttl / RENEWALS, return_when=asyncio.FIRST_COMPLETED
+                )
                 if done:
                     return done.pop().result()
                 if self.left > 0:
                     tries.append(asyncio.ensure_future(self.renew()))
         finally:
-            await _cancel(tries)
+            await cancel_and_wait(*tries)
 
     async def hold(
         self, *jobs: Coroutine[Any, Any, None], on_renewed: Callable[[Lease], None] = lambda _lease: None
@@ -136,14 +139,7 @@ class Lease:
             for task in done:
                 task.result()
         finally:
-            await _cancel(tasks)
-
-
-async def _cancel(tasks: Sequence[asyncio.Task[None]]) -> None:
-    """Cancel tasks, and wait until they have ended."""
-    for task in tasks:
-        task.cancel()
-    await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_and_wait(*tasks)
 
 
 class Presence:

@@ -36,6 +36,7 @@ from .files import Cipher, FileError, FileStore
 from .keys import Keys
 from .presence import Lease
 from .rate_limit import RateLimit
+from .tasks import cancel_and_wait
 
 log = logging.getLogger(__name__)
 
@@ -348,8 +349,7 @@ async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request)
             if answer.code is not None:
                 break
     finally:
-        keeper.cancel()
-        await asyncio.gather(keeper, return_exceptions=True)
+        await cancel_and_wait(keeper)
         # the lease expires by itself
         with suppress(e.EtcdError):
             await client.lease_revoke(lease.id)

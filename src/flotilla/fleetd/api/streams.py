@@ -19,6 +19,7 @@ from ...common.unit.name import quote
 from ...etcd import EtcdError, WatchEvent
 from ..remote_exec import Answer
 from ..services import Announcement, AnnouncementError, ServiceRegistry, check
+from ..tasks import cancel_and_wait
 from . import viewer
 from .access import Role
 from .answers import ApiError
@@ -130,9 +131,7 @@ async def _first_of(seconds: float, *events: asyncio.Event) -> None:
     try:
         await asyncio.wait(waits, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for task in waits:
-            task.cancel()
-        await asyncio.gather(*waits, return_exceptions=True)
+        await cancel_and_wait(*waits)
 
 
 class Streams:
@@ -266,6 +265,4 @@ async def _while_connected(answers: AsyncIterator[T], when_quiet: T | None = Non
                 return
             yield piece
     finally:
-        for task in waiting:
-            task.cancel()
-        await asyncio.gather(*waiting, return_exceptions=True)
+        await cancel_and_wait(*waiting)

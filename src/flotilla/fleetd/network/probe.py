@@ -17,6 +17,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from ...common.network import Link, Peer
+from ..tasks import cancel_and_wait
 
 #: Sizes of packets that are tried below that of the interface. Each is that of a common link, less a tunnel or two.
 SIZES = (1400, 1380, 1360, 1340, 1320, 1280, 1240, 1200, 1100, 1000, 576)
@@ -59,8 +60,7 @@ async def ping(packets: Iterable[tuple[str, int]], seconds: float = SECONDS) -> 
             await asyncio.sleep(0)  # answers are read meanwhile, or the socket would overflow
         is_sent = True
         await asyncio.wait([receiver], timeout=seconds if sent else 0)
-        receiver.cancel()
-        await asyncio.gather(receiver, return_exceptions=True)
+        await cancel_and_wait(receiver)
     return answered
 
 

@@ -27,6 +27,7 @@ from ...common.unit.faults import NETWORK
 from .. import services
 from ..keys import Keys
 from ..model import RecordError, decode_all, decode_machine, encode_record
+from ..tasks import cancel_and_wait
 from . import checks
 from .view import View
 
@@ -206,9 +207,7 @@ class Registry:
             done.pop().result()
         finally:
             self.is_current.clear()
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_and_wait(*tasks)
 
     async def run(self) -> None:
         """Follow etcd for ever. Each new connection has the settings, passwords and certificates of its time."""

@@ -48,6 +48,7 @@ from ...common.unit.file import parse_unit
 from ..engine.engine import Engine
 from ..model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
 from ..remote_exec import Request, ask_machine, execute
+from ..tasks import cancel_and_wait
 from . import history, transition
 from .observe import observe, with_names
 from .store import ReleaseStore
@@ -84,9 +85,7 @@ class Rollouts:
                 await self._engine.changed_since(revision)
                 await asyncio.sleep(GATHER)
         finally:
-            for _phase, task in running.values():
-                task.cancel()
-            await asyncio.gather(*(task for _phase, task in running.values()), return_exceptions=True)
+            await cancel_and_wait(*(task for _phase, task in running.values()))
 
     async def _reconcile(self, running: dict[str, tuple[Phase, asyncio.Task[None]]]) -> None:
         applications = self._engine.image.applications

@@ -20,6 +20,7 @@ from ...common.machine_requests import INSPECT, MARK, MachineRequest, VolumeRepo
 from ...common.unit.faults import DISK
 from ...common.volumes import STANDBY_RETRY, Volume
 from ..engine.engine import Engine
+from ..tasks import cancel_and_wait
 from .leader import Leader, WorkError
 from .moves import Move
 from .standby import OVERDUE, Standbys, fault_of, is_overdue, may_fail_over, needless
@@ -61,9 +62,7 @@ class VolumeUpkeep:
                 await asyncio.sleep(GATHER + 10 * (time.monotonic() - now))
                 await self._pause(revision, [*running.values()])
         finally:
-            for task in running.values():
-                task.cancel()
-            await asyncio.gather(*running.values(), return_exceptions=True)
+            await cancel_and_wait(*running.values())
 
     async def _pause(self, revision: int, tasks: list[asyncio.Task[None]]) -> None:
         change = asyncio.create_task(self._engine.changed_since(revision))
