@@ -16,6 +16,7 @@ description:
     and reports no alarm, and that all of O(members) are in the list.
   - Returns what it found; with O(wait=true) it waits for a healthy cluster and fails when there is
     none in time. That makes it a gate before and after any step that stops a member.
+  - An election is not reported as a fault. While one would explain what is wrong, it asks again for five seconds.
   - Also reads whether the host has the data of a member, for the decision how a member is started.
 options:
   members:

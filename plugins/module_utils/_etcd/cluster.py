@@ -13,9 +13,12 @@ import typing as t
 from contextlib import closing
 
 from .._http_errors import ClusterError
+from .refusal import EtcdUnavailable
 from .stream import EtcdStreamClient
 
 _PAUSE = 0.3
+# With etcd's default election timeout an election takes up to 2 s, and a split vote as long again.
+ELECTION_SECONDS = 5.0
 
 
 class Member(t.NamedTuple):
@@ -122,11 +125,13 @@ class View(t.NamedTuple):
     """The cluster as one host sees it.
 
     ``statuses`` has an entry for each member that has a client URL, by member id: what it says, or
-    the sentence that says why it did not answer.
+    the sentence that says why it did not answer. ``transient`` says that a member follows no leader that answers, or
+    failed in a way that an election would explain.
     """
 
     members: tuple[Member, ...]
     statuses: t.Mapping[int, Status | str]
+    transient: bool = False
 
     @property
     def answering(self) -> list[tuple[Member, Status]]:
@@ -185,6 +190,7 @@ def look(client: EtcdClusterClient, open_member: OpenMember) -> View:
     """
     members = tuple(client.member_list())
     statuses: dict[int, Status | str] = {}
+    slow = False
     for member in members:
         if not member.client_urls:
             continue
@@ -193,7 +199,36 @@ def look(client: EtcdClusterClient, open_member: OpenMember) -> View:
                 statuses[member.id] = own.status()
         except ClusterError as exc:
             statuses[member.id] = str(exc)
-    return View(members, statuses)
+            slow |= isinstance(exc, EtcdUnavailable) and exc.transient
+    answers = [status for status in statuses.values() if isinstance(status, Status)]
+    # a leader that has just died is still named by the others, but no longer by itself
+    leaders = {status.member_id for status in answers if status.leader == status.member_id}
+    return View(members, statuses, slow or any(status.leader not in leaders for status in answers))
+
+
+def look_past_election(client: EtcdClusterClient, open_member: OpenMember) -> View:
+    """Look, and look again for ``ELECTION_SECONDS`` while an election would explain what is wrong.
+
+    A decision needs this view: during an election a healthy cluster looks like one that has lost members or its quorum.
+
+    :raises ClusterError: when no member gives the list
+    """
+    until = 0.0
+    while True:
+        begun = time.monotonic()
+        try:
+            seen: View | EtcdUnavailable = look(client, open_member)
+        except EtcdUnavailable as error:
+            seen = error
+        now = time.monotonic()
+        until = until or now + ELECTION_SECONDS
+        # a look that the client's deadline cut short would say less than this one
+        if not seen.transient or now >= until or client.deadline.left() < now - begun + 2 * _PAUSE:
+            break
+        time.sleep(_PAUSE)
+    if isinstance(seen, EtcdUnavailable):
+        raise seen
+    return seen
 
 
 def judge(
@@ -210,7 +245,7 @@ def judge(
     while True:
         with closing(EtcdClusterClient.of({**params, "timeout": max(0.1, deadline - time.monotonic())})) as client:
             try:
-                view = look(client, member_opener(params))
+                view = (look if wait else look_past_election)(client, member_opener(params))
                 problems = problems_of(view, expected, others=others)
             except ClusterError as exc:
                 view, problems = None, [str(exc)]

@@ -15,7 +15,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 
 from .._http_errors import ClusterError, OptionError
-from .cluster import Alarm, EtcdClusterClient, Member, OpenMember, Status, View, look, problems_of
+from .cluster import Alarm, EtcdClusterClient, Member, OpenMember, Status, View, look, look_past_election, problems_of
 from .refusal import EtcdError
 
 ALARMS = ("NOSPACE", "CORRUPT")
@@ -109,7 +109,7 @@ class Maintenance:
 
     def apply(self, wanted: Wanted) -> Done:
         """Compacts, then writes databases anew, then disarms: in the order in which each one helps the next."""
-        view = look(self._client, self._open)
+        view = look_past_election(self._client, self._open)
         problems = problems_without_alarms(view)
         if problems and (wanted.unused is not None or wanted.keep is not None):
             raise ClusterError(f"maintenance needs a healthy cluster: {'; '.join(problems)}; fix that first")

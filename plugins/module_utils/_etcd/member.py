@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 from .._http import base_url
 from .._http_errors import ClusterError, OptionError, printable
-from .cluster import EtcdClusterClient, Member, OpenMember, Status, View, look
+from .cluster import EtcdClusterClient, Member, OpenMember, Status, View, look, look_past_election, problems_of
 from .refusal import FAILED_PRECONDITION, NOT_FOUND, UNAVAILABLE, EtcdError, EtcdUnavailable, EtcdUncertain
 
 _PAUSE = 0.3
@@ -109,9 +109,10 @@ def refuse_add(view: View, wanted: Wanted) -> str:
     voters = [member for member in view.members if not member.is_learner]
     silent = [member for member in voters if not _answers(view, member)]
     if silent:
+        seen = "; ".join(problems_of(view, [member.name for member in silent], others=False))
         return (
             f"{_named(silent)} does not answer: bring it back, or remove it first if it is gone for good;"
-            " a member is added to a healthy cluster only"
+            f" a member is added to a healthy cluster only. Seen: {seen}"
         )
     learners = [member for member in view.members if member.is_learner]
     if wanted.learner and learners:
@@ -172,7 +173,7 @@ class Members:
 
         :returns: how the cluster was, how it is, and whether it was or would be changed
         """
-        before = self.view()
+        before = look_past_election(self._client, self._open)
         steps = {
             "present": self._present,
             "promoted": self._promoted,

@@ -44,7 +44,14 @@ class EtcdError(ClusterError):
 
 
 class EtcdUnavailable(ClusterError):
-    """No endpoint gave an answer; nothing was changed by the request."""
+    """No endpoint gave an answer; nothing was changed by the request.
+
+    :ivar transient: whether an endpoint failed as members do during an election, which a refused connection is not
+    """
+
+    def __init__(self, message: str, *, transient: bool = False) -> None:
+        super().__init__(message)
+        self.transient = transient
 
 
 class EtcdUncertain(ClusterError):
@@ -53,8 +60,9 @@ class EtcdUncertain(ClusterError):
 
 def unavailable(path: str, failures: t.Mapping[str, ClusterError]) -> EtcdUnavailable:
     """The error for a request that no endpoint answered."""
+    transient = any(_is_transient(error) for error in failures.values())
     if len(failures) == 1:
-        return EtcdUnavailable(str(next(iter(failures.values()))))
+        return EtcdUnavailable(str(next(iter(failures.values()))), transient=transient)
     told = ", ".join(
         f"{url}: {error.cause if isinstance(error, HttpError) else _words(error)}"
         for url, error in sorted(failures.items())
@@ -63,7 +71,14 @@ def unavailable(path: str, failures: t.Mapping[str, ClusterError]) -> EtcdUnavai
     certain = [error.fix for error in failures.values() if isinstance(error, HttpError) and error.kind == "tls"]
     fixes = set(certain[:1]) or {getattr(error, "fix", "") for error in failures.values()}
     fix = fixes.pop() if len(fixes) == 1 else "check that a quorum of members is running, and that the URLs are theirs"
-    return EtcdUnavailable(f"no endpoint answered POST /v3{path} ({told}); {fix}")
+    return EtcdUnavailable(f"no endpoint answered POST /v3{path} ({told}); {fix}", transient=transient)
+
+
+def _is_transient(error: ClusterError) -> bool:
+    # a login is a write: one that was sent to a leader that has lost its place gets no answer at all
+    if isinstance(error, HttpError):
+        return error.kind == "timeout"
+    return isinstance(error, EtcdError) and not error.is_from_learner
 
 
 def _words(error: ClusterError) -> str:

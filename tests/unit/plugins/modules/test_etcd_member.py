@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import pytest
+from ansible_collections.flotilla.cluster.plugins.module_utils._etcd import cluster
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.cluster import Member, Status, View
 from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.member import (
     Wanted,
@@ -17,6 +18,7 @@ from ansible_collections.flotilla.cluster.plugins.module_utils._etcd.member impo
 from ansible_collections.flotilla.cluster.tests.unit.plugins.scripted_http import ANY, Exchange
 
 LIST = "/v3/cluster/member/list"
+STATUS = "/v3/maintenance/status"
 
 
 def member(number, *, learner=False, joined=True):
@@ -86,9 +88,9 @@ def listing(url, *more):
     return Exchange("POST", LIST, ANY, answer={"members": [own, *more]})
 
 
-def saying():
-    answer = {"header": {"member_id": "5"}, "version": "3.6.14", "leader": "5"}
-    return Exchange("POST", "/v3/maintenance/status", ANY, answer=answer)
+def saying(leader="5"):
+    answer = {"header": {"member_id": "5"}, "version": "3.6.14", "leader": leader}
+    return Exchange("POST", STATUS, ANY, answer=answer)
 
 
 def look(server, *more):
@@ -118,6 +120,47 @@ def test_an_unhealthy_cluster_is_asked_again(run_module, serve, monkeypatch):
     assert result["member"] == {
         "id": "6", "name": "", "learner": True, "peer_urls": ["https://h2:2380"], "client_urls": [],
     }  # fmt: skip
+
+
+# one request that etcd refuses for now is sent three times
+ELECTIONS = {
+    "no leader": lambda server: [listing(server.url), saying(leader="0")],
+    "a dead leader": lambda server: [listing(server.url), saying(leader="9")],
+    "no status": lambda server: [listing(server.url), *[refusal(STATUS, "etcdserver: no leader")] * 3],
+    "no list": lambda server: [refusal(LIST, "etcdserver: no leader")] * 3,
+}
+
+
+@pytest.mark.parametrize("election", ELECTIONS)
+def test_a_member_is_added_when_an_election_is_over(run_module, serve, monkeypatch, election):
+    monkeypatch.setattr("time.sleep", lambda seconds: None)
+    server = serve()
+    server._script += [
+        *ELECTIONS[election](server),
+        *look(server),
+        Exchange("POST", "/v3/cluster/member/add", ADD, answer={"member": NEW}),
+        *look(server, NEW),
+    ]
+    result = run_module("etcd_member", endpoints=[server.url], peer_urls=["https://h2:2380"])
+    assert result.get("changed") is True, result
+
+
+def test_an_election_that_does_not_end_is_a_refusal(run_module, serve, monkeypatch):
+    monkeypatch.setattr(cluster, "ELECTION_SECONDS", 0)
+    server = serve()
+    server._script += ELECTIONS["no leader"](server)
+    result = run_module("etcd_member", endpoints=[server.url], peer_urls=["https://h2:2380"])
+    assert "a member is added to a healthy cluster only. Seen: m1 has no leader" in result["msg"]
+
+
+@pytest.mark.parametrize("election", ELECTIONS)
+def test_the_leader_is_reported_when_an_election_is_over(run_module, serve, monkeypatch, election):
+    """etcd_recover.yml takes a report without a leader for lost quorum."""
+    monkeypatch.setattr("time.sleep", lambda seconds: None)
+    server = serve()
+    server._script += [*ELECTIONS[election](server), *look(server)]
+    result = run_module("etcd_cluster_info", endpoints=[server.url])
+    assert (result["healthy"], result["leader"]) == (True, "m1")
 
 
 def test_an_addition_without_an_answer_is_not_done_twice(run_module, serve):
