@@ -12,6 +12,7 @@ For example::
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -240,6 +241,18 @@ class Lab:
         with ThreadPoolExecutor(max_workers=16) as pool:
             said = pool.map(lambda host: self.on(host, script, stdin=stdin, timeout=timeout), self.hosts)
             return dict(zip(self.hosts, said, strict=True))
+
+    def keep_journals(self, test: str) -> Path:
+        """Save the journal of each host that answers, and return the folder."""
+        name = re.sub(r"[^\w.-]", "_", test)[:100]
+        folder = ROOT / "tests/output/journals" / f"{name}-{time.strftime('%Y%m%d-%H%M%S')}"
+        folder.mkdir(parents=True, exist_ok=True)
+        for host in self.hosts:
+            # the test may have frozen or removed the host, and its own failure is the one to show
+            with contextlib.suppress(Exception):
+                journal = self.on(host, "journalctl --no-pager -o short-precise", timeout=30)
+                (folder / host).write_text(journal)
+        return folder
 
     def get(self, port: int, path: str = "/", seconds: float = 5) -> str:
         """A page from the first host that serves it. Raises OSError when none does."""

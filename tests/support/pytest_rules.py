@@ -5,6 +5,7 @@
 
 ``TEST_ORDER=reverse`` runs the tests from the last to the first, which shows those that need an earlier one.
 ``TEST_LOG=FILE`` appends each test's seconds and failure to that file at once: pytest prints them only at its end.
+A fixture with a method ``keep_journals`` (a ``Lab``) keeps its hosts' journals when the test fails.
 """
 
 from __future__ import annotations
@@ -39,8 +40,13 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = _failed_if_skipped((yield))
+    if report.when == "call" and report.failed:
+        # now, as the hosts are removed with the fixture
+        for value in getattr(item, "funcargs", {}).values():
+            if hasattr(type(value), "keep_journals"):
+                report.sections.append(("kept", f"the journals are in {value.keep_journals(item.name)}"))
     if os.environ.get("TEST_LOG") and (report.when == "call" or report.failed or report.duration >= 1):
         line = f"{report.duration:7.1f} s {report.outcome} {report.when} {report.nodeid}\n"
         with open(os.environ["TEST_LOG"], "a") as log:
