@@ -224,6 +224,12 @@ async def test_a_unit_starts_when_what_it_conflicts_with_has_stopped(cluster: Cl
     for name in old:
         await cluster.registry.delete_unit(name)
     await cluster.put("new.service", apart)
+
+    async def is_placed() -> bool:
+        view = await cluster.registry.unit_view("new.service")
+        return bool(view.target and view.target.machine)
+
+    await wait_async("new.service has a machine", 15, is_placed)
     await asyncio.sleep(0.7)
     assert cluster.running("new.service") == []
     view = await cluster.registry.unit_view("new.service")
@@ -243,8 +249,12 @@ async def test_a_bad_unit_does_not_hold_up_good_ones(cluster: Cluster) -> None:
     for number in range(5):
         await cluster.until_running(f"good{number}.service")
     await cluster.until_states("false.service", 1, "failed")
-    states = await cluster.registry.states(unit="bad.service")
-    assert [s.load for s in states] == ["bad-setting"]
+
+    async def is_reported() -> bool:
+        return [state.load for state in await cluster.registry.states(unit="bad.service")] == ["bad-setting"]
+
+    # its machine writes "loaded" before it asks systemd for the start, and may be slower than the others
+    await wait_async("bad.service is reported as bad-setting", 15, is_reported)
 
 
 async def test_garbage_in_an_assignment_stops_nothing(cluster: Cluster) -> None:
