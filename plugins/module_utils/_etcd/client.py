@@ -360,7 +360,8 @@ class EtcdClient:
         failures: dict[str, ClusterError] = {}
         for turn in range(_ROUNDS):
             if turn:
-                # worth another round only if an election may be over by then
+                # Worth another round only if an election may be over by then. A time-out has waited already: whether
+                # to wait again is left to the caller (EtcdUnavailable.transient).
                 electing = any(isinstance(error, EtcdError) for error in failures.values())
                 if not electing or self.deadline.left() < _ROUND_PAUSE:
                     break

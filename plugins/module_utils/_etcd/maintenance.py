@@ -15,7 +15,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 
 from .._http_errors import ClusterError, OptionError
-from .cluster import Alarm, EtcdClusterClient, Member, OpenMember, Status, View, look, look_past_election, problems_of
+from .cluster import Alarm, EtcdClusterClient, Member, OpenMember, Status, View, look_past_election, problems_of
 from .refusal import EtcdError
 
 ALARMS = ("NOSPACE", "CORRUPT")
@@ -109,15 +109,12 @@ class Maintenance:
 
     def apply(self, wanted: Wanted) -> Done:
         """Compacts, then writes databases anew, then disarms: in the order in which each one helps the next."""
-        view = look_past_election(self._client, self._open)
-        problems = problems_without_alarms(view)
-        if problems and (wanted.unused is not None or wanted.keep is not None):
-            raise ClusterError(f"maintenance needs a healthy cluster: {'; '.join(problems)}; fix that first")
+        view = self._look(must_be_healthy=wanted.unused is not None or wanted.keep is not None)
         done = Done()
         if wanted.keep is not None:
             done.compacted = self._compact(wanted.keep)
             if done.compacted and not self._check:
-                view = look(self._client, self._open)
+                view = self._look(must_be_healthy=wanted.unused is not None)
         if wanted.unused is not None:
             for member, status in in_order(view):
                 # what compaction would free in check mode nobody knows
@@ -129,6 +126,14 @@ class Maintenance:
                 alarms = [alarm for alarm in client.alarms() if alarm.kind in wanted.alarms]
                 done.disarmed += [self._disarm(client, alarm, view) for alarm in alarms]
         return done
+
+    def _look(self, *, must_be_healthy: bool) -> View:
+        """Looks at the cluster. A member that is being defragmented is silent, so one more could cost quorum."""
+        view = look_past_election(self._client, self._open)
+        problems = problems_without_alarms(view)
+        if problems and must_be_healthy:
+            raise ClusterError(f"maintenance needs a healthy cluster: {'; '.join(problems)}; fix that first")
+        return view
 
     def _compact(self, keep: int) -> int:
         """Forgets revisions; returns the newest one that is forgotten, 0 when all of them were already."""

@@ -274,6 +274,38 @@ def test_a_cluster_that_is_not_whole_is_left_alone(run_module, serve):
     assert "maintenance needs a healthy cluster: m2 does not answer" in result["msg"]
 
 
+def compaction(server):
+    """The requests up to the end of a compaction."""
+    return [*look(server), look(server)[1], Exchange("POST", "/v3/kv/compaction", ANY, answer={})]
+
+
+def test_a_member_that_is_lost_during_a_compaction_stops_the_defragmentation(run_module, serve):
+    server = serve()
+    (listed, seen) = look(server)
+    silent = {"ID": "6", "name": "m2", "peerURLs": ["https://h2"], "clientURLs": ["http://127.0.0.1:1"]}
+    listed.answer["members"].append(silent)
+    server._script += [*compaction(server), listed, seen]
+    result = run_module("etcd_maintenance", endpoints=[server.url], keep_revisions=0, defragment=True)
+    assert "maintenance needs a healthy cluster: m2 does not answer" in result.get("msg", ""), result
+
+
+def test_an_election_after_a_compaction_is_waited_for(run_module, serve, monkeypatch):
+    monkeypatch.setattr("time.sleep", lambda seconds: None)
+    server = serve()
+    (electing, elected) = look(server), look(server)
+    electing[1].answer["leader"] = "0"
+    elected[1].answer.update(dbSize="1000", dbSizeInUse="100")
+    server._script += [
+        *compaction(server),
+        *electing,
+        *elected,
+        Exchange("POST", "/v3/maintenance/defragment", {}, answer={}),
+        look(server)[1],
+    ]
+    result = run_module("etcd_maintenance", endpoints=[server.url], keep_revisions=0, defragment=True, least_bytes=0)
+    assert [one["name"] for one in result["defragmented"]] == ["m1"]
+
+
 RANGE = "/v3/kv/range"
 
 
