@@ -222,13 +222,13 @@ class ReleaseCluster:
             self.call(machine.systemd.let_reload.clear if held else machine.systemd.let_reload.set)
 
     def crash(self, unit: str) -> None:
-        """End a replica as a crash does; systemd starts it again a moment later."""
+        """End a replica as a crash does; systemd has started it again before its machine has written its state."""
         (systemd,) = (machine.systemd for machine in self.machines if unit in machine.systemd.active)
 
         async def crashed() -> None:
             systemd.on_state(unit, ActiveState("", "activating", "auto-restart"))
-            await asyncio.sleep(1)
             systemd.on_state(unit, ActiveState("", "active", "running"))
+            await asyncio.sleep(1)
 
         self.run(crashed())
 

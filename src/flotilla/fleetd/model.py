@@ -241,6 +241,8 @@ class UnitState:
     """Before those it had run well on this machine for a long time."""
     last_error: str = ""
     """Why its last start has failed, while systemd tries again; unlike ``error`` it ends nobody's wait."""
+    crashes: int = 0
+    """How often this content of a replica has ended and been started again by systemd, since fleetd has watched it."""
 
 
 def _dump(record: dict[str, object], **optional: object) -> str:
@@ -421,6 +423,7 @@ def encode_state(state: UnitState) -> str:
         keeps_failing=state.keeps_failing,
         was_stable=state.was_stable,
         last_error=state.last_error,
+        crashes=state.crashes,
     )
 
 
@@ -442,6 +445,7 @@ def decode_state(key: str, machine: str, name: str, text: bytes | str) -> UnitSt
         keeps_failing=record.get("keeps_failing") is True,
         was_stable=record.get("was_stable") is True,
         last_error=_text(key, record, "last_error"),
+        crashes=int(_number(key, record, "crashes")),
     )
 
 

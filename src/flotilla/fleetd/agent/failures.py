@@ -34,6 +34,8 @@ class _History:
     up_since: float | None = None
     failures: int = 0
     restarts: int = 0
+    crashes: int = 0
+    """Unlike ``failures`` they are never forgotten, so that who reads two states knows of all between them."""
     was_stable: bool = False
     is_restarting: bool = False
 
@@ -84,14 +86,20 @@ class Failures:
         history.up_since = None
         if new.sub.startswith("auto-restart") and not old.sub.startswith("auto-restart"):
             history.failures += 1
+            history.crashes += 1
 
     def add_to(self, state: UnitState) -> UnitState:
         """Return a unit's state with how it has fared."""
         if (history := self._histories.get(state.name)) is None or history.hash != state.hash:
             return state
         keeps_failing = history.failures >= MOST_FAILURES and (history.up_since is None or history.is_restarting)
-        was_stable = keeps_failing and history.was_stable
-        return replace(state, unhealthy=history.is_restarting, keeps_failing=keeps_failing, was_stable=was_stable)
+        return replace(
+            state,
+            unhealthy=history.is_restarting,
+            keeps_failing=keeps_failing,
+            was_stable=keeps_failing and history.was_stable,
+            crashes=history.crashes,
+        )
 
     def on_unhealthy(self, names: Collection[str]) -> None:
         """These units are unhealthy now, and no others."""

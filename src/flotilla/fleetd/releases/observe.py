@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from functools import lru_cache
 
@@ -48,6 +48,32 @@ def observe(image: Image, names: Collection[str]) -> Observation:
         records.Machine(one.id, one.ip, one.metadata, one.draining, name=one.name) for one in image.machines().values()
     ]
     return Observation(units, states, machines)
+
+
+class FailureDetector:
+    """Finds the failures of replicas between one reading of their states and the next.
+
+    A machine does not write each state that a unit goes through, so a short crash may show only in ``crashes``. The
+    crashes in the states that it is made with were tries to come up, and do not count; what is down in them does.
+    """
+
+    def __init__(self, states: Iterable[UnitState]) -> None:
+        self._crashes = {(state.machine, state.name): state.crashes for state in states}
+        self._down: set[tuple[str, str]] = set()
+
+    def detect(self, states: Iterable[UnitState]) -> list[tuple[UnitState, int]]:
+        """Return the state of each replica that has failed since the last call, with how often it has."""
+        found, was_down, self._down = [], self._down, set()
+        for state in sorted(states, key=lambda one: (one.machine, one.name)):
+            key = state.machine, state.name
+            count = state.crashes - self._crashes.get(key, 0)  # below 0 after a restart of the machine's fleetd
+            self._crashes[key] = state.crashes
+            if state.active == "failed" or state.sub.startswith("auto-restart") or state.unhealthy:
+                self._down.add(key)
+                count = max(count, int(key not in was_down))
+            if count > 0:
+                found.append((state, count))
+        return found
 
 
 def with_names(image: Image, text: str) -> str:

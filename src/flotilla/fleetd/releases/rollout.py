@@ -50,7 +50,7 @@ from ..model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode
 from ..remote_exec import Request, ask_machine, execute
 from ..tasks import cancel_and_wait
 from . import history, transition
-from .observe import observe, with_names
+from .observe import FailureDetector, observe, with_names
 from .store import ReleaseStore
 
 log = logging.getLogger(__name__)
@@ -156,20 +156,15 @@ class Phase:
     async def _monitor(self, release: Release) -> None:
         """Watch the changed replicas until none has failed for ``release.monitor`` seconds."""
         allowed = dict.fromkeys(release.created, NEW_REPLICA_FAILURES) | dict.fromkeys(release.replaced, 1)
-        failures, down = Counter[str](), set[tuple[str, str]]()
+        failures, detector = Counter[str](), FailureDetector(self._engine.image.states.values())
         end = time.monotonic() + release.monitor
         while True:
-            image, before = self._engine.image, down
-            down = {
-                (machine, name)
-                for (machine, name), state in image.states.items()
-                if name in allowed and name in image.units and image.units[name].desired == LAUNCHED
-                if state.active == "failed" or state.sub.startswith("auto-restart") or state.unhealthy
-            }
-            for machine, name in sorted(down - before):
-                failures[name] += 1
+            image = self._engine.image
+            launched = {name for name in allowed if name in image.units and image.units[name].desired == LAUNCHED}
+            for state, count in detector.detect(state for state in image.states.values() if state.name in launched):
+                machine, name = state.machine, state.name
+                failures[name] += count
                 end = time.monotonic() + release.monitor
-                state = image.states[machine, name]
                 if failures[name] >= allowed[name] or state.active == "failed" or state.unhealthy:
                     what = "turned unhealthy" if state.unhealthy else "failed"
                     text = f"Unit {name} {what} on machine {machine} after it had come up"
