@@ -31,7 +31,6 @@ from urllib.parse import quote
 from localhosts import guest, network
 from localhosts.plan import veth_name
 from localhosts.system import write_file
-from support.commands import ROOT
 from support.lab import Lab
 from support.wait import wait
 
@@ -44,7 +43,6 @@ from . import oracle
 from .oracle import Change, Run, Wanted
 
 HERE = Path(__file__).resolve().parent
-OUTPUT = ROOT / "tests/output/faults"
 CLUSTER = os.environ.get("FAULTS_CLUSTER", "faults")
 """Two runs at one time need two names."""
 PREFIX = Keys().prefix
@@ -658,10 +656,8 @@ class FaultCluster:
         self.each(lambda host: host.run("systemctl start fleet"))
         self.whole()
 
-    def keep(self, name: str) -> Path:
-        """Keep everything that tells why a test failed; returns the folder."""
-        folder = OUTPUT / f"{name}-{time.strftime('%Y%m%d-%H%M%S')}"
-        folder.mkdir(parents=True, exist_ok=True)
+    def keep_logs(self, folder: Path) -> None:
+        """Save everything that tells why a test failed."""
         (folder / "notes").write_text("\n".join([f"load {os.getloadavg()}", *self.notes]) + "\n")
         with contextlib.suppress(AssertionError, EtcdError, OSError):
             changes = [[c.revision, c.key, None if c.value is None else repr(c.value)] for c in self.history(3)]
@@ -678,7 +674,6 @@ class FaultCluster:
         with contextlib.suppress(EtcdError, OSError):
             text = "\n".join(f"{key} {value!r}" for key, value in sorted(self.keys().items()))
             (folder / "keys").write_text(text + "\n")
-        return folder
 
 
 _WIPE = """
@@ -752,7 +747,6 @@ def deployed(variables: Mapping[str, Any] | None = None, priority: bool = False)
         for host in hosts:
             write_file(host.root / "usr/local/bin/witness", (HERE / "witness.sh").read_text(), 0o755)
             (host.root / "var/lib/witness").mkdir(exist_ok=True)
-        OUTPUT.mkdir(parents=True, exist_ok=True)
         yield FaultCluster(lab, hosts)
 
 

@@ -22,19 +22,6 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "quick: takes little time; part of make test")
 
 
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Iterator[None]:
-    """Keep logs as soon as a test has failed, before anything is cleaned up."""
-    outcome = yield
-    report = outcome.get_result()  # type: ignore[attr-defined]
-    cluster = getattr(item, "funcargs", {}).get("cluster")
-    if report.when == "call" and report.failed and isinstance(cluster, FaultCluster):
-        folder = cluster.keep(item.name)
-        # a run of hours tells of it only at its end
-        (folder / "failure").write_text(f"{report.longreprtext}\n{report.capstdout}")
-        report.sections.append(("kept", f"logs, histories and the witness log are in {folder}"))
-
-
 @pytest.fixture(scope="session")
 def hosts() -> Iterator[FaultCluster]:
     with deployed(priority=True) as made:

@@ -242,17 +242,13 @@ class Lab:
             said = pool.map(lambda host: self.on(host, script, stdin=stdin, timeout=timeout), self.hosts)
             return dict(zip(self.hosts, said, strict=True))
 
-    def keep_journals(self, test: str) -> Path:
-        """Save the journal of each host that answers, and return the folder."""
-        name = re.sub(r"[^\w.-]", "_", test)[:100]
-        folder = ROOT / "tests/output/journals" / f"{name}-{time.strftime('%Y%m%d-%H%M%S')}"
-        folder.mkdir(parents=True, exist_ok=True)
+    def keep_logs(self, folder: Path) -> None:
+        """Save the journal of each host that answers."""
         for host in self.hosts:
             # the test may have frozen or removed the host, and its own failure is the one to show
             with contextlib.suppress(Exception):
                 journal = self.on(host, "journalctl --no-pager -o short-precise", timeout=30)
-                (folder / host).write_text(journal)
-        return folder
+                (folder / f"journal-{host}").write_text(journal)
 
     def get(self, port: int, path: str = "/", seconds: float = 5) -> str:
         """A page from the first host that serves it. Raises OSError when none does."""

@@ -5,12 +5,14 @@
 
 ``TEST_ORDER=reverse`` runs the tests from the last to the first, which shows those that need an earlier one.
 ``TEST_LOG=FILE`` appends each test's seconds and failure to that file at once: pytest prints them only at its end.
-A fixture with a method ``keep_journals`` (a ``Lab``) keeps its hosts' journals when the test fails.
+When a test fails, each of its fixtures that has a method ``keep_logs(folder)`` saves its hosts' logs.
 """
 
 from __future__ import annotations
 
 import os
+import re
+import time
 from collections.abc import Generator
 from typing import TypeVar
 
@@ -43,10 +45,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = _failed_if_skipped((yield))
     if report.when == "call" and report.failed:
-        # now, as the hosts are removed with the fixture
-        for value in getattr(item, "funcargs", {}).values():
-            if hasattr(type(value), "keep_journals"):
-                report.sections.append(("kept", f"the journals are in {value.keep_journals(item.name)}"))
+        _keep_logs(item, report)  # now, as the hosts are removed with the fixture
     if os.environ.get("TEST_LOG") and (report.when == "call" or report.failed or report.duration >= 1):
         line = f"{report.duration:7.1f} s {report.outcome} {report.when} {report.nodeid}\n"
         with open(os.environ["TEST_LOG"], "a") as log:
@@ -57,6 +56,21 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 @pytest.hookimpl(wrapper=True)
 def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
     return _failed_if_skipped((yield))
+
+
+def _keep_logs(item: pytest.Item, report: pytest.TestReport) -> None:
+    """Save a test's failure and the logs of its hosts, if it has any, in a folder that the report names."""
+    values = getattr(item, "funcargs", {}).values()
+    fixtures = {id(value): value for value in values if hasattr(type(value), "keep_logs")}
+    if not fixtures:
+        return
+    name = re.sub(r"[^\w.-]", "_", item.name)[:100]
+    folder = item.config.rootpath / "tests/output/failures" / f"{name}-{time.strftime('%Y%m%d-%H%M%S')}"
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "failure").write_text(f"{report.longreprtext}\n{report.capstdout}")
+    for fixture in fixtures.values():
+        fixture.keep_logs(folder)
+    report.sections.append(("kept", f"the hosts' logs are in {folder}"))
 
 
 def _failed_if_skipped(report: Report) -> Report:

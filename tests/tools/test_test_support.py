@@ -94,6 +94,38 @@ def test_a_failure_is_in_the_log_before_the_next_test_starts(tmp_path: Path) -> 
     assert "1 failed, 1 passed" in run_pytest(tmp_path, tests).stdout
 
 
+KEEPING = """
+import pytest
+
+class Hosts:
+    log = "up"
+    def keep_logs(self, folder):
+        with open(folder / "journal", "a") as journal:
+            journal.write(self.log)
+
+@pytest.fixture
+def hosts():
+    made = Hosts()
+    yield made
+    made.log = "removed"
+
+@pytest.fixture
+def same_hosts(hosts): return hosts
+
+def test_passes(hosts): pass
+def test_fails_without_hosts(): raise OSError
+def test_fails(same_hosts): raise OSError("no luck")
+"""
+
+
+def test_a_failed_test_keeps_the_logs_of_its_hosts_once_and_before_they_go(tmp_path: Path) -> None:
+    done = run_pytest(tmp_path, KEEPING)
+    (folder,) = (tmp_path / "tests/output/failures").iterdir()
+    assert str(folder) in done.stdout
+    assert (folder / "journal").read_text() == "up"
+    assert "OSError: no luck" in (folder / "failure").read_text()
+
+
 @pytest.mark.parametrize(("order", "times"), [("", 1), ("reverse", 4)])
 def test_shared_hosts_are_made_as_often_as_the_order_needs(tmp_path: Path, order: str, times: int) -> None:
     done = run_pytest(tmp_path, SHARING, order)
