@@ -8,3 +8,6 @@ security_fixes:
     and the texts of errors need ``fleet:operator``. Releases no longer store ``backup.target`` and ``backup.before`` unencrypted.
 bugfixes:
   - certificates - lego 5, which has another command line, is refused with the name of a release that works.
+  - releases - a replica's crash counts while its release is monitored, even if systemd has started it again before its machine has
+    written its state.
+  - etcd_maintenance - nothing is defragmented if a member was lost during the compaction.
