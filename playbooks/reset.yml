@@ -88,9 +88,9 @@
       ansible.builtin.shell:
         cmd: |
           set -eu
-          systemctl stop flotilla-network.socket flotilla-network.service flotilla-proxy.service
-          {{ __flotilla_look.host.folders.library }}/network --remove
-        removes: "{{ __flotilla_look.host.folders.library }}/network"
+          systemctl stop flotilla-supervisor.socket flotilla-supervisor.service flotilla-proxy.service
+          {{ __flotilla_look.host.folders.library }}/supervisor --remove
+        removes: "{{ __flotilla_look.host.folders.library }}/supervisor"
       changed_when: true
       when: __flotilla_look.host.paths.network_role.kind != 'absent'
 

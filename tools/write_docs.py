@@ -28,9 +28,9 @@ from flotilla.cli.fleetctl.commands import COMMANDS, GLOBAL_FLAGS  # noqa: E402
 from flotilla.cli.fleetctl.help import usage, value_of  # noqa: E402
 from flotilla.client.flags import Flag  # noqa: E402
 from flotilla.deploy.compose.keys import KEYS  # noqa: E402
-from flotilla.deploy.spec.keys import keys_of  # noqa: E402
-from flotilla.deploy.spec.proxy import Proxy  # noqa: E402
-from flotilla.deploy.spec.service import Service  # noqa: E402
+from flotilla.spec.keys import keys_of  # noqa: E402
+from flotilla.spec.proxy import Proxy  # noqa: E402
+from flotilla.spec.service import Service  # noqa: E402
 
 SERVICE_SPECS = ROOT / "roles/service/meta/argument_specs.yml"
 Spec = Mapping[str, Any]
@@ -165,7 +165,7 @@ def insert(page: str, what: str, text: str) -> str:
 
 
 def options_of(kind: Any) -> dict[str, Any]:
-    """The keys of a dataclass of flotilla.deploy.spec as options of an argument specification."""
+    """The keys of a dataclass of flotilla.spec as options of an argument specification."""
     options = {}
     for name, (_field, annotation, key) in keys_of(kind).items():
         is_list = get_origin(annotation) is Sequence

@@ -18,7 +18,7 @@ from ..plugin_utils._build import build_on_host, run_on_host
 
 # isort: split
 from ...src.flotilla.client.errors import CtlError
-from ...src.flotilla.deploy.spec.deployment import Build
+from ...src.flotilla.spec.deployment import Build
 
 ARGUMENTS: dict[str, dict[str, t.Any]] = {
     "name": {"type": "str", "required": True},

@@ -14,7 +14,7 @@ from . import _package  # noqa: F401  # pylint: disable=unused-import
 from ...src.flotilla.client.errors import CtlError
 from ...src.flotilla.deploy.build import build_script, note_script
 from ...src.flotilla.deploy.compose.context import Context
-from ...src.flotilla.deploy.spec.deployment import Build
+from ...src.flotilla.spec.deployment import Build
 
 
 def run_on_host(action: t.Any, what: str, script: str) -> None:

@@ -37,7 +37,7 @@ def processor_time(lab: Lab, service: str) -> float:
 
 def idle(new: Lab, old: Lab) -> None:
     time.sleep(35)  # the first looks after a start
-    parts = {"fleetd": (new, "fleet"), f"fleetd of {BEFORE}": (old, "fleet"), "network": (new, "flotilla-network")}
+    parts = {"fleetd": (new, "fleet"), f"fleetd of {BEFORE}": (old, "fleet"), "network": (new, "flotilla-supervisor")}
     before = {name: processor_time(*part) for name, part in parts.items()}
     time.sleep(IDLE_SECONDS)
     for name, part in parts.items():
@@ -47,7 +47,7 @@ def idle(new: Lab, old: Lab) -> None:
 
 def under_load(lab: Lab) -> None:
     lab.on_all(f"for n in $(seq 10); do timeout {LOAD_MINUTES}m sh -c 'while :; do :; done' & done; wait", timeout=7200)
-    said = lab.on_all("journalctl --unit=flotilla-network | grep 'WARNING: this machine' || :")
+    said = lab.on_all("journalctl --unit=flotilla-supervisor | grep 'WARNING: this machine' || :")
     print(f"faults in {LOAD_MINUTES:g} minutes at load {os.getloadavg()[0]:.0f}: {''.join(said.values()) or 'none'}")
 
 

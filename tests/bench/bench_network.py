@@ -167,7 +167,7 @@ def bench() -> None:
         progress.say(f"{BEFORE}: {dict(beside)}")
         copies(new, ours, beside)
         # a service that has had 100 containers keeps memory that would hide what the next ones take
-        new.on_all("systemctl restart fleet flotilla-network; sleep 5")
+        new.on_all("systemctl restart fleet flotilla-supervisor; sleep 5")
         footprint(new, now, ours)
         progress.say(f"now: {dict(ours)}; docker run: {beside['copies']}")
         names(new, ours, beside)

@@ -17,9 +17,9 @@ from support.planning import StillCluster, service_plan
 
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.git_compose import deploy_compose
-from flotilla.deploy.spec.keys import keys_of
-from flotilla.deploy.spec.proxy import Proxy
-from flotilla.deploy.spec.service import Service
+from flotilla.spec.keys import keys_of
+from flotilla.spec.proxy import Proxy
+from flotilla.spec.service import Service
 
 WEB = "services: {web: {image: x, expose: [80], volumes: ['data:/data']}}\nvolumes: {data: }\n"
 SERVICE = {"name": "web", "image": "x", "announce": [80], "volumes": ["data:/data"]}

@@ -17,9 +17,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from support.planning import Planned, after, service_plan
 
 from flotilla.common.network import NetworkSettings
-from flotilla.fleetd.network import haproxy
-from flotilla.fleetd.network.view import View
 from flotilla.fleetd.services import Announcement
+from flotilla.supervisor.network import haproxy
+from flotilla.supervisor.network.view import View
 
 ACME = {"email": "ops@shop.example"}
 SHOP: dict[str, t.Any] = {"service": "web", "host": "shop.example", "tls": True}

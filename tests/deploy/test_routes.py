@@ -14,9 +14,9 @@ import pytest
 from flotilla.common.network import ApplicationNetwork, RouteOptions
 from flotilla.deploy.render import files, units
 from flotilla.deploy.render import proxy as render
-from flotilla.deploy.spec.deployment import Deployment, read_descriptions
-from flotilla.deploy.spec.proxy import Proxy
 from flotilla.fleetd.releases import transition
+from flotilla.spec.deployment import Deployment, read_descriptions
+from flotilla.spec.proxy import Proxy
 
 SITE = {"service": "web", "host": "shop.example"}
 ADMIN = {"path": "/admin", "allow": ["192.0.2.1"]}

@@ -22,9 +22,9 @@ from flotilla.deploy import ports
 from flotilla.deploy.render import command_line as _command_line
 from flotilla.deploy.render.replica import render, run_arguments
 from flotilla.deploy.render.units import service_units
-from flotilla.deploy.spec.deployment import read_descriptions
-from flotilla.deploy.spec.proxy import Proxy
-from flotilla.deploy.spec.service import Service
+from flotilla.spec.deployment import read_descriptions
+from flotilla.spec.proxy import Proxy
+from flotilla.spec.service import Service
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
 FRONT: dict[str, t.Any] = {"name": "front", "listen": [{"service": "web", "port": 80}]}

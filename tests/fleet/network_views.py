@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from flotilla.common.network import READY, ApplicationNetwork, Endpoint, NetworkService, NetworkSettings, Peer
-from flotilla.fleetd.network.view import View
+from flotilla.supervisor.network.view import View
 
 SETTINGS = NetworkSettings("10.68.0.0/14", "10.67.0.0/16", 24, "192.0.2.1", 51871, private_ports=(2379, 2380))
 PEERS = {

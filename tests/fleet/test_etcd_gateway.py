@@ -27,7 +27,7 @@ from flotilla.etcd import Etcd, ForeignCluster, Unreachable
 from flotilla.fleetd.etcd_gateway import budget, gateway, main
 from flotilla.fleetd.etcd_gateway.handover import USERS_FILE
 from flotilla.fleetd.etcd_gateway.server import Server
-from flotilla.fleetd.network import gateway_unit
+from flotilla.supervisor.network import gateway_unit
 
 
 class Client:
@@ -226,7 +226,7 @@ async def test_it_runs_only_while_needed_and_gets_only_the_machines_password(
 
     passwords.write_text(passwords.read_text().replace("first", "second"))
     await unit.apply(users)
-    await gateway_unit.GatewayUnit(folder, Config).apply({})  # after a restart of the network service
+    await gateway_unit.GatewayUnit(folder, Config).apply({})  # after a restart of the supervisor
     assert (systemctl, [*folder.iterdir()]) == (["restart", "restart", "stop"], [])
 
 

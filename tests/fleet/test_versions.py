@@ -26,10 +26,10 @@ from flotilla.common.network import ApplicationNetwork
 from flotilla.common.protocol import OURS, PROTOCOL, Version
 from flotilla.common.releases import ClusterState, Release
 from flotilla.deploy.git import check_settings
-from flotilla.deploy.spec.deployment import Deployment
 from flotilla.etcd import KV
 from flotilla.fleetd.api import app
 from flotilla.fleetd.model import decode_all, decode_machine
+from flotilla.spec.deployment import Deployment
 
 LATER = Version("99.0.0", PROTOCOL + 1)
 ROUTES = {"routes": [{"proxy": "front", "port": 80, "options": {"only_from_mars": True}}]}

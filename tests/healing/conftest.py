@@ -28,7 +28,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 @pytest.fixture
 def shop(lab: Lab, tmp_path: Path) -> Iterator[Application]:
     # else machines remember the faults of earlier tests, and stay out for up to ten minutes after the next
-    lab.on_all("systemctl restart flotilla-network")
+    lab.on_all("systemctl restart flotilla-supervisor")
     yield (made := Application(lab, tmp_path / "shop"))
     lab.revive()
     wait("machines without faults", 200, lambda: not sick_machines.faults(lab), pause=2)

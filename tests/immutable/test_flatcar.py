@@ -110,7 +110,9 @@ def test_a_bad_bundle_is_refused_and_the_running_one_stays(shop: Application, tm
 
 def test_a_new_bundle_and_the_way_back_restart_no_container(shop: Application, tmp_path: Path) -> None:
     lab, first, containers = shop.lab, shop.lab.on_all(CURRENT), shop.lab.on_all(CONTAINERS)
-    running = "for unit in etcd fleet flotilla-network; do readlink /proc/$(systemctl show -P MainPID $unit)/exe; done"
+    running = (
+        "for unit in etcd fleet flotilla-supervisor; do readlink /proc/$(systemctl show -P MainPID $unit)/exe; done"
+    )
     with no_request_fails(lab):
         lab.play("site.yml", bootstrap_bundle=another(tmp_path, gzip.compress(bytes(512))))
         for host, programs in lab.on_all(running).items():

@@ -286,7 +286,7 @@ def test_applications_share_a_port_and_a_bad_route_stops_no_other(make: Make, la
     takes = f"systemd-run --quiet --collect --unit=taker python3 {PEER} serve 8081"
     lab.on(
         lab.hosts[0],
-        f"systemctl stop flotilla-network flotilla-proxy; {takes}; sleep 2; systemctl start flotilla-network",
+        f"systemctl stop flotilla-supervisor flotilla-proxy; {takes}; sleep 2; systemctl start flotilla-supervisor",
     )
     try:
         assert "node-01 cannot listen at port 8081" in shop.flotilla("network", fails=True)
@@ -313,7 +313,7 @@ def test_connections_last_through_gaps_restarts_and_the_loss_of_quorum(make: Mak
         with rule(lab, first, f"ip saddr {lab.address(second)} drop"):
             time.sleep(3)
         wait("answers after the gap", 30, answers)
-        for unit in ("fleet", "flotilla-network"):
+        for unit in ("fleet", "flotilla-supervisor"):
             lab.on_all(f"systemctl restart {unit}")
             assert answers(), unit
         lab.on(second, "systemctl kill --signal=KILL flotilla-tunnel")
@@ -321,7 +321,7 @@ def test_connections_last_through_gaps_restarts_and_the_loss_of_quorum(make: Mak
         lab.on_all("systemctl stop --no-block etcd")
         try:
             time.sleep(12)  # all leases have ended
-            lab.on_all("systemctl restart flotilla-network")
+            lab.on_all("systemctl restart flotilla-supervisor")
             assert answers()
         finally:
             lab.on_all("systemctl start --no-block etcd")

@@ -35,7 +35,7 @@ PLACES = {
     "fleet": ["run/fleet", "run/flotilla", "run/systemd/system", "var/lib/flotilla"],
     "docker": ["var/lib/docker"],
     "containerd": ["var/lib/containerd", "run/containerd"],
-    "flotilla-network": ["run/flotilla-network"],
+    "flotilla-supervisor": ["run/flotilla-network"],
     "flotilla-proxy": [],
 }
 """What each service writes, but for the journal, which has a bound of its own."""

@@ -13,8 +13,8 @@ from typing import Any
 from flotilla.common.machine_requests import Image
 from flotilla.deploy.application import Sources
 from flotilla.deploy.compose.project import read_project
-from flotilla.deploy.spec.deployment import Build, read_descriptions
-from flotilla.deploy.spec.proxy import Proxy
+from flotilla.spec.deployment import Build, read_descriptions
+from flotilla.spec.proxy import Proxy
 from support.planning import Planned, StillCluster, Unit, plan_sources
 
 Described = dict[str, dict[str, Any]]

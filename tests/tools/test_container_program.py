@@ -697,7 +697,7 @@ def test_ports_for_the_cluster_come_from_the_range_that_the_firewall_closes() ->
 
 
 class Network:
-    """The socket of the machine's network service. It notes each request among the engine's calls."""
+    """The socket of the machine's supervisor. It notes each request among the engine's calls."""
 
     def __init__(self, root: Path) -> None:
         self.refused = ""
@@ -712,7 +712,7 @@ class Network:
                 answer = {"error": "it refuses"} if request["action"] == network.refused else {"options": options}
                 self.wfile.write(json.dumps(answer).encode())
 
-        self.server = socketserver.UnixStreamServer(str(root / "flotilla-network.sock"), Handler)
+        self.server = socketserver.UnixStreamServer(str(root / "flotilla-supervisor.sock"), Handler)
 
 
 @pytest.fixture
@@ -787,7 +787,7 @@ def test_what_the_network_refuses_is_not_ready(docker: Docker, network: Network,
 
 def test_without_the_network_service_nothing_starts_and_all_stops(docker: Docker) -> None:
     status, _out, said = docker.run("web-1", "started", "--join=web", "--env=SECRET=x", "image")
-    assert (status, "network service does not answer" in said) == (1, True)
+    assert (status, "supervisor does not answer" in said) == (1, True)
     assert "SECRET" not in (docker.root / "flotilla/failures-web-1").read_text()
     assert docker.run("--stop", "web-1", "7")[0] == 0
     assert docker.calls() == ["stop --time=7 web-1"]

@@ -57,7 +57,11 @@ def imports(path: Path) -> set[str]:
     return {name.partition(".")[0] for name in names}
 
 
-ON_CONTROLLER = (*ROOT.glob("plugins/**/*.py"), *ROOT.glob("src/flotilla/deploy/**/*.py"))
+ON_CONTROLLER = (
+    *ROOT.glob("plugins/**/*.py"),
+    *ROOT.glob("src/flotilla/deploy/**/*.py"),
+    *ROOT.glob("src/flotilla/spec/*.py"),
+)
 IMPORTS = {str(path.relative_to(ROOT)): imports(path) for path in ON_CONTROLLER}
 
 

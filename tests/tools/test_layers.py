@@ -16,7 +16,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 FLEET = ROOT / "src/flotilla"
 #: The folders of the package, from the top down. Each imports only those of later layers.
-LAYERS = (("cli",), ("deploy", "node", "fleetd"), ("client", "etcd"), ("common",))
+LAYERS = (("cli",), ("supervisor",), ("deploy", "node", "fleetd"), ("spec",), ("client", "etcd"), ("common",))
 #: The files of fleetd that build on its folders, whereas those beside them are what the folders build on.
 ON_TOP = (FLEET / "fleetd/main.py", FLEET / "fleetd/daemon.py", FLEET / "fleetd/exported_metrics.py")
 

@@ -44,7 +44,7 @@ MOST = {
     "flotilla-member.service.j2": 22,
     "flotilla-netboot-dhcp.service.j2": 24,
     "flotilla-netboot-http.service.j2": 14,
-    "flotilla-network.service.j2": 62,
+    "flotilla-supervisor.service.j2": 62,
     "flotilla-proxy.service.j2": 50,
     "flotilla-tunnel.service.j2": 65,
 }

@@ -13,7 +13,7 @@ import pytest
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from testinfra.host import Host
 
-SERVICES = ("etcd.service", "docker.service", "fleet.service", "flotilla-network.service")
+SERVICES = ("etcd.service", "docker.service", "fleet.service", "flotilla-supervisor.service")
 KEYS = {
     "etcd-peer.key": "etcd",
     "etcd-server.key": "etcd",
@@ -134,8 +134,8 @@ def test_no_port_is_open_that_nobody_asked_for(host: Host) -> None:
         # answers nobody who has no key of a machine
         ("udp", "any", 51871, "wireguard-go"),
         # the resolver, for containers
-        ("tcp", "10.67.0.1", 61953, "network"),
-        ("udp", "10.67.0.1", 61953, "network"),
+        ("tcp", "10.67.0.1", 61953, "supervisor"),
+        ("udp", "10.67.0.1", 61953, "supervisor"),
     }
     if host.check_output("docker ps --quiet --filter name=^hello$"):
         wanted.add(("tcp", "any", 8080, "docker-proxy"))

@@ -31,6 +31,6 @@ def test_settings_of_docker_are_the_administrators(host: Host, now: str) -> None
 
 
 def test_the_cluster_runs(host: Host) -> None:
-    assert host.check_output("systemctl is-active etcd fleet docker flotilla-network").split() == ["active"] * 4
+    assert host.check_output("systemctl is-active etcd fleet docker flotilla-supervisor").split() == ["active"] * 4
     assert host.check_output("fleetctl list-machines --no-legend | wc -l") == "1"
     assert host.check_output("systemctl list-units --failed --plain --no-legend") == ""

@@ -300,7 +300,7 @@ class TestProxy:
         try:
             time.sleep(8)
             assert len({page(lab.address(machine), 8088) for _ in range(9)}) == 3
-            lab.on(machine, "systemctl restart flotilla-network flotilla-proxy")
+            lab.on(machine, "systemctl restart flotilla-supervisor flotilla-proxy")
             wait("all replicas", 30, lambda: len({page(lab.address(machine), 8088) for _ in range(9)}) == 3)
         finally:
             for member in lab.hosts[1:]:

@@ -22,7 +22,7 @@ GATEWAY_MODE = "com.docker.network.bridge.gateway_mode_ipv4"
 SETTINGS_FILE = "/etc/flotilla/network.json"
 #: Holds the machine's private key. AppArmor's profile of ``wg`` (Ubuntu since 25.04) allows only /etc/wireguard.
 KEY_DIRECTORY = "/etc/wireguard/flotilla"
-CONTROL_SOCKET = "/run/flotilla-network.sock"
+CONTROL_SOCKET = "/run/flotilla-supervisor.sock"
 #: Holds ``APPLICATION-tls/HOST.pem`` for each certificate that the machine's proxy serves.
 CERTIFICATES = "/run/flotilla-network/certificates"
 #: Holds 1 while the machine must not have a floating address, else 0. keepalived makes it, and watches it.
@@ -250,7 +250,9 @@ class Link:
     @property
     def problem(self) -> str:
         """What to say, after the name of the first machine, if the link is down."""
-        hint = "open the UDP port of the tunnels (network_port) between them, or see 'journalctl -u flotilla-network'"
+        hint = (
+            "open the UDP port of the tunnels (network_port) between them, or see 'journalctl -u flotilla-supervisor'"
+        )
         return f"does not reach {self.name} through the network: {hint}"
 
 

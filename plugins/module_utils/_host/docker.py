@@ -121,7 +121,7 @@ def _read_store(runs: bool, places: t.Sequence[str], configured: t.Any) -> dict[
 def _needs_iptables() -> bool:
     """Return whether containers run in a network of ours that only rules in iptables keep open to other machines.
 
-    That is one which a docker before 28 has made. The network service makes it anew when no container uses it.
+    That is one which a docker before 28 has made. The supervisor makes it anew when no container uses it.
     """
     network = _ask(f"/networks/{ENGINE_NETWORK}") or {}
     if not network.get("Containers") or GATEWAY_MODE in (network.get("Options") or ()):

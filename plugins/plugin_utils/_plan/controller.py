@@ -32,7 +32,7 @@ from .secrets import LENGTH, directory
 PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
     "collection": {
         "": ("..", "meta/*.yml", "playbooks/**/*.yml", "plugins/**/*.py", "roles/**/*.*[!c]"),
-        "src/flotilla/": ("../src/flotilla", "__init__.py", "client/*.py", "deploy/**/*.py"),
+        "src/flotilla/": ("../src/flotilla", "__init__.py", "client/*.py", "deploy/**/*.py", "spec/*.py"),
     },
     "container": {"container/": ("../src/flotilla/node/container", "*.py")},
     "fleet": {

@@ -21,7 +21,7 @@ from ....src.flotilla.deploy.compose.install import is_current
 from ....src.flotilla.deploy.git_compose import JobVariables
 from ....src.flotilla.deploy.render import command_line as _command_line
 from ....src.flotilla.deploy.render.unit_file import FLEETCTL
-from ....src.flotilla.deploy.spec import keys
+from ....src.flotilla.spec import keys
 from .fleet import installed_version
 from .hosts import Cluster, Controller, Host
 

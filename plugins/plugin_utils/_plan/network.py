@@ -27,13 +27,13 @@ from . import fleet, programs
 from .hosts import Cluster, Controller, Host, address, is_address
 from .settings import Network
 
-UNIT, SOCKET = "flotilla-network.service", "flotilla-network.socket"
+UNIT, SOCKET = "flotilla-supervisor.service", "flotilla-supervisor.socket"
 #: Units that the service starts when it needs them.
 HELPERS = ("flotilla-tunnel.service", "flotilla-proxy.service")
 #: The same, but the service restarts these when it starts, so that a change of them needs its restart.
 GATEWAY = ("flotilla-etcd-gateway.socket", "flotilla-etcd-gateway.service")
 #: The module of each program.
-_PROGRAMS = {"network": "flotilla.fleetd.network.daemon", "etcd-gateway": "flotilla.fleetd.etcd_gateway.main"}
+_PROGRAMS = {"supervisor": "flotilla.supervisor.daemon", "etcd-gateway": "flotilla.fleetd.etcd_gateway.main"}
 #: Settings that addresses in use depend on.
 FIXED = ("container_range", "subnet_size", "service_range")
 
@@ -196,7 +196,7 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
         "root": fleet.root(host),
         "layout": host.layout,
         "interpreter": fleet.interpreter(host, controller),
-        "program": _program(host, "network"),
+        "program": _program(host, "supervisor"),
         "gateway_program": _program(host, "etcd-gateway"),
         "interface": MESH,
         "key_directory": KEY_DIRECTORY.removeprefix("/etc/"),

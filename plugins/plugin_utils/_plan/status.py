@@ -24,7 +24,7 @@ Record = t.Mapping[str, t.Any]
 MANY_RESTARTS = 3
 RECENT = 60.0
 # those that the cluster is made of
-SERVICES = ("docker.service", "etcd.service", "fleet.service", "flotilla-network.service")
+SERVICES = ("docker.service", "etcd.service", "fleet.service", "flotilla-supervisor.service")
 
 
 @dataclasses.dataclass(frozen=True)

@@ -21,7 +21,7 @@
     rolespec_validate: false
   when: __flotilla_plan.hosts[inventory_hostname].packages | length > 0
 
-- name: Run the network service
+- name: Run the supervisor
   flotilla.cluster.host_service:
     services: "{{ __flotilla_plan.hosts[inventory_hostname].network.services }}"
   register: __network_services
@@ -29,5 +29,5 @@
 - name: Wait for the other machines
   ansible.builtin.include_tasks: wait.yml
   when:
-    - __network_services.services['flotilla-network.service'].changed
+    - __network_services.services['flotilla-supervisor.service'].changed
     - not ansible_check_mode

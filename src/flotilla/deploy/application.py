@@ -12,14 +12,14 @@ from dataclasses import dataclass, field
 
 from ..common.machine_requests import Image, MachineReport
 from ..common.releases import ClusterState
+from ..spec.deployment import Deployment, read_descriptions
+from ..spec.proxy import Proxy
+from ..spec.service import Service
 from .checkout import commit_of
 from .compose.install import ComposeError
 from .compose.project import ComposeProject, read_project
 from .data import with_image_volumes
 from .errors import RefusedError
-from .spec.deployment import Deployment, read_descriptions
-from .spec.proxy import Proxy
-from .spec.service import Service
 from .validation import name_errors, validate
 
 

@@ -19,6 +19,7 @@ from ..common import releases
 from ..common.image_names import is_kept_name, kept_name
 from ..common.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
 from ..common.releases import DEPLOYING, ClusterState, ImagePin, ReleaseStatus
+from ..spec.deployment import Build, Deployment
 from . import images, network, preflight
 from .application import Application
 from .build import Builder
@@ -26,7 +27,6 @@ from .errors import RefusedError
 from .follow import Observer, await_network, await_standby, check_unlocked, follow, local_author, submit
 from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
 from .render import backup, files
-from .spec.deployment import Build, Deployment
 from .takeover import Takeover, plan_takeover, taking_over
 
 #: How many machines fetch an image at a time, for each one that has it.

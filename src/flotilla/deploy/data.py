@@ -19,10 +19,10 @@ from dataclasses import replace
 from ..common.machine_requests import Image
 from ..common.unit.records import SYSTEM_FOLDERS
 from ..common.volumes import is_folder, outermost, overlaps
+from ..spec import standby
+from ..spec.deployment import Deployment
+from ..spec.service import Service
 from .claims import Mount, docker_options, mounts_of
-from .spec import standby
-from .spec.deployment import Deployment
-from .spec.service import Service
 
 #: Folders whose content programs make again.
 SCRATCH = re.compile(

@@ -12,14 +12,14 @@ from pathlib import Path
 
 from ..client.applications import Cluster
 from ..client.session import tell
+from ..spec import keys
+from ..spec.keys import key
 from .application import Application, Sources
 from .apply import Options, apply
 from .build import run_build
 from .errors import RefusedError
 from .follow import Observer
 from .plan import Policy, ReleasePlan
-from .spec import keys
-from .spec.keys import key
 
 _VARIABLES_HINT = (
     "in the repository's .env, or in service_compose_variables of git_variables and run from_git.yml again"

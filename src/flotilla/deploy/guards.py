@@ -11,10 +11,10 @@ from ipaddress import ip_address, ip_network
 
 from ..common.network import Route, RouteOptions, title
 from ..common.releases import ClusterState
+from ..spec.deployment import Deployment
+from ..spec.service import Service
 from .claims import docker_options
 from .render import proxy
-from .spec.deployment import Deployment
-from .spec.service import Service
 
 _EVERYBODY = 'allow: [0.0.0.0/0, "::/0"]'
 _TCP_TARGETS = re.compile(r"(?P<first>[0-9]{1,5})(?:-(?P<last>[0-9]{1,5}))?(?:/tcp)?")

@@ -15,8 +15,8 @@ from ..common.image_names import format_kept_name, parse_repository
 from ..common.machine_requests import Image, MachineReport
 from ..common.network import allowed_values
 from ..common.releases import ClusterMachine, ImagePin
-from .spec.deployment import Deployment
-from .spec.service import Service
+from ..spec.deployment import Deployment
+from ..spec.service import Service
 
 #: How many machines get an image of a registry, so that a release outlives the loss of the registry and a machine.
 REGISTRY_COPIES = 2

@@ -13,10 +13,10 @@ from ipaddress import ip_address
 
 from ..common.network import SERVICE_NUMBERS, ApplicationNetwork, NetworkService, title
 from ..common.releases import ClusterState
+from ..spec.deployment import Deployment
+from ..spec.service import Service
 from .claims import docker_options, network_mode, reads_socket
 from .render import proxy
-from .spec.deployment import Deployment
-from .spec.service import Service
 
 _USE = re.compile(r"(?:(?P<name>[A-Za-z0-9][\w.-]{0,252})=)?(?P<service>[a-z0-9][a-z0-9_.-]{0,47})", re.ASCII)
 _NAME = re.compile(r"\w[\w.-]{0,252}", re.ASCII)
@@ -135,7 +135,7 @@ def missing_network(state: ClusterState) -> list[str]:
     names = [machine.name for machine in state.machines if not machine.subnet]
     if names and len(names) == len(state.machines):
         return ["the cluster has no network, which deployments need: run site.yml without network_enabled: false"]
-    hint = "run site.yml for all machines, or see 'journalctl -u flotilla-network' there"
+    hint = "run site.yml for all machines, or see 'journalctl -u flotilla-supervisor' there"
     return [f"{', '.join(names)} has not joined the cluster's network: {hint}"] if names else []
 
 

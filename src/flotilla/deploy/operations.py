@@ -11,11 +11,11 @@ from dataclasses import replace
 from ..client.applications import Cluster
 from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
+from ..spec.deployment import Deployment
 from .apply import Options, Outcome
 from .errors import RefusedError, ReleaseFailedError
 from .follow import Observer, await_network, await_standby, check_unlocked, follow, local_author, submit, until_ended
 from .plan import ReleasePlan, plan_removal, plan_rollback, plan_scale
-from .spec.deployment import Deployment
 from .stored import all_claims
 from .validation import MOST_REPLICAS
 

@@ -17,10 +17,10 @@ from ..common.network import ApplicationNetwork, Route
 from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
 from ..common.unit.file import runs_once
 from ..common.volumes import Volume
+from ..spec.deployment import Deployment
+from ..spec.service import Service
 from . import guards, network, ordering, ports, standby
 from .render import files, proxy, replica, units
-from .spec.deployment import Deployment
-from .spec.service import Service
 from .stored import claims_of, command_of, options_of, placement_of
 from .volumes import VolumePlanner
 

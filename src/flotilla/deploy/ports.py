@@ -14,11 +14,11 @@ from ..common.machine_requests import Listener, MachineReport
 from ..common.network import Route, allowed_values
 from ..common.releases import ClusterState
 from ..common.unit.claim import Claim, collision
+from ..spec.deployment import Deployment
+from ..spec.proxy import Proxy
+from ..spec.service import Service
 from .claims import host_port
 from .render import proxy as proxies
-from .spec.deployment import Deployment
-from .spec.proxy import Proxy
-from .spec.service import Service
 from .stored import all_claims
 
 

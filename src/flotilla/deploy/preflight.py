@@ -12,10 +12,10 @@ from ..common.network import BRIDGE, RESOLVER_PORT, has_metadata
 from ..common.releases import ClusterState, Release
 from ..common.unit.name import expand
 from ..common.volumes import is_folder
+from ..spec import proxy
+from ..spec.deployment import Deployment
 from . import ports
 from .plan import ReleasePlan, https_hosts
-from .spec import proxy
-from .spec.deployment import Deployment
 from .stored import claims_of
 
 

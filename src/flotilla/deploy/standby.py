@@ -10,10 +10,10 @@ from collections.abc import Iterator, Sequence
 
 from ..common.releases import ClusterState
 from ..common.volumes import is_folder
+from ..spec import standby
+from ..spec.deployment import Deployment
+from ..spec.service import Service
 from .data import data_mounts, with_data
-from .spec import standby
-from .spec.deployment import Deployment
-from .spec.service import Service
 from .stored import placement_of
 
 

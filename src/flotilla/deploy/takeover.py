@@ -21,10 +21,10 @@ from ..client.errors import CtlError, UnreachableError
 from ..common.machine_requests import COPY, MachineReport, MachineRequest, VolumeTask
 from ..common.releases import ROLLED_BACK, ClusterState
 from ..common.volumes import is_folder
+from ..spec.deployment import Deployment
 from .compose.report import service_name
 from .data import local_mounts
 from .errors import RefusedError, ReleaseFailedError
-from .spec.deployment import Deployment
 
 
 @dataclass(frozen=True)

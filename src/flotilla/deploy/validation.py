@@ -15,6 +15,11 @@ from ..common.network import ETCD_GATEWAY_PORT, RESOLVER_PORT
 from ..common.releases import APPLICATION_NAME
 from ..common.reserved_ports import REPLICA_PORTS
 from ..common.volumes import VOLUME_NAME
+from ..spec import namespaces
+from ..spec import order as _order
+from ..spec.deployment import Deployment
+from ..spec.proxy import Proxy
+from ..spec.service import PORT, Constraints, Health, Service
 from . import network, standby
 from . import ports as _ports
 from .data import machine_mounts, own_data
@@ -24,11 +29,6 @@ from .render import files as _files
 from .render import proxy as _proxy
 from .render import units as _units
 from .render.replica import run_arguments
-from .spec import namespaces
-from .spec import order as _order
-from .spec.deployment import Deployment
-from .spec.proxy import Proxy
-from .spec.service import PORT, Constraints, Health, Service
 
 NAME = re.compile(r"[a-z0-9][a-z0-9_.-]{0,47}")
 # What is repeated begins with what it cannot end with: a name that does not fit would be tried in all ways otherwise.

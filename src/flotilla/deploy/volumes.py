@@ -19,10 +19,10 @@ from ..common.releases import ClusterState, StoredUnit
 from ..common.unit.name import expand
 from ..common.unit.records import BUILT
 from ..common.volumes import Home, Volume, VolumeIndex, is_folder, overlaps
+from ..spec.deployment import Deployment
+from ..spec.service import Service
 from . import data
 from .claims import mounts_of
-from .spec.deployment import Deployment
-from .spec.service import Service
 from .stored import claims_of
 
 NEW_VOLUMES = "begin without those data (--new-volumes, service_new_volumes)"

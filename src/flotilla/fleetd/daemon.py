@@ -29,7 +29,7 @@ from ..common.config import Config, ConfigError, Login, load, logins
 from ..common.sd_notify import notify
 from ..common.unit.faults import SYSTEMD, Health
 from ..common.volumes import POOL_FOLDER
-from . import member, network_client
+from . import member, supervisor_client
 from .agent.agent import Agent
 from .api.access import NO_TLS
 from .api.app import make_app, make_runner
@@ -316,7 +316,7 @@ class Daemon:
             self.services.run(),
             self.health.run(),
             watch_replicas(lambda warnings: self.presence.tell_warnings(warnings, "replicas")),
-            network_client.follow_health(self._on_health),
+            supervisor_client.follow_health(self._on_health),
             self.notifier.follow(),
             self.notifier.run(),
             self.executor.run(),

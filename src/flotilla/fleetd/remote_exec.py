@@ -31,7 +31,7 @@ from ..common.network import is_access_log
 from ..common.unit.faults import DISK, ENGINE, NETWORK
 from ..common.unit.name import UnitNameError, validate_unit_name
 from ..common.unit.quadlet import restart_command, service_of
-from . import docker_api, network_client, usage
+from . import docker_api, supervisor_client, usage
 from .files import Cipher, FileError, FileStore
 from .keys import Keys
 from .presence import Lease
@@ -268,7 +268,7 @@ class Executor:
             if fault := self._obstacle(wanted):
                 yield Answer(f"it {fault}\n", 1)
                 return
-            report = MachineReport(network=await network_client.report()) if wanted.network else None
+            report = MachineReport(network=await supervisor_client.report()) if wanted.network else None
             if report := report or await docker_api.answer(wanted):
                 yield Answer(json.dumps(codec.encode(report)), 0)
                 return

@@ -109,7 +109,7 @@ def await_holder(address: str) -> None:
 
 
 def _ask_for_proxy_state() -> None:
-    """The network service looks at the proxy only while the file is there. Until it has, the proxy counts as down."""
+    """The supervisor looks at the proxy only while the file is there. Until it has, the proxy counts as down."""
     # an earlier start has made it
     with contextlib.suppress(FileExistsError), open(PROXY_DOWN, "x", encoding="ascii") as file:
         file.write("1\n")

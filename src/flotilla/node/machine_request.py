@@ -45,7 +45,7 @@ INVOCATIONS = Path("/run/systemd/units")
 #: The end of the name of a container whose application the cluster is taking over.
 REPLACED = ".replaced"
 CONTAINER = f"{installed().library}/container"
-#: Tables of nftables that are ours, or in which the network service can let its packets through.
+#: Tables of nftables that are ours, or in which the supervisor can let its packets through.
 _OPEN_TABLES = re.compile(r"flotilla.*|netavark|docker-bridges|filter|nat|mangle|raw")
 
 

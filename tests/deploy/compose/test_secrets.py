@@ -17,9 +17,9 @@ from support.planning import service_plan
 
 from flotilla.deploy.render.files import files_of
 from flotilla.deploy.render.replica import run_arguments
-from flotilla.deploy.spec.deployment import Deployment, read_descriptions
-from flotilla.deploy.spec.service import Service
 from flotilla.node.container.arguments import make_missing_folders, with_labels, with_secrets
+from flotilla.spec.deployment import Deployment, read_descriptions
+from flotilla.spec.service import Service
 
 PASSWORD = 'canary %i "q" \\1 $x ü'
 FILE = """

@@ -17,7 +17,7 @@ from flotilla.fleetd.engine.snapshot import Snapshot
 from flotilla.fleetd.model import Assignment, Machine, Target, Unit, UnitState, decode_target, encode_target
 
 NAME = "web@1.service"
-REPLICA = "[Unit]\nAfter=docker.service\nAfter=flotilla-network.service\n[Service]\nExecStart=/bin/x\n"
+REPLICA = "[Unit]\nAfter=docker.service\nAfter=flotilla-supervisor.service\n[Service]\nExecStart=/bin/x\n"
 
 
 class Cluster:

@@ -22,8 +22,8 @@ from network_views import APPLICATIONS, BLOG, DB, SETTINGS, WEB, replica, view
 from support import debian
 
 from flotilla.common.network import BRIDGE, RESOLVER_PORT
-from flotilla.fleetd.network import queries, rules
-from flotilla.fleetd.network.view import View
+from flotilla.supervisor.network import queries, rules
+from flotilla.supervisor.network.view import View
 
 pytestmark = pytest.mark.root
 

@@ -19,7 +19,7 @@ from aiohttp import web
 from network_views import PEERS
 from support import debian
 
-from flotilla.fleetd.network import engine
+from flotilla.supervisor import engine
 
 MODE = "com.docker.network.bridge.gateway_mode_ipv4"
 OLD = {"ServerVersion": "20.10.24+dfsg1"}
@@ -114,7 +114,7 @@ async def test_an_error_that_lasts_is_raised_and_no_change_is_repeated() -> None
 MACHINE = r"""
 import asyncio, json, subprocess, sys
 from network_views import SETTINGS
-from flotilla.fleetd.network import kernel
+from flotilla.supervisor.network import kernel
 
 ENDS = {"flotilla-mesh": "10.68.1", "flotilla0": "10.68.0", "docker0": "172.17.0"}
 SERVE = "import socket, sys; s = socket.create_server(('', 80)); print(flush=True); sys.stdin.read()"

@@ -12,8 +12,8 @@ import pytest
 from network_views import API, replica, view
 
 from flotilla.common.network import UNHEALTHY, ApplicationNetwork, Route, RouteOptions
-from flotilla.fleetd.network import haproxy
 from flotilla.fleetd.services import Announcement
+from flotilla.supervisor.network import haproxy
 
 SHOP = Route("front", 80, "api", "api", 8080, host="shop.example")
 BLOG = replace(SHOP, host="blog.example")

@@ -14,10 +14,11 @@ import pytest
 from network_views import SETTINGS
 
 from flotilla.common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY
-from flotilla.fleetd.network import containers, leases
-from flotilla.fleetd.network.engine import LEASE_LABEL, Engine
-from flotilla.fleetd.network.leases import Lease
-from flotilla.fleetd.network.rules import BridgePort
+from flotilla.supervisor import containers
+from flotilla.supervisor.engine import LEASE_LABEL, Engine
+from flotilla.supervisor.network import leases
+from flotilla.supervisor.network.leases import Lease
+from flotilla.supervisor.network.rules import BridgePort
 
 
 def free(unit: str, *held: Lease, now: float = 10) -> str:

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from network_views import PEERS, SETTINGS
 
-from flotilla.fleetd.network import mesh
-from flotilla.fleetd.network.system import CommandError
+from flotilla.supervisor.network import mesh
+from flotilla.supervisor.network.system import CommandError
 
 
 async def test_wg_gets_a_key_that_apparmor_lets_it_read(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -20,9 +20,9 @@ from flotilla import etcd as e
 from flotilla.common.config import Config
 from flotilla.common.network import ApplicationNetwork, Endpoints, NetworkService, Peer
 from flotilla.fleetd.model import encode_record
-from flotilla.fleetd.network import rules
-from flotilla.fleetd.network.registry import Registry, free_subnet
-from flotilla.fleetd.network.view import View
+from flotilla.supervisor.network import rules
+from flotilla.supervisor.network.registry import Registry, free_subnet
+from flotilla.supervisor.network.view import View
 
 NEW = replace(PEERS["a"], subnet="")
 OWN = View(SETTINGS, "a", endpoints={"a": (WEB,)})

@@ -28,8 +28,8 @@ from network_views import API, BLOG, DB, SETTINGS, WEB, replica, view
 from support.etcd import free_port
 
 from flotilla.common.network import Endpoint
-from flotilla.fleetd.network import queries, resolver
-from flotilla.fleetd.network.view import View
+from flotilla.supervisor.network import queries, resolver
+from flotilla.supervisor.network.view import View
 
 GOOD, FAILING, ABSENT = "127.0.0.2", "127.0.0.3", "127.0.0.4"
 

@@ -16,8 +16,8 @@ from network_views import API, DB, PEERS, SETTINGS, WEB, replica, view
 from support import debian
 
 from flotilla.common.network import UNHEALTHY
-from flotilla.fleetd.network import kernel, rules
-from flotilla.fleetd.network.view import View
+from flotilla.supervisor.network import kernel, rules
+from flotilla.supervisor.network.view import View
 
 PORTS = [rules.BridgePort(9, "02:42:0a:44:00:02", WEB.address)]
 
@@ -107,7 +107,7 @@ def test_the_kernel_takes_the_rules_and_then_takes_them_again(name: str) -> None
 # The events of a load are read only when all are there, as on a busy machine.
 WATCH = """
 import asyncio, subprocess, sys
-from flotilla.fleetd.network import kernel
+from flotilla.supervisor.network import kernel
 
 async def main():
     found, task = [], asyncio.create_task(kernel.watch(lambda: found.append(1)))

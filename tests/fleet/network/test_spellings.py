@@ -30,8 +30,8 @@ from support.etcd import free_port
 from support.haproxy import running_haproxy
 
 from flotilla.common.network import Route, RouteOptions
-from flotilla.fleetd.network import haproxy
 from flotilla.fleetd.services import Announcement
+from flotilla.supervisor.network import haproxy
 
 SEED, COUNT = 5, 1500
 SHOP, STAFF, FRIEND = "shop.example", "staff.example", "127.0.0.2"

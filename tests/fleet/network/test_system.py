@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Programs that the network service runs, and work that it repeats."""
+"""Programs that the supervisor runs, and work that it repeats."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator
 import pytest
 from support.wait import wait_async
 
-from flotilla.fleetd.network import system
+from flotilla.supervisor.network import system
 
 
 class Work:

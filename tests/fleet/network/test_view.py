@@ -19,7 +19,7 @@ from flotilla.common.network import (
     Endpoint,
     NetworkService,
 )
-from flotilla.fleetd.network import names
+from flotilla.supervisor.network import names
 
 SECOND = replica("api", "10.68.2.2", number=2)
 

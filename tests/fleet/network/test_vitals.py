@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from flotilla.fleetd.network import vitals
+from flotilla.supervisor import vitals
 
 
 def states(looks: str) -> str:

@@ -14,7 +14,7 @@ ENGINE, DISK, NETWORK, MEMORY, SYSTEMD = KINDS = "engine", "disk", "network", "m
 
 @dataclass(frozen=True)
 class Health:
-    """What a machine's network service tells its fleetd.
+    """What a machine's supervisor tells its fleetd.
 
     :ivar faults: by kind, the words that follow the machine's name, with a hint behind a colon
     :ivar recovering: those kinds that are not seen now, and have not been gone for long enough

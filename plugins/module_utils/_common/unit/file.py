@@ -330,7 +330,7 @@ _OURS = (
     *(_STANDBY, _START_FIRST, _PARTITION, _ROLLING, _UPDATE),
 )
 _KNOWN = frozenset(_MACHINE_ID + _METADATA + _PEERS + _CONFLICTS + _REPLACES + _GLOBAL + _OURS)
-_PARTS = {"docker.service": (ENGINE, DISK), "docker.socket": (ENGINE, DISK), "flotilla-network.service": (NETWORK,)}
+_PARTS = {"docker.service": (ENGINE, DISK), "docker.socket": (ENGINE, DISK), "flotilla-supervisor.service": (NETWORK,)}
 _TRUE = ("true", "yes", "1", "on", "t")
 _FALSE = ("false", "no", "0", "off", "f")
 

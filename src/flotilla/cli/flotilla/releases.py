@@ -22,8 +22,8 @@ from ...deploy.build import run_build
 from ...deploy.follow import Observer
 from ...deploy.images import found_on, is_pinned
 from ...deploy.plan import Policy
-from ...deploy.spec.deployment import Build
 from ...deploy.stored import claims_of
+from ...spec.deployment import Build
 from ..fleetctl.table import to_json
 from .context import Context, confirm
 from .progress import Messages, Progress

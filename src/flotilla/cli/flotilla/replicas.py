@@ -24,9 +24,9 @@ from ...common.unit.progress import Goal
 from ...deploy import operations
 from ...deploy.follow import await_network
 from ...deploy.render.replica import PROGRAM, one_off_arguments
-from ...deploy.spec import order
-from ...deploy.spec.deployment import Deployment
 from ...deploy.stored import claims_of, options_of
+from ...spec import order
+from ...spec.deployment import Deployment
 from ..fleetctl import change, journal, remote, restart
 from ..fleetctl.commands import COMMANDS
 from .context import Context, short_name

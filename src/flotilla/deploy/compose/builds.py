@@ -11,7 +11,7 @@ import re
 import typing as t
 
 from ...common.releases import image_label
-from ..spec.deployment import Build
+from ...spec.deployment import Build
 from . import options
 from .context import INLINE, Context
 from .report import Project, Report

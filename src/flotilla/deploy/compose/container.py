@@ -10,8 +10,8 @@ import itertools
 import re
 import typing as t
 
+from ...spec.service import PORT, Service
 from ..render.files import is_line
-from ..spec.service import PORT, Service
 from . import jobs, keys, options
 from .mounts import Mounts
 from .report import Model, Project, Report

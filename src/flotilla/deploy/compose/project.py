@@ -13,10 +13,10 @@ from dataclasses import dataclass
 
 from ...common.machine_requests import Image, MachineReport
 from ...common.releases import ClusterState
+from ...spec import proxy as proxy_spec
+from ...spec.proxy import Proxy
 from .. import ports
 from ..plan import settled_services
-from ..spec import proxy as proxy_spec
-from ..spec.proxy import Proxy
 from ..stored import all_claims
 from . import program, services
 from .install import ComposeError

@@ -12,12 +12,12 @@ import re
 import typing as t
 
 from ...common.machine_requests import Image
+from ...spec import order as _service_order
+from ...spec.deployment import Build
+from ...spec.keys import empty_errors, keys_of
+from ...spec.proxy import Proxy
+from ...spec.service import Service
 from ..claims import reads_socket
-from ..spec import order as _service_order
-from ..spec.deployment import Build
-from ..spec.keys import empty_errors, keys_of
-from ..spec.proxy import Proxy
-from ..spec.service import Service
 from . import builds, container, differences, jobs, keys, mounts, networks, published, secret_arguments
 from .container import Description
 from .report import Model, Project, Report

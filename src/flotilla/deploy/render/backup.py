@@ -14,8 +14,8 @@ import re
 
 from ...common.machine_requests import BackupCheck
 from ...common.volumes import is_bind
+from ...spec.service import Service
 from ..data import saved_mounts
-from ..spec.service import Service
 from .replica import FINAL_BACKUP_SECONDS, volumes_command
 from .unit_file import Sections
 

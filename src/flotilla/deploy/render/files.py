@@ -14,10 +14,10 @@ from dataclasses import dataclass, field, replace
 from ...common.network import certificate_file
 from ...common.releases import certificates_group
 from ...common.unit.records import FILE_MAX
+from ...spec.deployment import Deployment
+from ...spec.proxy import Proxy, obtained
+from ...spec.service import File, Service
 from ..data import saved_mounts
-from ..spec.deployment import Deployment
-from ..spec.proxy import Proxy, obtained
-from ..spec.service import File, Service
 
 #: In place of a path, which never begins so: the file with a service's secret variables.
 ENVIRONMENT = "-environment"

@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from ..spec.proxy import Proxy
+from ...spec.proxy import Proxy
 from .unit_file import FLEETCTL, NO_START_LIMIT, Sections
 
 
@@ -35,7 +35,7 @@ def sections(proxy: Proxy) -> dict[str, Sections]:
             "Unit": [
                 ("Description", f"Floating address of proxy {proxy.name}"),
                 ("Wants", "network-online.target"),
-                ("After", "network-online.target flotilla-network.service"),
+                ("After", "network-online.target flotilla-supervisor.service"),
                 NO_START_LIMIT,
             ],
             "Service": [

@@ -13,9 +13,9 @@ from dataclasses import replace
 
 from ...common.network import CERTIFICATES, Route, RouteOptions, title
 from ...common.releases import certificates_group
-from ..spec import proxy as _https
-from ..spec.proxy import Listen, Proxy
-from ..spec.service import Service
+from ...spec import proxy as _https
+from ...spec.proxy import Listen, Proxy
+from ...spec.service import Service
 from .unit_file import FLEETCTL, NO_START_LIMIT, Sections
 
 _IN_BACKENDS = re.compile(r"[a-z0-9][a-z0-9_.-]{0,63}")
@@ -146,7 +146,7 @@ def _acme(proxy: Proxy, group: str) -> Sections:
         "Unit": [
             ("Description", f"Certificates of proxy {proxy.name}"),
             ("Wants", "network-online.target"),
-            ("After", "network-online.target fleet.service flotilla-network.service"),
+            ("After", "network-online.target fleet.service flotilla-supervisor.service"),
             NO_START_LIMIT,
         ],
         "Service": [

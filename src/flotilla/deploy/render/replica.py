@@ -13,10 +13,10 @@ from ...common.image_names import is_kept_name
 from ...common.layout import USR
 from ...common.network import ETCD_ENDPOINT
 from ...common.unit.records import UNLIMITED_LINES
+from ...spec.service import Health, PlacedFile, Service
 from .. import claims
 from ..claims import Claims
 from ..data import saved_data, saved_mounts
-from ..spec.service import Health, PlacedFile, Service
 from . import command_line as _command_line
 from .unit_file import FLEETCTL, NO_START_LIMIT, Sections, own_section, serialize
 
@@ -240,7 +240,7 @@ def render(service: Service, application: str) -> str:
                 ("Description", f"Service {name}{copy}"),
                 # who saves its data when it stops needs fleetd for that, also when the machine is switched off
                 ("After", "docker.service fleet.service" if leaves else "docker.service"),
-                ("After", "flotilla-network.service"),
+                ("After", "flotilla-supervisor.service"),
                 ("Wants", "docker.service"),
                 NO_START_LIMIT,
                 *owner,

@@ -10,11 +10,11 @@ from collections.abc import Mapping
 
 from ...common.releases import ReleaseUnit
 from ...common.unit.records import FILES
+from ...spec import namespaces, order
+from ...spec.deployment import Deployment
+from ...spec.service import PlacedFile, Service
 from ..claims import Claims
 from ..data import with_data
-from ..spec import namespaces, order
-from ..spec.deployment import Deployment
-from ..spec.service import PlacedFile, Service
 from . import backup, files, floating, proxy
 from .replica import beside, render
 from .unit_file import Sections, own_section, serialize

@@ -8,5 +8,5 @@ Containers get no access to etcd itself, as its users are no boundary: in Debian
 of machines, and a nested transaction passes the check of permissions. ``etcd grpc-proxy --namespace`` passes those
 calls on, and has no JSON, which Patroni needs. ``protobuf``, ``checks`` and ``namespace`` decide, ``gateway`` acts,
 ``server`` and ``grpc`` speak the two protocols. ``main`` is the process, flotilla-etcd-gateway.service, and
-``handover`` what it gets from the network service.
+``handover`` what it gets from the supervisor.
 """

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""What the network service hands to the gateway, which can read none of the machine's keys and passwords itself."""
+"""What the supervisor hands to the gateway, which can read none of the machine's keys and passwords itself."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tells the machine's network service of a container, and leaves the waiting for its end to that service.
+"""Tells the machine's supervisor of a container, and leaves the waiting for its end to that service.
 
 A container that has joined needs no Python beside it: the engine writes its output to the journal, and the unit's main
 process is a shell that reads from a pipe.
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 # An option of this program among those of "docker run": --join=SERVICE, with :host or :none for no address of its own.
 JOIN = "--join="
-SOCKET = "/run/flotilla-network.sock"
+SOCKET = "/run/flotilla-supervisor.sock"
 # Seconds for which the service may be away, as while it is upgraded.
 PATIENCE = 60.0
 DAEMON_SETTINGS = "/etc/docker/daemon.json"
@@ -54,8 +54,8 @@ def ask(request: dict[str, str], patience: float = PATIENCE) -> dict[str, Any]:
             answer = _exchange(request, 1.5 * patience)
         except (OSError, ValueError) as error:
             if time.monotonic() > end:
-                hint = "see 'journalctl -u flotilla-network', or run site.yml"
-                raise OSError(f"the machine's network service does not answer ({error}): {hint}") from None
+                hint = "see 'journalctl -u flotilla-supervisor', or run site.yml"
+                raise OSError(f"the machine's supervisor does not answer ({error}): {hint}") from None
             time.sleep(0.2)
             continue
         if "error" in answer:
@@ -146,7 +146,7 @@ def processes(name: str) -> list[tuple[int, str]] | None:
 
 
 def needs_no_process(known: bytes) -> bool:
-    """Whether the network service follows the container of this inspection, and the journal has its output."""
+    """Whether the supervisor follows the container of this inspection, and the journal has its output."""
     labels = _labels(known)
     if "flotilla.lease" not in labels or json.loads(known)["HostConfig"]["LogConfig"]["Type"] != "journald":
         return False
@@ -154,7 +154,7 @@ def needs_no_process(known: bytes) -> bool:
 
 
 def open_pipe(known: bytes) -> int:
-    """Return the pipe to which the network service writes when a container of this one's unit ends."""
+    """Return the pipe to which the supervisor writes when a container of this one's unit ends."""
     path = f"{STATE}/waiting-{_labels(known)['flotilla.unit']}"
     if not os.path.exists(path):
         os.mkfifo(path, 0o600)

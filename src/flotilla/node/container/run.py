@@ -76,7 +76,7 @@ class Container:
         self.status = ""
         self.was_not_answered = False
         self.has_joined = False
-        """Whether the network service knows its process."""
+        """Whether the supervisor knows its process."""
         own = "DOCKER_HOST" not in os.environ and os.path.exists(SOCKET) and "podman" not in os.path.realpath(SOCKET)
         self.engine: Docker | Podman = Docker() if own else Podman()
 

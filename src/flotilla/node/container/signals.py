@@ -23,7 +23,7 @@ def _number(name: str) -> int:
 
 
 def _as_saved(name: str) -> Iterator[tuple[int, str]]:
-    """Yield the processes that the network service has noted last, for when that does not answer either."""
+    """Yield the processes that the supervisor has noted last, for when that does not answer either."""
     with contextlib.suppress(OSError, ValueError), open(LEASES, "rb") as file:  # then nothing is known
         for lease in json.load(file).get("leases", ()):
             # it has ended, or was never started

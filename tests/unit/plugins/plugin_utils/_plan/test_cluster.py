@@ -22,7 +22,7 @@ from ansible_collections.flotilla.cluster.plugins.plugin_utils._plan.hosts impor
 from ansible_collections.flotilla.cluster.tests.unit.plugins.planned import Memory, cluster, facts, host, three
 
 ROLES = _variables.ROLES
-NETWORK = "flotilla-network.service"
+NETWORK = "flotilla-supervisor.service"
 ON_ALL_HOSTS = ["flotilla-certificates.timer", "flotilla-firewall.service"]
 
 

@@ -92,7 +92,7 @@ def test_data_go_with_their_own_service_whichever_comes_first():
     """host_service skips a service that was never ours, and stops each before it removes its paths."""
     plan = planned({"etcd": ["core-01"], "machines": ["core-01"]}, "network_role")
     by_path = {path: one for one in plan.services for path in one["absent"]}
-    assert plan.services[0]["name"] == "flotilla-network.service"
+    assert plan.services[0]["name"] == "flotilla-supervisor.service"
     assert by_path["/var/lib/etcd"]["name"] == "etcd.service"
     assert by_path["/etc/fleet"]["name"] == "fleet.service"
     assert by_path["/etc/flotilla"]["restore"] == []  # never skipped

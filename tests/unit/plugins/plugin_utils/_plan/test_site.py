@@ -93,9 +93,9 @@ def test_what_the_services_leave_undone_comes_before_the_summary():
 
 
 def test_a_network_that_has_changed_is_waited_for():
-    changed = {"flotilla-network.service": {"changed": True, "started": True}}
+    changed = {"flotilla-supervisor.service": {"changed": True, "started": True}}
     assert remaining(ended(changed)) == {"network": NAMES}
-    assert remaining(ended({"flotilla-network.service": {}})) == remaining(ended(changed, check_mode=True)) == {}
+    assert remaining(ended({"flotilla-supervisor.service": {}})) == remaining(ended(changed, check_mode=True)) == {}
 
 
 def test_check_mode_calls_nothing_healthy_or_changed():

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Asks this machine's network service for its report, and follows what it says of the machine's health."""
+"""Asks this machine's supervisor for its report, and follows what it says of the machine's health."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ async def report(path: str = CONTROL_SOCKET) -> NetworkReport:
                 writer.close()
     except (OSError, ValueError) as error:
         why = getattr(error, "strerror", None) or "no answer"
-        hint = "see 'journalctl -u flotilla-network' there, or run site.yml"
-        return NetworkReport(errors=(f"has no network service that answers ({why}): {hint}",))
+        hint = "see 'journalctl -u flotilla-supervisor' there, or run site.yml"
+        return NetworkReport(errors=(f"has no supervisor that answers ({why}): {hint}",))
 
 
 async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCKET) -> None:
@@ -56,5 +56,5 @@ async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCK
             heard = time.monotonic()
             tell(Health())
         elif time.monotonic() > heard + SILENCE:
-            tell(Health({NETWORK: "has a network service that does not answer: see 'journalctl -u flotilla-network'"}))
+            tell(Health({NETWORK: "has a supervisor that does not answer: see 'journalctl -u flotilla-supervisor'"}))
         await asyncio.sleep(2.0)

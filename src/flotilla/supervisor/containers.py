@@ -15,17 +15,17 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from ...common import codec
-from ...common.atomic_file import write_atomic
-from ...common.network import ENGINE_NETWORK, UNHEALTHY, NetworkService, NetworkSettings
-from ...common.unit import records
-from ..docker_api import is_podman
-from ..model import encode_record
-from . import checks, leases, rules
+from ..common import codec
+from ..common.atomic_file import write_atomic
+from ..common.network import ENGINE_NETWORK, UNHEALTHY, NetworkService, NetworkSettings
+from ..common.unit import records
+from ..fleetd.docker_api import is_podman
+from ..fleetd.model import encode_record
 from .engine import LEASE_LABEL, SERVICE_LABEL, Engine, Json
-from .leases import Lease, Leases
-from .resolver import machine_settings
-from .system import run
+from .network import checks, leases, rules
+from .network.leases import Lease, Leases
+from .network.resolver import machine_settings
+from .network.system import run
 
 log = logging.getLogger(__name__)
 

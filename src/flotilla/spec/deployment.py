@@ -11,8 +11,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from ...client.errors import VersionError
-from ...common import codec, protocol
+from ..client.errors import VersionError
+from ..common import codec, protocol
 from . import keys
 from .proxy import Proxy
 from .service import Service

@@ -14,9 +14,9 @@ from typing import Any
 
 import aiohttp
 
-from ...common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
-from ..docker_api import SOCKET, is_podman
-from .system import succeeds
+from ..common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
+from ..fleetd.docker_api import SOCKET, is_podman
+from .network.system import succeeds
 
 Json = dict[str, Any]
 

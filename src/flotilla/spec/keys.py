@@ -13,7 +13,7 @@ import math
 import typing as t
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from ...common.codec import annotations_of, without_none
+from ..common.codec import annotations_of, without_none
 
 T = t.TypeVar("T")
 

@@ -19,7 +19,7 @@ from ...common.network import (
     Peer,
     names_for,
 )
-from ..services import Announcement
+from ...fleetd.services import Announcement
 from .checks import is_within
 
 

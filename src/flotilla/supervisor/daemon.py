@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""flotilla-network.service: wires the parts together, and answers requests at its control socket.
+"""flotilla-supervisor.service: wires the parts together, and answers requests at its control socket.
 
 A request and its answer are one line of JSON each. ``action`` is ``join``, ``up``, ``leave`` or ``processes`` from the
 program "container", or ``report`` from fleetd. To ``health`` there is a line at each change, for as long as it is read.
@@ -25,10 +25,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from ... import etcd as e
-from ...common import codec
-from ...common.config import Config, ConfigError, load
-from ...common.network import (
+from .. import etcd as e
+from ..common import codec
+from ..common.config import Config, ConfigError, load
+from ..common.network import (
     PROXY_DOWN,
     READY,
     SETTINGS_FILE,
@@ -39,22 +39,22 @@ from ...common.network import (
     NetworkSettings,
     Peer,
 )
-from ...common.sd_notify import notify
-from ...common.unit.faults import NETWORK, Health
-from ..files import Cipher, FileStore
-from ..network_client import HEARTBEAT
-from . import announcer, haproxy, kernel, leases, mesh, probe, proxy
+from ..common.sd_notify import notify
+from ..common.unit.faults import NETWORK, Health
+from ..fleetd.files import Cipher, FileStore
+from ..fleetd.supervisor_client import HEARTBEAT
 from .containers import Containers
 from .engine import Engine
-from .gateway_unit import GatewayUnit
-from .registry import Registry
-from .resolver import Resolver
-from .rules import BridgePort
-from .system import Job
-from .view import View
+from .network import announcer, haproxy, kernel, leases, mesh, probe, proxy
+from .network.gateway_unit import GatewayUnit
+from .network.registry import Registry
+from .network.resolver import Resolver
+from .network.rules import BridgePort
+from .network.system import Job
+from .network.view import View
 from .vitals import Vitals
 
-log = logging.getLogger("flotilla.network")
+log = logging.getLogger("flotilla.supervisor")
 
 FLEET_CONF = Path("/etc/fleet/fleet.conf")
 #: Has the peers, by which the tunnels come up at boot without etcd.
@@ -91,8 +91,8 @@ def _etcd_hosts(config: Config) -> tuple[str, ...]:
     return tuple(hosts)
 
 
-class NetworkDaemon:
-    """The network service of the machine with this id."""
+class Supervisor:
+    """The supervisor of the machine with this id."""
 
     def __init__(self, settings: NetworkSettings, machine: str) -> None:
         self._settings, self._machine = settings, machine
@@ -451,7 +451,7 @@ class NetworkDaemon:
 
 
 def passed_sockets() -> list[socket.socket]:
-    """Return the sockets that systemd hands over (flotilla-network.socket)."""
+    """Return the sockets that systemd hands over (flotilla-supervisor.socket)."""
     count = int(os.environ.get("LISTEN_FDS", "0"))
     sockets = [socket.socket(fileno=_FIRST_PASSED_FD + index) for index in range(count)]
     for one in sockets:
@@ -473,12 +473,12 @@ async def _remove(settings: NetworkSettings) -> None:
 
 
 async def _run(settings: NetworkSettings) -> None:
-    await NetworkDaemon(settings, Path("/etc/machine-id").read_text("ascii").strip()).run(passed_sockets())
+    await Supervisor(settings, Path("/etc/machine-id").read_text("ascii").strip()).run(passed_sockets())
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the service, and return its exit status."""
-    parser = argparse.ArgumentParser(prog="network", description="The network service of a machine.")
+    parser = argparse.ArgumentParser(prog="supervisor", description="The supervisor of a machine.")
     parser.add_argument("--remove", action="store_true", help="remove the interfaces and rules that it has made")
     options = parser.parse_args(argv)
     logging.basicConfig(level=logging.INFO, format="%(levelname)s: %(message)s", stream=sys.stderr)
@@ -486,6 +486,6 @@ def main(argv: Sequence[str] | None = None) -> int:
         settings = codec.decode(NetworkSettings, json.loads(Path(SETTINGS_FILE).read_bytes()))
         asyncio.run(_remove(settings) if options.remove else _run(settings))
     except (OSError, ValueError, ConfigError) as error:
-        print(f"network: {error}", file=sys.stderr)
+        print(f"supervisor: {error}", file=sys.stderr)
         return 1
     return 0

@@ -14,8 +14,8 @@ import ipaddress
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from ...common import lego_version
-from ...common import route_syntax as syntax
+from ..common import lego_version
+from ..common import route_syntax as syntax
 from .keys import key
 
 HTTP, HTTPS = 80, 443

@@ -15,11 +15,11 @@ import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from ...common.unit.faults import DISK, ENGINE, MEMORY, NETWORK
-from ...common.volumes import POOL_FOLDER, POOL_UNIT, size_text
-from ..docker_api import SOCKET, is_podman
+from ..common.unit.faults import DISK, ENGINE, MEMORY, NETWORK
+from ..common.volumes import POOL_FOLDER, POOL_UNIT, size_text
+from ..fleetd.docker_api import SOCKET, is_podman
 from .engine import Engine
-from .system import succeeds
+from .network.system import succeeds
 
 log = logging.getLogger(__name__)
 
@@ -172,7 +172,7 @@ class Vitals:
         return f"has a read-only disk at {POOL_FOLDER}: see 'journalctl -k', and reboot it" * _is_pool_read_only()
 
     async def _watch_others(self) -> None:
-        hint = "open the UDP port of the tunnels (network_port), or see 'journalctl -u flotilla-network' there"
+        hint = "open the UDP port of the tunnels (network_port), or see 'journalctl -u flotilla-supervisor' there"
         while True:
             now = time.monotonic()
             self._see(MEMORY, memory_problem(Path("/proc/meminfo").read_text("ascii"), _pressure), now)
