@@ -17,8 +17,9 @@
   any_errors_fatal: true
   vars:
     __volume_fleetctl: "{{ __volume_host.host.folders.commands }}/fleetctl"
+    __volume_node: "{{ __volume_host.host.folders.library }}/node"
   tasks:
-    - name: Locate fleetctl
+    - name: Locate fleet's programs
       flotilla.cluster.host_info:
         ports: false
       register: __volume_host
@@ -32,7 +33,7 @@
           - sh
           - -c
           - test ! -e "/run/fleet/units/$1" || "$0" volumes find "$@"
-          - "{{ __volume_fleetctl }}"
+          - "{{ __volume_node }}"
           - "{{ volume_unit }}"
           - "{{ volume_time }}"
       register: __volume_found
@@ -68,7 +69,7 @@
         # from here on the unit does not start without it, also when this play is interrupted
         - name: Choose the backup
           ansible.builtin.command:
-            argv: ["{{ __volume_fleetctl }}", volumes, choose, "{{ volume_unit }}", "{{ __volume.backups[inventory_hostname] }}"]
+            argv: ["{{ __volume_node }}", volumes, choose, "{{ volume_unit }}", "{{ __volume.backups[inventory_hostname] }}"]
           changed_when: true
 
         - name: Restart the replica to restore its volumes

@@ -1,12 +1,12 @@
 ---
-- name: unsaved_volumes | Locate fleetctl
+- name: unsaved_volumes | Locate fleet's programs
   flotilla.cluster.host_info:
     ports: false
   register: __unsaved_host
 
 - name: unsaved_volumes | Find volumes without a backup
   ansible.builtin.command:
-    argv: ["{{ __unsaved_host.host.folders.commands }}/fleetctl", volumes, unsaved]
+    argv: ["{{ __unsaved_host.host.folders.library }}/node", volumes, unsaved]
   register: __unsaved
   changed_when: false
   # the last task warns of a failure; no volume is removed either way
@@ -20,7 +20,7 @@
       {{ __unsaved.stdout_lines | join(', ') }}
   when: __unsaved.stdout_lines | default([]) | length > 0
 
-# 2: there is no fleetctl, as after a reset
+# 2: the program is not there, as after a reset
 - name: unsaved_volumes | Warn that the volumes could not be checked
   ansible.builtin.debug:
     msg: "WARNING: {{ inventory_hostname }} may have volumes without a backup: {{ __unsaved.stderr }}"

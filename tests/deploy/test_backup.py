@@ -42,7 +42,7 @@ def test_a_timer_beside_the_replica_saves_its_data() -> None:
         "db@1.service",
     ]
     assert found["db-backup@1.service"]["Service", "ExecStart"] == [
-        "/usr/local/bin/fleetctl volumes save db@%i.service db-%i db:/data"
+        "/usr/lib/flotilla/node volumes save db@%i.service db-%i db:/data"
     ]
     assert found["db-backup@1.timer"]["Timer", "OnCalendar"] == ["daily"]
     for name in ("db-backup@1.service", "db-backup@1.timer"):
@@ -56,7 +56,7 @@ def test_a_replica_stays_with_its_data_unless_it_restores_them() -> None:
     assert (stays["X-Fleet", "Data"], stays.get(("X-Fleet", "Sticky"))) == (["db"], ["true"])
     assert stays["Service", "ExecStop"] == ["-/usr/lib/flotilla/container --stop db-%i 10"]
     assert moves["X-Fleet", "Sticky"] == ["false"]
-    assert moves["Service", "ExecStopPost"][1] == "/usr/local/bin/fleetctl volumes leave db@%i.service db-%i db:/data"
+    assert moves["Service", "ExecStopPost"][1] == "/usr/lib/flotilla/node volumes leave db@%i.service db-%i db:/data"
     # so that turning it on later starts no container anew
     assert stays["Service", "ExecStartPre"] == moves["Service", "ExecStartPre"]
     own_will = units(constraints={"sticky": False})["db@1.service"]
@@ -68,7 +68,7 @@ def test_a_global_service_saves_on_each_machine() -> None:
     assert sorted(found) == ["db-backup.service", "db-backup.timer", "db.service"]
     assert found["db-backup.timer"]["X-Fleet", "Global"] == ["true"]
     assert found["db-backup.service"]["Service", "ExecStart"] == [
-        "/usr/local/bin/fleetctl volumes save db.service db db:/data"
+        "/usr/lib/flotilla/node volumes save db.service db db:/data"
     ]
 
 

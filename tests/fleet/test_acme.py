@@ -14,7 +14,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from flotilla.cli.fleetctl.commands import COMMANDS, GLOBAL_FLAGS
+from flotilla.cli.fleetctl.commands import GLOBAL_FLAGS
+from flotilla.cli.node import VERBS
 from flotilla.client.errors import CtlError
 from flotilla.client.flags import Options
 from flotilla.client.session import Session
@@ -81,7 +82,7 @@ def test_a_host_that_gets_no_certificate_any_more_is_only_a_warning(
 
     monkeypatch.setattr(acme, "read_certificate", lambda path: known[path.stem])
     monkeypatch.setattr(acme.Issuer, "obtain", obtain)
-    options = Options([*GLOBAL_FLAGS, *COMMANDS["acme"].flags])
+    options = Options([*GLOBAL_FLAGS, *VERBS["acme"].flags])
     options.put("email", "ops@shop.example")
     monkeypatch.setenv("RUNTIME_DIRECTORY", str(tmp_path))
     monkeypatch.setattr(acme, "notify", asked.append)
@@ -116,7 +117,7 @@ def test_a_certificate_from_elsewhere_is_replaced_before_the_unit_is_up(
     monkeypatch.setattr(acme, "read_certificate", lambda _path: Certificate("x", since=NOW, until=NOW + 90 * DAY))
     monkeypatch.setattr(acme.Issuer, "obtain", lambda _self, _hosts: {"a": Certificate("a", problem="was asked")})
     monkeypatch.setattr(acme, "notify", ready)
-    options = Options([*GLOBAL_FLAGS, *COMMANDS["acme"].flags])
+    options = Options([*GLOBAL_FLAGS, *VERBS["acme"].flags])
     options.put("email", "ops@shop.example")
     options.put("directory", directory)
     with pytest.raises(CtlError, match="is up" if is_kept else "was asked"):

@@ -20,6 +20,7 @@ from support.wait import wait_async
 from test_ctl_cluster import AnsweringRegistry, Fleet
 
 from flotilla.cli.fleetctl.commands import COMMANDS
+from flotilla.cli.node import VERBS
 from flotilla.client import wait
 from flotilla.common.unit import progress, relocation
 from flotilla.fleetd.api.app import make_app, make_runner
@@ -95,7 +96,7 @@ JUDGED_ELSEWHERE = {
 
 def test_every_command_has_a_verdict() -> None:
     judged = {case.words.split()[0] for case in CASES}
-    assert sorted([*judged, *CHANGE_NOTHING, *JUDGED_ELSEWHERE]) == sorted(COMMANDS)
+    assert sorted([*judged, *CHANGE_NOTHING, *JUDGED_ELSEWHERE]) == sorted({*COMMANDS, *VERBS})
 
 
 def fail(machine: FakeMachine) -> None:

@@ -234,7 +234,8 @@ class Machine:
         return SimpleNamespace(client=client)
 
     def command(self, *words: str) -> None:
-        volumes.volumes(self.session(), list(words))
+        is_for_people = words[0] in ("list", "prune", "release", "forget")
+        (volumes.manage_backups if is_for_people else volumes.volumes)(self.session(), list(words))
 
     def call(self, action: str) -> str:
         """What the replica's data are after an action of its units."""

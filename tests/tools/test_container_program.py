@@ -331,6 +331,7 @@ def test_an_image_stays_while_a_unit_or_a_release_names_it(docker: Docker) -> No
             note.write_text("unused")
             os.utime(note, (0, time.time() - 8 * 86400))
         docker._play("fleetctl", f"#!/bin/sh\n{fleetctl}\n")
+        docker._play("../node", f"#!/bin/sh\n{fleetctl}\n")
         (docker.root / "calls").write_text("")
         subprocess.run(["sh", script], check=True, env=path, timeout=30)
         return {call.split()[2] for call in docker.calls() if call.startswith("image rm ")}
@@ -852,7 +853,7 @@ DIGEST, KEPT = f"web@sha256:{'1a' * 32}", f"web:flotilla-{'1a' * 16}"
     ids=["loaded", "registry-is-gone", "built"],
 )
 def test_a_missing_image_comes_from_another_machine(engine: Engine, image: str, said: str, fetched: str) -> None:
-    engine._play("fleetctl", f'#!/bin/sh\n[ "$*" = "fetch-image {image}" ] && echo {fetched}\n')
+    engine._play("node", f'#!/bin/sh\n[ "$*" = "fetch-image {image}" ] && echo {fetched}\n')
     engine.answers("run", f"125 {said}", "0 id")
     engine.looks(state("exited"))
     assert engine.run("web-1", "started", "--env=A=b:c", image, "serve")[0] == 0
@@ -860,7 +861,7 @@ def test_a_missing_image_comes_from_another_machine(engine: Engine, image: str, 
 
 
 def test_a_single_run_gets_its_missing_image_first(docker: Docker) -> None:
-    docker._play("fleetctl", f"#!/bin/sh\necho {KEPT}\n")
+    docker._play("node", f"#!/bin/sh\necho {KEPT}\n")
     docker.answers("image", "1 Error: No such image")
     docker.run("--once", DIGEST, "serve")
     assert docker.calls()[-1].endswith(f" {KEPT} serve")

@@ -87,9 +87,10 @@ def test_an_unused_image_stays_while_a_release_has_its_tag(
     (notes := tmp_path / "images").mkdir()
     (notes / "1f").write_text("unused")
     os.utime(notes / "1f", (1, 1))
-    script = tmp_path / "script"
+    script = programs / "docker-images"
     script.write_text((FILES / "docker-images.sh").read_text().replace("/var/lib/flotilla/images", str(notes)))
-    play(programs, "fleetctl", '[ "$1" != kept-images ] || printf "sha256:2e\\nshop:flotilla-kept\\n"')
+    play(programs, "fleetctl", "true")
+    play(programs, "node", '[ "$1" != kept-images ] || printf "sha256:2e\\nshop:flotilla-kept\\n"')
     play(programs, "docker", f"case $2 in inspect) echo {tag} ;; rm) touch {tmp_path}/removed ;; esac")
     assert run(programs, str(script)).returncode == 0
     assert (tmp_path / "removed").exists() is removed

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What the cluster remembers of backups: fleetd stores it, and ``fleetctl volumes`` reads and writes it."""
+"""What the cluster remembers of backups: fleetd stores it, and ``node volumes`` reads and writes it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .volumes import covers
 class BackupState:
     """What the cluster remembers of the backups of one replica.
 
-    ``fleetctl volumes`` writes it, and it outlives the unit.
+    ``node volumes`` writes it, and it outlives the unit.
     """
 
     repository: str = ""

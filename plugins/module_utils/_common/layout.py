@@ -40,6 +40,11 @@ class Layout(NamedTuple):
         return "/opt/flotilla/libexec" if self.below_opt else "/usr/lib/flotilla"
 
     @property
+    def node(self) -> str:
+        """The path of the program with the verbs that only our own units, roles and fleetd run."""
+        return f"{self.library}/node"
+
+    @property
     def commands(self) -> str:
         """The folder of what people run. Flatcar has /opt/bin in their PATH."""
         return "/opt/bin" if self.below_opt else "/usr/local/bin"

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What a deployment asks of machines before it changes anything, and what they report (with :mod:`.codec`).
 
-fleetd passes a request on to each machine, where ``fleetctl machine-request`` answers it.
+fleetd passes a request on to each machine, where ``node machine-request`` answers it.
 """
 
 from __future__ import annotations

@@ -367,6 +367,7 @@ def _files(
 def _commands(render: t.Callable[[str], str], layout: Layout) -> list[dict[str, t.Any]]:
     return [
         {"path": f"{layout.commands}/fleetd", "content": render("fleetd.j2"), "mode": "0755"},
+        {"path": layout.node, "content": render("node.j2"), "mode": "0755", "restart": False},
         *(
             {"path": f"{layout.commands}/{name}", "content": render(f"{name}.j2"), "mode": "0755", "restart": False}
             for name in COMMANDS

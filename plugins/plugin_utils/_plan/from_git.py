@@ -20,7 +20,7 @@ from .. import _package  # noqa: F401  # pylint: disable=unused-import
 from ....src.flotilla.deploy.compose.install import is_current
 from ....src.flotilla.deploy.git_compose import JobVariables
 from ....src.flotilla.deploy.render import command_line as _command_line
-from ....src.flotilla.deploy.render.unit_file import FLEETCTL
+from ....src.flotilla.deploy.render.unit_file import NODE
 from ....src.flotilla.spec import keys
 from .fleet import installed_version
 from .hosts import Cluster, Controller, Host
@@ -223,7 +223,7 @@ def plan_from_git(
         "version": protocol.OURS.text,
         **({"rollback": rollback} if rollback else {}),
     }
-    words = [FLEETCTL, "from-git", f"--branch={branch}", f"--interval={interval:g}", repository, playbook]
+    words = [NODE, "from-git", f"--branch={branch}", f"--interval={interval:g}", repository, playbook]
     command = _command_line.command([word.replace("%", "%%") for word in words])
     # only Ansible reads what Ansible Vault has encrypted
     with_ansible = kind == "playbook" or (kind == "quadlets" and bool(secrets["vault"]))

@@ -34,7 +34,7 @@ def plan_volume_restore(
 ) -> VolumeRestorePlan:
     """Decide for all hosts.
 
-    :arg gathered: by host ``__volume_found``, the result of ``fleetctl volumes find``, empty where the unit is not,
+    :arg gathered: by host ``__volume_found``, the result of ``node volumes find``, empty where the unit is not,
         and without ``stdout`` if the host was not reached
     :arg again: whether to restore what was restored already
     """

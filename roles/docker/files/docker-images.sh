@@ -23,7 +23,7 @@ fi
 
 # Prints the images of the releases that the cluster keeps, and each text that its units have.
 units() {
-    fleetctl kept-images || return
+    "${0%/*}/node" kept-images || return
     listed=$(fleetctl list-unit-files --no-legend --full --fields=hash,unit) || return
     for unit in $(echo "$listed" | awk '!seen[$1]++ { print $2 }'); do
         fleetctl cat "$unit" || return

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``fleetctl from-git``: deploys each new commit of a branch, and the last good one again when that fails.
+"""``node from-git``: deploys each new commit of a branch, and the last good one again when that fails.
 
 One runs for all machines. What it has deployed is written in the cluster, so that another machine goes on where this
 one was lost. A playbook reaches this machine alone, and through its fleetd the whole cluster.

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Answers the one request that every deployment sends to every machine, which images it has, by docker's socket.
 
-That starts no process, unlike ``fleetctl machine-request``, which answers all other requests, and
+That starts no process, unlike ``node machine-request``, which answers all other requests, and
 this one too where podman is the engine or anything goes wrong here.
 """
 

@@ -114,7 +114,7 @@ class Unit:
     def has_final_backup(self) -> bool:
         """Whether it saves its volumes when it is stopped, so that another machine can restore them."""
         stops = (option.value for option in self.options if option.name == "ExecStopPost")
-        return any("fleetctl volumes leave " in command for command in stops)
+        return any("node volumes leave " in command for command in stops)
 
 
 @dataclass(frozen=True)

@@ -26,6 +26,7 @@ from typing import Any
 from .. import etcd as e
 from ..common import codec
 from ..common.journal import build_journal_command
+from ..common.layout import installed
 from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.network import is_access_log
 from ..common.unit.faults import DISK, ENGINE, NETWORK
@@ -89,10 +90,10 @@ class RequestError(ValueError):
 
 
 def _outside_sandbox(seconds: int, *words: str) -> list[str]:
-    """Return the call that runs fleetctl as a unit of its own, as podman does not work in fleetd's sandbox."""
+    """Return the call that runs ``node`` as a unit of its own, as podman does not work in fleetd's sandbox."""
     # without the default dependencies it also starts during a shutdown, for the last copy of volumes
     properties = (f"--property={one}" for one in (f"RuntimeMaxSec={seconds}", "DefaultDependencies=no"))
-    return ["systemd-run", "--quiet", "--collect", "--pipe", *properties, "fleetctl", *words]
+    return ["systemd-run", "--quiet", "--collect", "--pipe", *properties, installed().node, *words]
 
 
 def machine_request(request: Request) -> MachineRequest:
@@ -104,7 +105,7 @@ def machine_request(request: Request) -> MachineRequest:
 
 
 def _machine_input(request: Request, files: Mapping[str, str]) -> bytes:
-    """Return the input of ``fleetctl machine-request``."""
+    """Return the input of ``node machine-request``."""
     return json.dumps({"request": json.loads(request.body), "files": files}).encode()
 
 
@@ -262,7 +263,7 @@ class Executor:
         return next(filter(None, map(self.faults.get, kinds)), "")
 
     async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
-        """Run ``fleetctl machine-request``. Its input is the request, and the decrypted files that it names."""
+        """Run ``node machine-request``. Its input is the request, and the decrypted files that it names."""
         try:
             wanted = machine_request(request)
             if fault := self._obstacle(wanted):

@@ -320,7 +320,7 @@ def provide(session: Session, name: str) -> int:
 
 
 def fetch_image(session: Session, arguments: list[str]) -> int:
-    """``fleetctl fetch-image NAME``: copy an image from any machine that has it, and print its name on this one."""
+    """``node fetch-image NAME``: copy an image from any machine that has it, and print its name on this one."""
     if len(arguments) != 1:
         raise UsageError("give the name of one image")
     _fetch_from_any(session, arguments[0])

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``fleetctl machine-request``: does what a deployment asks of this machine, and prints the report as JSON.
+"""``node machine-request``: does what a deployment asks of this machine, and prints the report as JSON.
 
 fleetd runs it, with ``{"request": MachineRequest, "files": {NAME: TEXT}}`` as its input.
 """
@@ -264,7 +264,7 @@ def machine_request(session: Session, _arguments: list[str]) -> int:
 
 
 def kept_images(session: Session, _arguments: list[str]) -> int:
-    """``fleetctl kept-images``: print the names and ids of the images that stored releases need, one on each line."""
+    """``node kept-images``: print the names and ids of the images that stored releases need, one on each line."""
     for name in session.client.kept_images():
         out(name)
     return 0

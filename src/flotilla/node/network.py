@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``fleetctl await-network SECONDS``: ends with 0 once this machine reaches all others, for role network."""
+"""``node await-network SECONDS``: ends with 0 once this machine reaches all others, for role network."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The volumes of one replica on this machine, and pure decisions about its backups, for ``fleetctl volumes``."""
+"""The volumes of one replica on this machine, and pure decisions about its backups, for ``node volumes``."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Runs restic on the repository of one replica, for ``fleetctl volumes``. It works with restic 0.14 and later."""
+"""Runs restic on the repository of one replica, for ``node volumes``. It works with restic 0.14 and later."""
 
 from __future__ import annotations
 

@@ -309,7 +309,7 @@ def copy(task: VolumeTask) -> VolumeReport:
 
 
 def install(task: VolumeTask) -> VolumeReport:
-    """Make a volume of what ``fleetctl volume-archive import`` has unpacked."""
+    """Make a volume of what ``node volume-archive import`` has unpacked."""
     with _alone(task.name) as storage:
         storage.install(Marker(task.generation, task.token))
         return VolumeReport(task.name, exists=True, size=storage.size(MEASURE_SECONDS))
@@ -417,7 +417,7 @@ def actions(session: Session) -> dict[str, Callable[[VolumeTask], VolumeReport]]
 
 
 def volume_archive(_session: Session, arguments: list[str]) -> int:
-    """``fleetctl volume-archive export|import NAME``: become the tar that ``flotilla volume cp`` talks to."""
+    """``node volume-archive export|import NAME``: become the tar that ``flotilla volume cp`` talks to."""
     if len(arguments) != 2 or arguments[0] not in ("export", "import"):
         raise UsageError("give export or import, and the name of a volume")
     try:

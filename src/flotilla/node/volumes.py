@@ -393,12 +393,6 @@ def _act(session: Session, arguments: list[str]) -> None:
     match arguments:
         case ["unsaved"]:
             _unsaved()
-        case ["list" | "prune" as action, unit]:
-            (_list if action == "list" else _prune_others)(Replica(session, unit))
-        case ["release", unit]:
-            _give_up(session, unit, ["unsaved_on", "error"], "unsaved data")
-        case ["forget", unit]:
-            _give_up(session, unit, ["time", "repository", "saved_by", "volumes", "warning"], "backups")
         case ["find", unit, moment]:
             _find(Replica(session, unit), moment)
         case ["choose", unit, backup]:
@@ -408,12 +402,34 @@ def _act(session: Session, arguments: list[str]) -> None:
         case [action, unit, container, _volume, *_more] if action in _ACTIONS:
             _ACTIONS[action](Replica(session, unit, container), arguments[3:])
         case _:
-            raise UsageError("give unsaved, or list, prune, release or forget and a unit; units use the other actions")
+            raise UsageError("give prepare, save, leave, find, choose or unsaved, with its arguments")
 
 
-def volumes(session: Session, arguments: list[str]) -> int:
+def _manage(session: Session, arguments: list[str]) -> None:
+    match arguments:
+        case ["list" | "prune" as action, unit]:
+            (_list if action == "list" else _prune_others)(Replica(session, unit))
+        case ["release", unit]:
+            _give_up(session, unit, ["unsaved_on", "error"], "unsaved data")
+        case ["forget", unit]:
+            _give_up(session, unit, ["time", "repository", "saved_by", "volumes", "warning"], "backups")
+        case _:
+            raise UsageError("give list, prune, release or forget, and a unit")
+
+
+def _run_action(act: Callable[[Session, list[str]], None], session: Session, arguments: list[str]) -> int:
     try:
-        _act(session, arguments)
+        act(session, arguments)
     except OSError as exc:
         raise CtlError(f"cannot work on the volumes of this machine: {exc}") from None
     return 0
+
+
+def volumes(session: Session, arguments: list[str]) -> int:
+    """Run ``node volumes``, for units and playbooks."""
+    return _run_action(_act, session, arguments)
+
+
+def manage_backups(session: Session, arguments: list[str]) -> int:
+    """Run ``fleetctl volumes``, for people."""
+    return _run_action(_manage, session, arguments)

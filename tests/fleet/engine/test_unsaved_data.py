@@ -25,7 +25,7 @@ from flotilla.fleetd.model import Machine, Unit, UnitState, encode_state
 
 DB, SAVER, PROXY = "db@1.service", "db-backup@1.service", "names.service"
 RUNS, FAILED = BackupState(unsaved_on=A, revision=1), BackupState(unsaved_on=A, error="locked", revision=2)
-LEAVE = "/usr/local/bin/fleetctl volumes leave db@%i.service db-%i db:/data"
+LEAVE = "/usr/lib/flotilla/node volumes leave db@%i.service db-%i db:/data"
 
 
 def replica(**fleet: str) -> Unit:

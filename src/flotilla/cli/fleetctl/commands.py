@@ -78,7 +78,7 @@ class Command(NamedTuple):
     example: str = ""
     completes: str = ""
     for_units: bool = False
-    """Whether units run it and people do not, so that only ``fleetctl help COMMAND`` tells of it."""
+    """Whether people write it into their own units, so that only ``fleetctl help COMMAND`` tells of it."""
 
     @property
     def hidden(self) -> bool:
@@ -103,24 +103,6 @@ def _fields(default: str, more: str = "") -> Flag:
 
 _UNITS = "UNIT..."
 COMMANDS = {
-    "acme": Command(
-        "...node.acme:acme",
-        "obtain certificates from an ACME CA and renew them; runs on one machine for all proxies",
-        "SERVICE FOLDER HOST...",
-        (
-            Flag("email", "", "contact address for the CA"),
-            Flag("directory", "", "URL of the ACME directory (default: Let's Encrypt)"),
-            Flag("authority", "", "CA certificate of the ACME server (default: the system's)", completes="file"),
-            Flag("dns", "", "lego's DNS provider, in place of the HTTP challenge"),
-            Flag("dns-environment", "", "JSON file with the variables of that provider", completes="file"),
-            Flag("dns-resolvers", "", "the only DNS servers that lego asks, with commas between them"),
-            Flag("lego-url", "", "release archive of lego (default: the machine's lego)"),
-            Flag("lego-sha256", "", "checksum of that archive"),
-            Flag("idle-in-shell", False, "until the next renewal be a shell, which needs next to no memory"),
-        ),
-        example="fleetctl acme --email=ops@shop.example front-acme /run/fleet/files/shop-tls shop.example",
-        for_units=True,
-    ),
     "announce": Command(
         "...node.announce:announce",
         "announce the address of a container on this machine while it is up; runs beside it",
@@ -206,14 +188,6 @@ COMMANDS = {
         completes="wanted",
     ),
     "fd-forward": Command(".remote:fd_forward", "", "SOCKET"),
-    "floating": Command(
-        "...node.floating:floating",
-        "keep an address at a machine whose proxy works, by keepalived or by a hoster's command",
-        "share|await|leave|release|hold [UNIT FILE]",
-        (Flag("address", "", "the floating address"),),
-        example="fleetctl floating --address=192.0.2.100 share",
-        for_units=True,
-    ),
     "follow": Command(
         "...node.follow:follow",
         "write a file of what is announced, by a template, and again whenever that changes",
@@ -224,17 +198,6 @@ COMMANDS = {
             Flag("once", False, "write it once; without etcd what is there stays, or nothing is announced"),
         ),
         example="fleetctl follow --reload=/usr/local/sbin/reload-proxy web.template web.cfg",
-        for_units=True,
-    ),
-    "from-git": Command(
-        "...deploy.git:from_git",
-        "deploy each new commit of a branch, and the last good one again if it fails; runs on one machine",
-        "REPOSITORY PLAYBOOK SETTINGS STATE",
-        (
-            Flag("branch", "main", "the branch"),
-            Flag("interval", 60.0, "seconds between two polls of the repository"),
-        ),
-        example="fleetctl from-git https://git.example/shop.git site.yml SETTINGS STATE",
         for_units=True,
     ),
     "help": Command(
@@ -262,8 +225,6 @@ COMMANDS = {
         example="fleetctl journal -f web",
         completes="placed",
     ),
-    "fetch-image": Command("...node.image_transfer:fetch_image", "", "NAME"),
-    "kept-images": Command("...node.machine_request:kept_images", ""),
     "list-announced": Command(
         ".show:list_announced",
         "list where services answer",
@@ -307,8 +268,6 @@ COMMANDS = {
         example="fleetctl load web@1.service",
         completes="file unit",
     ),
-    "await-network": Command("...node.network:await_network", "", "SECONDS"),
-    "machine-request": Command("...node.machine_request:machine_request", ""),
     "metadata": Command(
         ".machines:metadata",
         "show or change metadata of a machine; an empty value removes a key",
@@ -416,9 +375,8 @@ COMMANDS = {
     ),
     "verify": Command(".change:verify", "", "UNIT", _SSH),
     "version": Command("", "print the version", example="fleetctl version"),
-    "volume-archive": Command("...node.volume_tasks:volume_archive", ""),
     "volumes": Command(
-        "...node.volumes:volumes",
+        "...node.volumes:manage_backups",
         "list or prune a replica's backups on its machine; release its unsaved data, or forget its lost backups",
         "list|prune|release|forget UNIT",
         example="fleetctl volumes list db@1.service",

@@ -67,14 +67,14 @@ def _run(argv: list[str]) -> int:
     return COMMANDS[name].run(options, arguments)
 
 
-def _told(argv: list[str]) -> int:
-    """Run, and tell errors in words."""
+def report_errors(program: str, run: Callable[[], int]) -> int:
+    """Return the exit status of a command, and print its error as a sentence."""
     try:
-        result = _run(argv)
+        result = run()
         sys.stdout.flush()
         return result
     except UsageError as exc:
-        sys.stderr.write(f"Error: {exc}\nRun 'fleetctl --help' for usage.\n")
+        sys.stderr.write(f"Error: {exc}\nRun '{program} --help' for usage.\n")
         return 2
     except CtlError as exc:
         sys.stdout.flush()
@@ -118,7 +118,8 @@ def guarded(program: str, run: Callable[[], int]) -> int:
 
 def main(argv: list[str] | None = None) -> int:
     """Run fleetctl with these arguments and return its exit status."""
-    return guarded("fleetctl", lambda: _told(sys.argv[1:] if argv is None else argv))
+    words = sys.argv[1:] if argv is None else argv
+    return guarded("fleetctl", lambda: report_errors("fleetctl", lambda: _run(words)))
 
 
 def entry() -> None:

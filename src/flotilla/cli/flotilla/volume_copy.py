@@ -65,7 +65,7 @@ def pipe(sender: Sequence[str], receiver: Sequence[str], total: int) -> None:
 
 
 def _archive(context: Context, machine: str, direction: str, name: str) -> list[str]:
-    words = as_root([f"{USR.commands}/fleetctl", "volume-archive", direction, name])
+    words = as_root([USR.node, "volume-archive", direction, name])
     if machine == local_machine_id():
         return words
     address = context.session.machine(machine).primary_ip

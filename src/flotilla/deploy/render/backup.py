@@ -4,7 +4,7 @@
 
 """Backups of a service's volumes: their settings, and the units that save them beside each replica.
 
-Pure. ``fleetctl volumes`` does the work on machines. What it has to know lies in a file of the service, as that has the
+Pure. ``node volumes`` does the work on machines. What it has to know lies in a file of the service, as that has the
 password: the unit only names it, where a change restarts nothing.
 """
 

@@ -141,7 +141,7 @@ def files_of(deployment: Deployment) -> list[ClusterFile]:
     files += [file for proxy in deployment.proxies for file in proxy_files(name, proxy).values()]
     entries = (entry for proxy in deployment.proxies for entry in proxy.listen)
     for host, tls in {entry.host: entry.tls for entry in entries if isinstance(entry.tls, Mapping)}.items():
-        # by its first line "fleetctl acme" knows that it is not from the authority
+        # by its first line "node acme" knows that it is not from the authority
         content = f"# from role service\n{str(tls['certificate']).rstrip()}\n{str(tls['key']).strip()}\n"
         files.append(ClusterFile(certificate_name(name, host), content, "0400", versioned=False))
     return files

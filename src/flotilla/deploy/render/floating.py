@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 from ...spec.proxy import Proxy
-from .unit_file import FLEETCTL, NO_START_LIMIT, Sections
+from .unit_file import NO_START_LIMIT, NODE, Sections
 
 
 def sections(proxy: Proxy) -> dict[str, Sections]:
@@ -18,7 +18,7 @@ def sections(proxy: Proxy) -> dict[str, Sections]:
     if (floating := proxy.floating) is None:
         return {}
     name, metadata = f"{proxy.name}-floating", [("MachineMetadata", text) for text in proxy.metadata]
-    command = f"{FLEETCTL} floating" + f" --address={floating.address}" * bool(floating.address)
+    command = f"{NODE} floating" + f" --address={floating.address}" * bool(floating.address)
     if floating.command:
         service = [("ExecStart", f"{command} hold %n {proxy.secret_files.get('floating', '')}"), ("RestartSec", "2")]
         # the hoster takes a moment to send clients to the next machine

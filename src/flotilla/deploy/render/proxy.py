@@ -16,7 +16,7 @@ from ...common.releases import certificates_group
 from ...spec import proxy as _https
 from ...spec.proxy import Listen, Proxy
 from ...spec.service import Service
-from .unit_file import FLEETCTL, NO_START_LIMIT, Sections
+from .unit_file import NO_START_LIMIT, NODE, Sections
 
 _IN_BACKENDS = re.compile(r"[a-z0-9][a-z0-9_.-]{0,63}")
 
@@ -153,7 +153,7 @@ def _acme(proxy: Proxy, group: str) -> Sections:
             ("Type", "notify"),
             (
                 "ExecStart",
-                " \\\n".join([f"{FLEETCTL} acme --idle-in-shell", *words, f"{unit} {folder}", *_https.obtained(proxy)]),
+                " \\\n".join([f"{NODE} acme --idle-in-shell", *words, f"{unit} {folder}", *_https.obtained(proxy)]),
             ),
             # the account at the authority
             ("RuntimeDirectory", f"flotilla-{unit}"),

@@ -18,7 +18,7 @@ from .. import claims
 from ..claims import Claims
 from ..data import saved_data, saved_mounts
 from . import command_line as _command_line
-from .unit_file import FLEETCTL, NO_START_LIMIT, Sections, own_section, serialize
+from .unit_file import NO_START_LIMIT, NODE, Sections, own_section, serialize
 
 PROGRAM = f"{USR.library}/container"
 FINAL_BACKUP_SECONDS = 3600  # in which a replica that is stopped may save its volumes
@@ -28,7 +28,7 @@ START_SECONDS = 300
 def volumes_command(action: str, service: Service) -> str:
     """Return the command line that saves or restores the volumes of a replica."""
     mounts = (f"{one.source}{'/' * bool(one.subfolder)}{one.subfolder}:{one.target}" for one in saved_mounts(service))
-    words = [FLEETCTL, "volumes", action, service.unit("%i"), service.container, *mounts]
+    words = [NODE, "volumes", action, service.unit("%i"), service.container, *mounts]
     return _command_line.command(words)
 
 

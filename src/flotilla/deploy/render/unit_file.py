@@ -13,7 +13,7 @@ from ..claims import Claims
 #: The options of a unit file, as names and values, by their sections.
 Sections = dict[str, list[tuple[str, str]]]
 
-FLEETCTL = f"{USR.commands}/fleetctl"
+NODE = USR.node
 #: systemd gives up on a unit that has ended five times in ten seconds, as it does while a database is away.
 NO_START_LIMIT = ("StartLimitIntervalSec", "0")
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 
 # What docker and podman say of an image that they lack, with and without --pull=never.
 _LACKING = ("Unable to find image '{}", "No such image: {}", "{}: image not known", "Trying to pull {}")
@@ -37,7 +38,8 @@ def with_fetched_image(arguments: list[str], problem: str) -> list[str]:
 
     The result is [] if the error is about something else, or if no machine has the image.
     """
-    if not (missing := _find_missing(arguments, problem)) or not (name := _run("fleetctl", "fetch-image", missing)):
+    node = f"{os.path.dirname(sys.argv[0])}/node"
+    if not (missing := _find_missing(arguments, problem)) or not (name := _run(node, "fetch-image", missing)):
         return []
     place = arguments.index(missing)
     return [*arguments[:place], name, *arguments[place + 1 :]]
