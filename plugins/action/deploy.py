@@ -19,11 +19,14 @@ from ..plugin_utils import _package  # noqa: F401  # pylint: disable=unused-impo
 # isort: split
 from ...src.flotilla.client.applications import Cluster, Request
 from ...src.flotilla.client.errors import CtlError, UnreachableError
+from ...src.flotilla.common import codec
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.application import Application, Sources
 from ...src.flotilla.deploy.apply import Options, Outcome, apply
 from ...src.flotilla.deploy.follow import Observer
 from ...src.flotilla.deploy.plan import Policy, ReleasePlan, differs
+from ...src.flotilla.deploy.render.replica import build_spec
+from ...src.flotilla.spec.deployment import Deployment
 from ..plugin_utils import _variables
 from ..plugin_utils._build import build_on_host
 from ..plugin_utils._output import progress
@@ -91,10 +94,21 @@ def removed_by_misspelling(asked: Values, variables: t.Collection[str], plan: Re
     ]
 
 
+def _format_specs(description: str) -> dict[str, str]:
+    """Return the spec of each service in a release's description, with one value on each line."""
+    services = (Deployment.from_json(description) or Deployment("")).services
+    return {one.name: json.dumps(codec.encode(build_spec(one)), indent=2, sort_keys=True) + "\n" for one in services}
+
+
 def diff_of(outcome: Outcome) -> list[dict[str, str]]:
-    """Return the text of each unit that changes, with its desired state above it, as Ansible shows diffs."""
+    """Return each spec and unit that changes, a unit with its desired state above it, as Ansible shows diffs."""
     stored = {unit.name: unit for unit in outcome.before.own_units}
+    had, has = (_format_specs(one.release.description) for one in (outcome.before, outcome.plan))
     return [
+        {"before_header": name, "after_header": name, "before": had.get(name, ""), "after": has.get(name, "")}
+        for name in sorted({*had, *has})
+        if had.get(name) != has.get(name)
+    ] + [
         {
             "before_header": unit.name,
             "after_header": unit.name,

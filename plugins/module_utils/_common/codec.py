@@ -32,6 +32,12 @@ def exact(kind: type[T]) -> type[T]:
     return kind
 
 
+def _is_default(field: dataclasses.Field[t.Any], value: object) -> bool:
+    if field.default_factory is dict:
+        return value == {}
+    return bool(field.default == (tuple(value) if isinstance(value, list) else value))
+
+
 def encode(record: t.Any) -> dict[str, t.Any]:
     """Return a dataclass as a JSON object, without the fields that have their default.
 
@@ -45,7 +51,7 @@ def encode(record: t.Any) -> dict[str, t.Any]:
             return {
                 field.name: texts.setdefault(inner, len(texts)) if field.metadata.get("shared") else convert(inner)
                 for field, inner in pairs
-                if inner != field.default
+                if not _is_default(field, inner)
             }
         if isinstance(value, Mapping):
             return {key: convert(inner) for key, inner in value.items()}

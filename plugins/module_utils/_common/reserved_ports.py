@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-#: First and last host port at which machines receive images and volumes; node/container/arguments.py hands them out.
+#: First and last host port at which machines receive images and volumes; node/transfer_ports.py hands them out.
 #: They lie above the kernel's default range, from which the engine picks ports for anybody's containers.
 REPLICA_PORTS = (62100, 62999)
 #: What the process is called that listens at the cluster's ports during the preflight.

@@ -34,7 +34,6 @@ PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
         "": ("..", "meta/*.yml", "playbooks/**/*.yml", "plugins/**/*.py", "roles/**/*.*[!c]"),
         "src/flotilla/": ("../src/flotilla", "__init__.py", "client/*.py", "deploy/**/*.py", "spec/*.py"),
     },
-    "container": {"container/": ("../src/flotilla/node/container", "*.py")},
     "fleet": {
         "": ("../src", "flotilla/**/*.*[!c]"),
         # a link, which ansible-galaxy drops when it installs from a relative path

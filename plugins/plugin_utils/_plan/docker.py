@@ -404,20 +404,15 @@ class Machine:
         return files
 
     def _container_files(self) -> list[File]:
-        """What units of role service run, and what removes the containers and images that they have left."""
-        program = self._render("container.j2", {**self.host.values, "root": f"{self.library}/container-program"})
+        """Return what replicas need of the engine's unit, and the script that removes their old images."""
         drop_in = (
             f"{WRITTEN}[Unit]\n# However often it dies, it is needed.\nStartLimitIntervalSec=0\n\n[Service]\n"
             # It writes the output of all replicas to the journal. systemd 252 takes an interval of 0 for "not set".
             f"LogRateLimitBurst={UNLIMITED_LINES}\n"
-            # "-": a container that cannot be removed must not keep docker from starting
-            f"ExecStartPost=-{self.library}/docker-leftovers\n"
         )
         return [
-            {"path": f"{self.library}/container", "content": program, "mode": "0755", "restart": False},
-            self._script("docker-leftovers"),
             self._script("docker-images"),
-            {"path": f"{SYSTEM}/docker.service.d/flotilla-leftovers.conf", "content": drop_in, "restart": False},
+            {"path": f"{SYSTEM}/docker.service.d/flotilla-replicas.conf", "content": drop_in, "restart": False},
         ]
 
     # --- the service --------------------------------------------------------------------------------------------------
@@ -458,13 +453,6 @@ class Machine:
                 *self._container_files(),
                 *([self._script("docker-probe")] if asked.probe else []),
                 *registries,
-            ],
-            "trees": [
-                {
-                    "root": f"{self.library}/container-program",
-                    "packed": self.controller.program("container"),
-                    "restart": False,
-                }
             ],
             "absent": [] if asked.listen or self.podman else [LISTEN],
             # Not every package restarts docker when it is replaced: its list of sums is another one then.

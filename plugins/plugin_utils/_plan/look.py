@@ -85,7 +85,7 @@ def places(values: t.Mapping[str, t.Any]) -> dict[str, t.Any]:
             "fleet_role": f"{USR.library}/fleet",
             "fleet_version": VERSION_FILE,
             "network_role": SETTINGS_FILE,
-            "docker_configured": "/etc/systemd/system/docker.service.d/flotilla-leftovers.conf",
+            "docker_configured": "/etc/systemd/system/docker.service.d/flotilla-replicas.conf",
             "fleet_at_boot": "/etc/systemd/system/multi-user.target.wants/fleet.service",
             "fleet_coreos": "/usr/local/lib/systemd/system/fleet-coreos.service",
             "firewall_rules": RULES,

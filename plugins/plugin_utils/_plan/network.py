@@ -23,6 +23,7 @@ from ...module_utils._common.network import (
     NetworkSettings,
 )
 from ...module_utils._common.reserved_ports import NETWORK_PROBE
+from ...module_utils._common.unit.records import UNLIMITED_LINES
 from . import fleet, programs
 from .hosts import Cluster, Controller, Host, address, is_address
 from .settings import Network
@@ -176,7 +177,10 @@ def installed(host: Host) -> dict[str, t.Any]:
     return {
         "name": UNIT,
         "sockets": [SOCKET],
-        "files": [{"path": path} for path in (SETTINGS_FILE, *(_program(host, name) for name in _PROGRAMS), *units)],
+        "files": [
+            {"path": path}
+            for path in (SETTINGS_FILE, *(_program(host, name) for name in (*_PROGRAMS, "replica")), *units)
+        ],
     }
 
 
@@ -198,6 +202,7 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
         "interpreter": fleet.interpreter(host, controller),
         "program": _program(host, "supervisor"),
         "gateway_program": _program(host, "etcd-gateway"),
+        "unlimited_lines": UNLIMITED_LINES,
         "interface": MESH,
         "key_directory": KEY_DIRECTORY.removeprefix("/etc/"),
         "control_socket": CONTROL_SOCKET,
@@ -213,6 +218,7 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
         content = controller.render("network", "program.j2", {**values, "module": _PROGRAMS[name]})
         return {"path": _program(host, name), "content": content, "mode": "0755"}
 
+    script = host.layout.script(controller.render("network", "replica.sh", values))
     return {
         "name": UNIT,
         "sockets": [SOCKET],
@@ -223,6 +229,7 @@ def _service(settings: Network, host: Host, controller: Controller) -> dict[str,
         "files": [
             {"path": SETTINGS_FILE, "content": json.dumps(codec.encode(own), indent=2, sort_keys=True) + "\n"},
             *map(program, _PROGRAMS),
+            {"path": _program(host, "replica"), "content": script, "mode": "0755", "restart": False},
             *map(unit, (SOCKET, UNIT, *GATEWAY)),
             *({**unit(name), "restart": False} for name in HELPERS),
         ],

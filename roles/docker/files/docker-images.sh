@@ -2,18 +2,18 @@
 # Removes images that were pulled or built for units of role service, a week after they were first seen unused. Written by
 # role flotilla.cluster.docker.
 #
-# Each is noted in an empty file: what was pulled by its id, what was built by its name, with "+" for "/". "container" notes what
-# it pulls, and runs this; role service calls "docker-images ID|NAME...". docker refuses to remove what a container still has, even
+# Each is noted in an empty file: what was pulled by its id, what was built by its name, with "+" for "/". "docker-images
+# ID|NAME..." notes images, and "docker-images --daily" only starts the day's pass.
+# docker refuses to remove what a container still has, even
 # one that is stopped, and what has another name or images on top of it.
 set -u
 notes=/var/lib/flotilla/images
 if [ $# -gt 0 ]; then
     mkdir -p "$notes"
     for image; do
-        : >"$notes/$(echo "${image#sha256:}" | tr / +)"
+        [ "$image" = --daily ] || : >"$notes/$(echo "${image#sha256:}" | tr / +)"
     done
-    # A machine gets all that is built, also one on which no container ever starts. "container" has the same daily mark:
-    # a pass asks docker about every noted image, and a deployment notes many.
+    # Once a day: a pass asks docker about every noted image, and a deployment notes many.
     mark=/run/flotilla/images-looked-at
     [ -z "$(find "$mark" -mmin -1440 2>/dev/null)" ] || exit 0
     mkdir -p "${mark%/*}"

@@ -54,6 +54,7 @@ VERBS = {
     "fetch-image": Command("...node.image_transfer:fetch_image", "copy an image from a machine that has it", "NAME"),
     "kept-images": Command("...node.machine_request:kept_images", "list the images that stored releases need"),
     "machine-request": Command("...node.machine_request:machine_request", "answer the request on standard input"),
+    "run-once": Command("...node.supervisor:run_once", "run a one-off container in the foreground", "JSON"),
     "volume-archive": Command(
         "...node.volume_tasks:volume_archive", "write or read a volume as a tar archive", "export|import NAME"
     ),

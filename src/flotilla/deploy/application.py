@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ..common.machine_requests import Image, MachineReport
 from ..common.releases import ClusterState
@@ -114,7 +114,7 @@ class Application:
             raise RefusedError(errors)
         deployment = Deployment(
             self.name,
-            [*others.services, *services],
+            [*others.services, *(replace(one, compose_config=imported.configs.get(one.name)) for one in services)],
             [*others.proxies, *proxies],
             imported.builds,
             imported.external,

@@ -20,9 +20,9 @@ from ..common.machine_requests import Image
 from ..common.unit.records import SYSTEM_FOLDERS
 from ..common.volumes import is_folder, outermost, overlaps
 from ..spec import standby
+from ..spec.container import Mount
 from ..spec.deployment import Deployment
 from ..spec.service import Service
-from .claims import Mount, docker_options, mounts_of
 
 #: Folders whose content programs make again.
 SCRATCH = re.compile(
@@ -36,11 +36,11 @@ def word_of(path: str) -> str:
     return re.sub("[^A-Za-z0-9]+", "-", path).strip("-") or "folder"
 
 
-def machine_mounts(volumes: Iterable[str], arguments: Iterable[str]) -> list[Mount]:
+def machine_mounts(mounts: Iterable[Mount]) -> list[Mount]:
     """Return a container's mounts of volumes that only its machine has, and of folders that are not the system's."""
     found = (
-        one._replace(source=posixpath.normpath(one.source)) if is_folder(one.source) else one
-        for one in mounts_of(volumes, arguments)
+        replace(one, source=posixpath.normpath(one.source)) if is_folder(one.source) else one
+        for one in mounts
         if one.source and one.is_on_machine
     )
     return [one for one in found if not re.fullmatch(SYSTEM_FOLDERS, one.source)]
@@ -48,7 +48,7 @@ def machine_mounts(volumes: Iterable[str], arguments: Iterable[str]) -> list[Mou
 
 def local_mounts(service: Service) -> list[Mount]:
     """Return those of a service's :func:`machine_mounts` that are on a disk."""
-    return [one for one in machine_mounts(service.volumes, service.arguments) if one.is_local]
+    return [one for one in machine_mounts(service.config.volumes) if one.is_local]
 
 
 def holds_data(mount: Mount) -> bool:
@@ -86,8 +86,8 @@ def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> t
     """
     services, warnings = [], []
     for service in deployment.services:
-        mounted = {one.target for one in mounts_of(service.volumes, service.arguments)}
-        borrows = any(name == "--volumes-from" for name, _value in docker_options(service.arguments))
+        mounted = {one.target for one in service.config.mounts}
+        borrows = service.config.volumes_from
         folders = [one.rstrip("/") for one in images.get(service.image, Image("")).volumes]
         nameless = {one.rstrip("/").replace("%%", "%"): one for one in service.volumes if re.fullmatch("/[^:]+", one)}
         folders = [*(one for one in folders if one not in mounted and not borrows), *nameless]
@@ -97,7 +97,8 @@ def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> t
         elif service.is_global or (service.replicas or 1) > 1:
             hint = "mount a volume there if it is to last"
             warnings += [
-                f"service {service.name} loses what it writes to {one} at each start: {hint}" for one in folders
+                f"service {service.name} loses what it writes to {one} at each update or move: {hint}"
+                for one in folders
             ]
             folders = []
         prefix = f"{deployment.name}_{service.name.removeprefix(f'{deployment.name.lower()}-')}"
@@ -160,8 +161,20 @@ def with_data(services: Sequence[Service]) -> list[Service]:
                 seconds or service.constraints.machine_id or service.constraints.machine_of
             )
             is_separate = is_alone and (service.replicas or 1) > 1 and any("%i" not in name for name in data)
+            # replicas that may share their volumes do, as under docker compose
+            is_separate = is_separate and not {*data} <= {*service.concurrent_volumes}
             if data:
                 found[service.name] = replace(
                     service, data=data, separate_data=is_separate, may_leave_data=may_leave, standby_seconds=seconds
                 )
     return [found.get(service.name, service) for service in services]
+
+
+def warn_of_separate_data(services: Iterable[Service]) -> list[str]:
+    """Return a warning for replicas that have one volume under docker compose, and are placed with one each here."""
+    return [
+        f"service {one.name}: its {one.replicas} replicas have separate data in {', '.join(one.data)} on each machine:"
+        " run one replica, share the data on one machine with concurrent_volumes, or use an nfs volume"
+        for one in services
+        if one.separate_data and one.compose_config
+    ]

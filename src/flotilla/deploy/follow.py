@@ -71,7 +71,9 @@ def submit(
     status = replace(origin, token=os.urandom(8).hex(), changes=plan.changes)
     try:
         history = cluster.submit(
-            state.application.name, Submission(plan.release, status, state.application.base, plan.volumes), files
+            state.application.name,
+            Submission(plan.release, status, state.application.base, plan.volumes),
+            (*files, *plan.specs),
         )
     except UnreachableError as error:
         raise UnreachableError(

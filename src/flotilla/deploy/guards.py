@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from ipaddress import ip_address, ip_network
 
@@ -13,11 +12,9 @@ from ..common.network import Route, RouteOptions, title
 from ..common.releases import ClusterState
 from ..spec.deployment import Deployment
 from ..spec.service import Service
-from .claims import docker_options
 from .render import proxy
 
 _EVERYBODY = 'allow: [0.0.0.0/0, "::/0"]'
-_TCP_TARGETS = re.compile(r"(?P<first>[0-9]{1,5})(?:-(?P<last>[0-9]{1,5}))?(?:/tcp)?")
 
 
 def _is_below(path: str, above: str) -> bool:
@@ -92,15 +89,10 @@ def _describe(route: Route) -> str:
 
 
 def _open_ports(service: Service) -> Iterator[tuple[str, range]]:
-    """Yield each text that publishes TCP ports of a service's containers to other machines, with these ports.
-
-    A range of host ports, and an address without a port, are among its ``arguments``.
-    """
-    texts = [port[0] for port in service.published if port["host"] or port["protocol"]]
-    texts += [value for name, value in docker_options(service.arguments) if name == "--publish"]
-    for text in texts:
-        if (match := _TCP_TARGETS.fullmatch(text.rpartition(":")[2])) and not text.startswith(("127.", "[::1]")):
-            yield text, range(int(match["first"]), int(match["last"] or match["first"]) + 1)
+    """Yield each entry that publishes TCP ports of a service's containers to other machines, with these ports."""
+    for port in service.config.ports:
+        if port.protocol == "tcp" and not port.address.startswith("127.") and port.address != "::1":
+            yield str(port), range(port.target, port.target + port.count)
 
 
 def _published_errors(deployment: Deployment, guarded: Route) -> Iterator[str]:

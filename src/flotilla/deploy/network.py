@@ -14,13 +14,12 @@ from ipaddress import ip_address
 from ..common.network import SERVICE_NUMBERS, ApplicationNetwork, NetworkService, title
 from ..common.releases import ClusterState
 from ..spec.deployment import Deployment
+from ..spec.replica import classify_network
 from ..spec.service import Service
-from .claims import docker_options, network_mode, reads_socket
 from .render import proxy
 
 _USE = re.compile(r"(?:(?P<name>[A-Za-z0-9][\w.-]{0,252})=)?(?P<service>[a-z0-9][a-z0-9_.-]{0,47})", re.ASCII)
 _NAME = re.compile(r"\w[\w.-]{0,252}", re.ASCII)
-_DNS_OPTIONS = ("--dns", "--dns-search", "--dns-option")
 
 
 def uses_of(service: Service) -> dict[str, str]:
@@ -32,7 +31,7 @@ def uses_of(service: Service) -> dict[str, str]:
 
 def mode_of(service: Service) -> str:
     """Return "bridge" if its containers get an address of their own, "host" in the machine's network, else "none"."""
-    return network_mode(service.arguments, "network" in service.namespaces)
+    return classify_network(service.config, "network" in service.namespaces)
 
 
 def networks_of(service: Service, application: str) -> dict[str, tuple[str, ...]]:
@@ -58,7 +57,7 @@ def _name_errors(service: Service) -> Iterator[str]:
 
 def _service_errors(service: Service) -> Iterator[str]:
     yield from _name_errors(service)
-    for server in _dns(service, "--dns"):
+    for server in service.config.dns:
         try:
             ip_address(server)
         except ValueError:
@@ -83,14 +82,10 @@ def errors(services: Sequence[Service]) -> list[str]:
     return [f"service {service.name}: {error}" for service in services for error in _service_errors(service)]
 
 
-def _dns(service: Service, option: str) -> list[str]:
-    return [value for name, value in docker_options(service.arguments) if name == option]
-
-
 def _described(service: Service, application: str) -> NetworkService:
-    servers, search, options = (_dns(service, option) for option in _DNS_OPTIONS)
+    servers, search, options = service.config.dns, service.config.dns_search, service.config.dns_opt
     lines = [f"{word} {' '.join(values)}" for word, values in (("search", search), ("options", options)) if values]
-    sees_one_machine = reads_socket(service.volumes, service.arguments) and not (service.is_global or service.ends)
+    sees_one_machine = service.config.reads_socket and not (service.is_global or service.ends)
     return NetworkService(
         service.name,
         0,
@@ -231,9 +226,9 @@ def limits(deployment: Deployment, state: ClusterState) -> Iterator[str]:
     """Yield warnings about what a service does on one docker host, and cannot do here."""
     machines = {unit.name: {replica.machine for replica in unit.replicas} for unit in state.units}
     for service in deployment.services:
-        for server in (one for one in _dns(service, "--dns") if ip_address(one).is_loopback):
+        for server in (one for one in service.config.dns if ip_address(one).is_loopback):
             yield f"service {service.name}: its DNS server {server} is not asked: give one outside of its container"
-        if not reads_socket(service.volumes, service.arguments) or service.ends:
+        if not service.config.reads_socket or service.ends:
             continue
         names = {one.name for network in state.other_networks.values() for one in _members(network, service)}
         here = machines.get(service.unit("1"))

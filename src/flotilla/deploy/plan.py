@@ -17,11 +17,15 @@ from ..common.network import ApplicationNetwork, Route
 from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
 from ..common.unit.file import runs_once
 from ..common.volumes import Volume
+from ..spec.container import ContainerConfig, list_changes
 from ..spec.deployment import Deployment
 from ..spec.service import Service
-from . import guards, network, ordering, ports, standby
+from . import guards, network, ordering, ports, standby, update_order
+from .claims import compute_claims
+from .data import warn_of_separate_data
 from .render import files, proxy, replica, units
 from .stored import claims_of, command_of, options_of, placement_of
+from .validation import find_container_name_errors
 from .volumes import VolumePlanner
 
 # Fields of a service whose change is told by another word, or not at all.
@@ -31,8 +35,9 @@ _SHOWN_AS = {
     "backup_file": "backup",
     "is_global": "global",
     "affinity": "",
+    "compose_config": "",
     "placed_files": "files",
-    "namespace_owner": "namespaces",
+    "namespace_unit": "namespaces",
     "joined_by": "namespaces",
     "data": "",
     "separate_data": "",
@@ -80,6 +85,7 @@ class ReleasePlan:
 
     :ivar volumes: records to make with it
     :ivar unknown_data: volumes and folders that it needs, and of which the cluster has no record
+    :ivar specs: the files with the specs that its units name
     """
 
     release: Release = field(default_factory=Release)
@@ -88,6 +94,7 @@ class ReleasePlan:
     warnings: tuple[str, ...] = ()
     volumes: tuple[Volume, ...] = ()
     unknown_data: tuple[str, ...] = ()
+    specs: tuple[files.ClusterFile, ...] = ()
 
 
 def differs(unit: ReleaseUnit, stored: StoredUnit | None) -> bool:
@@ -129,7 +136,9 @@ def _changes(release: Release, state: ClusterState) -> tuple[Change, ...]:
     for name in dict.fromkeys(changed):
         action = CREATE if name not in before else UPDATE if name in after else REMOVE
         pair = (old.service(name), new.service(name)) if old and new else (None, None)
-        changes.append(Change(name, action, _changed_keys(*pair)))
+        is_replaced = any(unit.service == name and unit.name in release.replaced for unit in release.units)
+        pause = update_order.explain_pause(pair[1]) if pair[1] and is_replaced else ""
+        changes.append(Change(name, action, "; ".join(filter(None, (_changed_keys(*pair), pause)))))
     return tuple(changes)
 
 
@@ -137,7 +146,12 @@ def _changed_keys(old: Service | None, new: Service | None) -> str:
     if old is None or new is None:
         return ""
     changed = (one.name for one in dataclasses.fields(Service) if getattr(old, one.name) != getattr(new, one.name))
-    return ", ".join(filter(None, dict.fromkeys(_SHOWN_AS.get(name, name) for name in changed)))
+    of_compose = list_changes(old.compose_config or ContainerConfig(), new.compose_config or ContainerConfig())
+    return ", ".join(filter(None, dict.fromkeys(_SHOWN_AS.get(name, name) for name in (*changed, *of_compose))))
+
+
+def _build_spec_files(services: Iterable[Service], application: str) -> tuple[files.ClusterFile, ...]:
+    return tuple(replica.build_spec_file(replica.build_spec(one), application) for one in services)
 
 
 def _foreign(wanted: Iterable[ReleaseUnit], state: ClusterState) -> list[str]:
@@ -222,12 +236,13 @@ def plan_release(deployment: Deployment, known: Known, policy: Policy) -> Releas
     resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), known.versions)
     resolved = replace(resolved, services=[_with_image(service, known) for service in resolved.services])
     machine = next((one.address for one in state.machines if one.address and not one.draining), "")
+    specs = _build_spec_files(resolved.services, deployment.name)
     base = Release(
         units=tuple(units.units_of(resolved)),
         network=network.network_of(resolved, state),
         description=resolved.to_json(),
         images=tuple(known.pins[image] for image in sorted({one.image for one in services}.intersection(known.pins))),
-        files=tuple(known.versions.get(file.name, file.name) for file in files.files_of(deployment)),
+        files=tuple(known.versions.get(file.name, file.name) for file in (*files.files_of(deployment), *specs)),
         labels=tuple(build.key for build in deployment.builds),
         volumes=tuple(sorted(_own_volumes(deployment))),
         addresses=tuple(proxy.addresses(deployment.proxies, machine)),
@@ -259,22 +274,24 @@ def plan_release(deployment: Deployment, known: Known, policy: Policy) -> Releas
         errors=(
             *plan.errors,
             *volumes.errors,
+            *update_order.find_errors(resolved.services),
             *without_standby,
             *unresolved,
             *unreachable,
             *ports.clashes_with_others(deployment, state),
             *guards.bypass_errors(deployment, state),
         ),
-        warnings=(*volumes.warnings, *of_standby, *warnings),
+        warnings=(*volumes.warnings, *of_standby, *warn_of_separate_data(resolved.services), *warnings),
         volumes=tuple(volumes.records),
         unknown_data=tuple(unknown_data),
+        specs=specs,
     )
 
 
 def _own_volumes(deployment: Deployment) -> set[str]:
     names_of_volumes = set[str]()
     for service in deployment.services:
-        held = replica.claims_of(service)
+        held = compute_claims(service)
         numbers = range(1, (service.replicas or 1) + 1)
         names_of_volumes |= {
             name.replace("%i", str(number)) for name in (*held.volumes, *held.read_volumes) for number in numbers
@@ -321,11 +338,13 @@ def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: Cluster
     errors = [f"service {one.name} is global or a job, and has no number of replicas" for one in scaled if one.alone]
     errors += [
         f"service {one.name} writes to {', '.join(held.volumes)}, which replicas on one machine would share and those"
-        " on others would not: set its replicas in its description, if that is meant"
+        " on others would not: set its replicas in its description if that is meant, or concurrent_volumes"
         for one in scaled
-        if (one.replicas or 0) > 1 and not one.alone and (held := replica.claims_of(one)).volumes
-        if not all("%i" in name for name in held.volumes)
+        if (one.replicas or 0) > 1 and not one.alone and (held := compute_claims(one)).volumes
+        # replicas without separate data all run where the volumes are
+        if not all("%i" in name or (name in one.concurrent_volumes and not one.separate_data) for name in held.volumes)
     ]
+    errors += [f"service {one.name}: {error}" for one in scaled for error in find_container_name_errors(one)]
     wanted = [
         ReleaseUnit(unit.name, unit.state, unit.content, service=unit.service)
         for unit in state.own_units
@@ -337,7 +356,7 @@ def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: Cluster
         state.release, units=tuple(wanted), description=replace(deployment, services=services).to_json(), monitor=0
     )
     plan = plan_units(base, state, rollback=True)
-    return replace(plan, errors=(*errors, *plan.errors))
+    return replace(plan, errors=(*errors, *plan.errors), specs=_build_spec_files(scaled, deployment.name))
 
 
 def settled_services(state: ClusterState) -> set[str]:

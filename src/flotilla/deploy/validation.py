@@ -14,29 +14,31 @@ from collections import Counter
 from ..common.network import ETCD_GATEWAY_PORT, RESOLVER_PORT
 from ..common.releases import APPLICATION_NAME
 from ..common.reserved_ports import REPLICA_PORTS
+from ..common.unit.records import FILE_MAX
 from ..common.volumes import VOLUME_NAME
 from ..spec import namespaces
 from ..spec import order as _order
 from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
+from ..spec.replica import SPECIFIERS
+from ..spec.run_options import parse_arguments, parse_volume
 from ..spec.service import PORT, Constraints, Health, Service
 from . import network, standby
 from . import ports as _ports
-from .data import machine_mounts, own_data
+from .data import machine_mounts, own_data, saved_mounts
 from .render import backup as _backup
-from .render import command_line as _command_line
 from .render import files as _files
 from .render import proxy as _proxy
 from .render import units as _units
-from .render.replica import run_arguments
+from .render.replica import build_spec
 
 NAME = re.compile(r"[a-z0-9][a-z0-9_.-]{0,47}")
 # What is repeated begins with what it cannot end with: a name that does not fit would be tried in all ways otherwise.
 IMAGE = re.compile(r"[a-z0-9]+([._:/@-]+[A-Za-z0-9]+)*")
 ENVIRONMENT = re.compile(r"[^\s=#][^\s=]*")
 METADATA = re.compile(r"[^=\s,]+=[^=\s,]+")
-SIZE = re.compile(r"[1-9][0-9]*[bkmgBKMG]?")
-SPECIFIER = re.compile(r"%(?![A-Za-z])")
+SIZE = re.compile(r"[1-9][0-9]{0,19}[bkmgBKMG]?")
+SPECIFIER = re.compile(f"%(?![{SPECIFIERS}])")
 FILE = re.compile(r"(/[A-Za-z0-9_.@+-]+)+")
 MODE = re.compile(r"0?[0-7]{3}")
 MOST_REPLICAS = 1000
@@ -46,7 +48,7 @@ PER_REPLICA = ("machine_id", "machine_of", "spread_by", "max_per_machine", "stic
 
 
 def _texts(service: Service) -> list[tuple[str, object]]:
-    """All that goes into the command line as it is: (option, text or number)."""
+    """All that may have specifiers: (option, text or number)."""
     check = service.health.command if service.health else ""
     lists: dict[str, t.Sequence[object]] = {
         "image": [service.image],
@@ -71,10 +73,14 @@ def _text_errors(service: Service) -> list[str]:
             shown = json.dumps(value, default=str)
             errors.append(f"{option} is {shown}, which is not a string: quote the value")
         elif "\0" in text:
-            errors.append(f"{option} has a null character, which a unit file cannot hold")
+            errors.append(f"{option} has a null character, which a container cannot be given")
         elif SPECIFIER.search(text.replace("%%", "")):
             errors.append(f'{option} is "{text}": "%" begins a specifier such as %i; write %% for a percent sign')
-    return errors or _command_line.errors(run_arguments(service))
+    try:
+        parse_arguments(service.arguments)
+    except ValueError as error:
+        errors.append(f"arguments holds {error}")
+    return errors
 
 
 def _number_errors(service: Service) -> list[str]:
@@ -178,7 +184,7 @@ def _file_errors(service: Service) -> list[str]:
         if size > _files.JOINED_MAX:
             hint = "put it into the image"
             errors.append(f"file {file.path} has {size} bytes, and {_files.JOINED_MAX} are allowed: {hint}")
-        folders = (one.target for one in machine_mounts(service.volumes, ()) if not one.read_only)
+        folders = (one.target for one in machine_mounts(map(parse_volume, service.volumes)) if not one.read_only)
         if file.writable and not any(file.path.startswith(f"{folder}/") for folder in folders):
             errors.append(f"file {file.path} is writable, and lies in none of volumes: add one for its folder")
     return errors
@@ -196,6 +202,41 @@ def _schedule_errors(service: Service) -> list[str]:
     if service.health:
         errors.append("schedule and health are mutually exclusive: a job succeeds when it exits with 0")
     return errors
+
+
+def _has_config(service: Service) -> bool:
+    """Whether its ports, sizes and arguments can be read. What cannot has an error of its own."""
+    try:
+        return bool(service.config)
+    except ValueError:
+        return False
+
+
+def find_container_name_errors(service: Service) -> list[str]:
+    """Return an error if several replicas would have one container name."""
+    name, replicas = service.config.container_name, service.replicas or 1
+    if name and replicas > 1 and "%i" not in name:
+        return [f"its {replicas} replicas cannot all have the container name {name}: remove that, or run one replica"]
+    return []
+
+
+def _find_config_errors(service: Service) -> list[str]:
+    errors = [
+        f"volumes holds {json.dumps(name)}: give the name of a volume, or an absolute path, in one line"
+        for name in own_data(service)
+        if not VOLUME_NAME.fullmatch(re.sub("%[A-Za-z]", "x", name)) or name.endswith("\\")
+    ]
+    spec = build_spec(service)
+    # these paths stand in the unit file
+    paths = [*spec.cluster_files, *(one.subfolder + one.target for one in saved_mounts(service) if service.backup)]
+    errors += [
+        f"it has the path {json.dumps(path[:80])}: give one in one line, of at most 1000 characters"
+        for path in paths
+        if not path.isprintable() or path.endswith("\\") or len(path) > 1000
+    ]
+    if (size := len(spec.to_json())) > FILE_MAX // 2:
+        errors.append(f"its command and settings have {size} bytes, and {FILE_MAX // 2} are allowed: use files")
+    return errors + find_container_name_errors(service) + _backup.errors(service)
 
 
 def errors_of(service: Service) -> list[str]:
@@ -216,13 +257,9 @@ def errors_of(service: Service) -> list[str]:
     if service.health and bool(service.health.command) == service.health.from_image:
         errors.append("health needs either command, or from_image for the check that the image brings")
     errors += _port_errors(service) + _announce_errors(service) + _schedule_errors(service)
-    errors += _file_errors(service) + _order.once_errors(service) + _backup.errors(service)
+    errors += _file_errors(service) + _order.once_errors(service)
     errors += _environment_errors(service) + _text_errors(service)
-    errors += [
-        f"volumes holds {json.dumps(name)}: give the name of a volume, or an absolute path, in one line"
-        for name in own_data(service)
-        if not VOLUME_NAME.fullmatch(re.sub("%[A-Za-z]", "x", name)) or name.endswith("\\")
-    ]
+    errors += _find_config_errors(service) if _has_config(service) else []
     if service.is_global:
         errors += [
             f"global and constraints.{key} are mutually exclusive: {_ON_EACH}"
@@ -267,8 +304,9 @@ def validate(deployment: Deployment, now: float) -> list[str]:
         errors += _name_errors("proxy", proxy.name)
         own = _proxy.errors_of(proxy, now) + _metadata_errors("metadata", proxy.metadata)
         errors += [f"proxy {proxy.name}: {error}" for error in own]
-    errors += network.errors(services) + namespaces.errors(services) + _order.errors(services)
-    errors += standby.errors(deployment)
+    readable = list(filter(_has_config, services))
+    errors += network.errors(readable) + namespaces.errors(services) + _order.errors(services)
+    errors += standby.errors(deployment) if len(readable) == len(services) else []
     proxy_names = [proxy.name for proxy in proxies]
     errors += [
         f'proxy "{name}" has the name of a service or of another proxy: give it another one'

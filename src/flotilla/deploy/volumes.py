@@ -22,7 +22,6 @@ from ..common.volumes import Home, Volume, VolumeIndex, is_folder, overlaps
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from . import data
-from .claims import mounts_of
 from .stored import claims_of
 
 NEW_VOLUMES = "begin without those data (--new-volumes, service_new_volumes)"
@@ -232,7 +231,7 @@ class VolumePlanner:
         left -= {expand(name, one.unit("1")) for one in before.services for name in data.own_data(one)}
         recorded = {one.name for one in self._state.volumes}
         for service in self._deployment.services:
-            mounts = {one.target: one for one in mounts_of(service.volumes, service.arguments)}
+            mounts = {one.target: one for one in service.config.mounts}
             same = before.service(service.name)
             # a dry run does not know the VOLUME of an image that has yet to be pulled or built
             is_known = same and (service.pinned_image or same.image == service.image)

@@ -16,7 +16,7 @@ from ..common import codec
 from ..common.network import CONTROL_SOCKET, NetworkReport
 from ..common.unit.faults import NETWORK, Health
 
-SECONDS = 30.0
+SECONDS, RELEASE_SECONDS = 30.0, 10.0
 #: Seconds after which the service repeats the machine's health, and after which its silence is a fault.
 HEARTBEAT, SILENCE = 10.0, 45.0
 _LINE_MAX = 2**24
@@ -58,3 +58,14 @@ async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCK
         elif time.monotonic() > heard + SILENCE:
             tell(Health({NETWORK: "has a supervisor that does not answer: see 'journalctl -u flotilla-supervisor'"}))
         await asyncio.sleep(2.0)
+
+
+async def release(unit: str) -> None:
+    """Have the container removed that was kept for a unit which is no longer installed, if the unit has left."""
+    if os.path.exists(f"/run/flotilla/replicas/{unit}"):  # noqa: ASYNC240 (in memory)
+        with suppress(OSError):  # the supervisor finds it by itself, a little later
+            async with asyncio.timeout(RELEASE_SECONDS):
+                reader, writer = await asyncio.open_unix_connection(CONTROL_SOCKET)
+                with closing(writer):
+                    writer.write(json.dumps({"action": "release", "unit": unit}).encode() + b"\n")
+                    await reader.readline()

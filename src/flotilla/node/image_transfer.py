@@ -41,9 +41,8 @@ from ..common.machine_requests import Image, ImageDelivery, ImageFetch, MachineR
 from ..common.network import MESH
 from ..common.reserved_ports import REPLICA_PORTS
 from . import images
-from .container.arguments import next_replica_port
-from .container.system import STATE
 from .programs import mesh_address, output
+from .transfer_ports import STATE, next_replica_port
 
 SPOOL = "/var/tmp"  # on the disk: /tmp may be in memory
 CONNECT_SECONDS = 10

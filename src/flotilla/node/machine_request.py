@@ -11,7 +11,6 @@ from __future__ import annotations
 import contextlib
 import io
 import json
-import os
 import re
 import shutil
 import socket
@@ -25,9 +24,9 @@ from typing import Any
 from ..client.errors import CtlError
 from ..client.session import Session, out
 from ..common import codec
-from ..common.layout import installed
 from ..common.machine_requests import ForeignContainer, Listener, MachineReport, MachineRequest, VolumeReport
 from ..common.volumes import is_folder
+from . import supervisor
 from .images import images, pull
 from .programs import output, run
 from .storage import Storage
@@ -41,10 +40,8 @@ PROGRAMS = {
     "keepalived": "keepalived",
 }
 UNITS = Path("/run/fleet/units")
-INVOCATIONS = Path("/run/systemd/units")
 #: The end of the name of a container whose application the cluster is taking over.
 REPLACED = ".replaced"
-CONTAINER = f"{installed().library}/container"
 #: Tables of nftables that are ours, or in which the supervisor can let its packets through.
 _OPEN_TABLES = re.compile(r"flotilla.*|netavark|docker-bridges|filter|nat|mangle|raw")
 
@@ -112,20 +109,19 @@ def _blocks_containers(image: str) -> bool:
     if all(_OPEN_TABLES.fullmatch(name) and (family, name) != ("inet", "filter") for family, name in tables):
         return False
     script = 'nc -w 3 "$(sed -n "s/^nameserver //p" /etc/resolv.conf)" 53 </dev/null || echo blocked'
-    return "blocked" in run(CONTAINER, "--once", "--join=", "--pull=never", image, "sh", "-c", script).stdout
+    config = {"command": ["sh", "-c", script]}
+    spec = {"service": "", "name": "flotilla-probe", "image": image, "pull": "never", "config": config}
+    try:
+        return "blocked" in run(*supervisor.create_one_off({"unit": "", "spec": spec})).stdout
+    except OSError:  # the machine lacks that image; a replica that cannot resolve names fails with its own words
+        return False
 
 
 def outdated_units(application: str) -> Iterator[str]:
     """Yield the application's units on this machine that were started before an environment file of theirs changed."""
-    for path in sorted(UNITS.glob("*.service")):
-        # systemd makes this link at each start, and removes it when the unit has ended
-        started = INVOCATIONS / f"invocation:{path.name}"
-        if not started.is_symlink() or f"Group={application}" not in path.read_text(errors="replace").splitlines():
-            continue
-        command = output("systemctl", "show", "--property=ExecStart", "--value", path.name)  # specifiers filled in
-        files = [name for name in re.findall(r'--env-file=([^" ]+)', command) if not name.startswith("/run/fleet/")]
-        if any(os.path.exists(name) and os.stat(name).st_ctime_ns > started.lstat().st_mtime_ns for name in files):
-            yield path.name
+    for unit in supervisor.ask({"action": "outdated"})["units"]:
+        if f"Group={application}" in (UNITS / unit).read_text(errors="replace").splitlines():
+            yield unit
 
 
 def _backup_errors(session: Session, request: MachineRequest, files: Mapping[str, str]) -> Iterator[str]:

@@ -11,7 +11,7 @@ from ..client.errors import CtlError, UsageError
 from ..client.session import Session
 from ..common import codec
 from ..common.network import NetworkReport
-from .container.network import ask
+from .supervisor import ask
 
 PAUSE = 0.2
 

@@ -28,9 +28,9 @@ from ..common.unit.name import expand
 from ..common.unit.records import FILES, SYSTEM_FOLDERS
 from ..common.volumes import covers, is_bind, is_folder, is_old_copy
 from . import restic
-from .container.subfolders import open_below
 from .restic import GOES_ON, OLD, REPLACED, RESTORED, Backup, Repository
 from .storage import inspect_volume
+from .subfolders import open_below
 
 UNITS = Path("/run/fleet/units")
 RECORDS = Path("/var/lib/flotilla/volumes")

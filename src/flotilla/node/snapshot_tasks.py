@@ -32,9 +32,9 @@ from ..common import machine_requests as requests
 from ..common.machine_requests import VolumeReport, VolumeTask
 from ..common.volumes import is_folder, size_text
 from . import pool, volume_tasks
-from .container.network import has_engine_fault
 from .programs import mesh_address, output, reason
 from .storage import Marker, Storage, StorageWithoutEngine
+from .supervisor import has_engine_fault
 from .volume_tasks import RESERVE, VANISHED
 
 #: Seconds for which each end waits for the other.

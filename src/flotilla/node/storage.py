@@ -25,9 +25,9 @@ from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.volumes import VOLUME_NAME, is_folder, overlaps
 from . import pool
-from .container.required_volumes import release
-from .container.subfolders import MOUNTS
 from .programs import output, reason, run
+from .required_volumes import release
+from .subfolders import MOUNTS
 
 FOLDER_MARKERS = Path("/var/lib/flotilla/volumes")
 INCOMING = "flotilla-incoming"
@@ -256,7 +256,7 @@ class Storage:
         self.path = None
 
     def _release(self) -> None:
-        """Remove what keeps the engine from removing a volume: containers that a power cut has left, and a link."""
+        """Remove what keeps the engine from removing a volume: stopped replicas, and a link."""
         ended = ("--filter=label=flotilla", "--filter=status=exited", "--filter=status=created")
         if ids := output("docker", "ps", "--all", "--quiet", f"--filter=volume={self.name}", *ended).split():
             run("docker", "rm", *ids)  # they may go with another of their volumes; one that stays is refused below

@@ -30,11 +30,10 @@ from ..common import machine_requests as requests
 from ..common.atomic_file import write_atomic
 from ..common.machine_requests import COPY_SECONDS, VolumeReport, VolumeTask
 from ..common.volumes import is_folder, size_text
-from . import replica
-from .container import required_volumes
-from .container.arguments import next_replica_port
+from . import replica, required_volumes
 from .programs import mesh_address, output, run
 from .storage import Marker, Storage, digest, exchange
+from .transfer_ports import next_replica_port
 
 STATE = Path("/run/flotilla/transfers")
 #: Bytes that a machine keeps free beside a copy.

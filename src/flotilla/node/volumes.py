@@ -165,7 +165,9 @@ def _before(replica: Replica) -> None:
     """A stop waits for it: the command would go on in the container, and spoil the copy of the next backup."""
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
     try:
-        restic.run(["docker", "exec", replica.container, "sh", "-c", replica.settings["before"]])
+        restic.run(
+            ["docker", "exec", _find_container(replica) or replica.container, "sh", "-c", replica.settings["before"]]
+        )
     finally:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
 
@@ -191,7 +193,7 @@ def _back_up(replica: Replica, at_rest: bool) -> list[Backup]:
     if replica.is_empty():
         tell("volumes are empty: there is nothing to save")
         return []
-    if at_rest and restic.run(["docker", "ps", "--quiet", f"--filter=name=^{replica.container}$"]).strip():
+    if at_rest and _find_container(replica):
         raise CtlError(f"container {replica.container} still runs, and may change its volumes: stop it")
     if not at_rest:
         if replica.settings["before"]:
@@ -433,3 +435,9 @@ def volumes(session: Session, arguments: list[str]) -> int:
 def manage_backups(session: Session, arguments: list[str]) -> int:
     """Run ``fleetctl volumes``, for people."""
     return _run_action(_manage, session, arguments)
+
+
+def _find_container(replica: Replica) -> str:
+    """Return the id of a replica's running container, or "". It may have a container_name."""
+    ids = restic.run(["docker", "ps", "--quiet", f"--filter=label=flotilla.unit={replica.unit}"]).split()
+    return ids[0] if ids else ""

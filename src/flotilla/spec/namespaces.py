@@ -51,7 +51,4 @@ def resolve(service: Service, services: Sequence[Service]) -> Service:
     constraints = service.constraints
     if not (owner.is_global or constraints.machine_of or owner.constraints.machine_of == service.unit("1")):
         constraints = replace(constraints, machine_of=owner.unit("1"), sticky=None)
-    container = owner.container.replace("%i", "1")
-    return replace(
-        service, constraints=constraints, namespace_owner=(owner.unit("1"), container), joined_by=joined_by or ()
-    )
+    return replace(service, constraints=constraints, namespace_unit=owner.unit("1"), joined_by=joined_by or ())

@@ -10,10 +10,15 @@ which is why those texts have Ansible's markup. Where a field is 0 or empty, the
 from __future__ import annotations
 
 import dataclasses
+import functools
 import re
 from collections.abc import Mapping, Sequence
 
+from ..common.network import ETCD_ENDPOINT
+from .container import ContainerConfig, merge_configs
 from .keys import key
+from .replica import START_FIRST, STOP_FIRST, PlacedFile
+from .run_options import parse_arguments, parse_port, parse_size, parse_volume
 
 # address:host:container/protocol, of which only the third is needed
 PORT = re.compile(
@@ -34,15 +39,6 @@ class File:
         " C(.flotilla/replaced) of that volume.",
         default=False,
     )
-
-
-@dataclasses.dataclass(frozen=True)
-class PlacedFile:
-    """A file of a container, with the paths at which machines have its content, in one or more parts."""
-
-    path: str
-    parts: Sequence[str]
-    writable: bool = False
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -119,6 +115,18 @@ class Health:
         "How many checks in a row have to fail before a replica counts as unhealthy.", default=0, shown_default=3
     )
     start_period: int = key("Seconds in which failed checks of a new version do not count.", default=0)
+
+    def to_config(self) -> ContainerConfig:
+        """Return the check as a container has it; nothing for that of the image."""
+        if not (command := self.command):
+            return ContainerConfig()
+        return ContainerConfig(
+            health_test=("CMD", *map(str, command)) if isinstance(command, list) else ("CMD-SHELL", str(command)),
+            health_interval=self.interval or 5,
+            health_timeout=self.timeout or 5,
+            health_retries=self.retries or 3,
+            health_start_period=self.start_period or None,
+        )
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -224,7 +232,7 @@ class Service:
         guard=True,
     )
     environment: Mapping[str, object] = key(
-        "Environment variables. Operators can read them in units; passwords belong in C(secret_environment). Write"
+        "Environment variables. Operators can read them in releases; passwords belong in C(secret_environment). Write"
         ' V("true") and V("") in quotes, or YAML does not read them as strings.',
         default_factory=dict,
     )
@@ -292,6 +300,18 @@ class Service:
         default=False,
     )
     parallel: int = key("How many replicas are updated at a time.", default=0, shown_default=1)
+    update_order: str = key(
+        "Whether a replica's new container is up before the old one stops (V(start-first)), or starts after that"
+        " (V(stop-first)). By default it stops first if it writes to a volume, has a port of its machine, or is a"
+        " single replica that listens on no port.",
+        default="",
+        choices=(START_FIRST, STOP_FIRST),
+    )
+    concurrent_volumes: Sequence[str] = key(
+        "Those of its volumes and folders that two containers may write to at once, such as one for uploads, and never"
+        " that of a database. V(start-first) requires this of all that it writes to.",
+        default=(),
+    )
     pull: str = key(
         "When the tag is looked up in its registry: V(missing) only while no machine has the image, V(always) at"
         " each deployment.",
@@ -315,7 +335,7 @@ class Service:
         shown_default=300,
     )
     stop_timeout: int = key("Seconds that the container has to exit before it is killed.", default=10)
-    arguments: Sequence[str] = key("Further options of C(docker run).", default=())
+    arguments: Sequence[str] = key("Further options of C(docker run). One that is unsupported is refused.", default=())
     wait_for_ports: Sequence[int] | None = key(
         "Container ports of which one must accept connections before a replica without a health check is up. The"
         " default is the TCP ports of C(ports) and C(announce). With an empty list it only has to run for a second.",
@@ -335,11 +355,14 @@ class Service:
         default_factory=dict,
     )
 
+    compose_config: ContainerConfig | None = None
+    """What a compose file says of its containers, beyond the keys above."""
+
     # What the planner adds.
     placed_files: Sequence[PlacedFile] = ()
     """Where machines have the content of its ``files``."""
-    namespace_owner: tuple[str, ...] = ()
-    """The unit and the container of the replica whose namespaces it joins; empty without ``namespaces``."""
+    namespace_unit: str = ""
+    """The unit of the replica whose namespaces it joins; empty without ``namespaces``."""
     joined_by: Sequence[str] = ()
     """The units that run all the time in the namespaces of its first replica."""
     affinity: str = ""
@@ -356,6 +379,23 @@ class Service:
     """The shortest ``standby`` of its deployment, if it has ``data``."""
     pinned_image: str = ""
     """The digest or id that its containers run; "" if they run ``image`` by its name."""
+
+    @functools.cached_property
+    def config(self) -> ContainerConfig:
+        """What all its keys say of its containers. Raises ValueError unless it has been validated."""
+        of_etcd = dict.fromkeys(("ETCD_ENDPOINTS", "ETCDCTL_ENDPOINTS") if self.etcd else (), ETCD_ENDPOINT)
+        own = ContainerConfig(
+            command=self.command,
+            environment={**of_etcd, **{name: str(value) for name, value in self.environment.items()}},
+            env_file=self.environment_files,
+            # a bare number that is announced is for the cluster alone, which needs no published port
+            ports=[parse_port(one) for one in self.ports if not (one.isdigit() and int(one) in self.announce)],
+            volumes=[parse_volume(one) for one in self.volumes],
+            mem_limit=parse_size(self.resources.memory) if self.resources.memory else None,
+            cpus=self.resources.cpus,
+        )
+        health, of_compose = (self.health or Health()).to_config(), self.compose_config or ContainerConfig()
+        return merge_configs(own, health, of_compose, parse_arguments(self.arguments))
 
     @property
     def joins(self) -> str:
@@ -379,7 +419,7 @@ class Service:
 
     @property
     def container(self) -> str:
-        """The name of a replica's container, with ``%i`` for its number."""
+        """The name of a replica, and by default of its container, with ``%i`` for its number."""
         return self.name if self.alone else f"{self.name}-%i"
 
     def unit(self, replica: str) -> str:

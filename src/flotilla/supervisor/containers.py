@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Follows this machine's containers by the engine's events, and serves the program "container" that starts them."""
+"""Follows this machine's containers by the engine's events: their state, health and address."""
 
 from __future__ import annotations
 
@@ -14,14 +14,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 from ..common import codec
 from ..common.atomic_file import write_atomic
-from ..common.network import ENGINE_NETWORK, UNHEALTHY, NetworkService, NetworkSettings
-from ..common.unit import records
+from ..common.network import UNHEALTHY, NetworkService, NetworkSettings
 from ..fleetd.docker_api import is_podman
 from ..fleetd.model import encode_record
-from .engine import LEASE_LABEL, SERVICE_LABEL, Engine, Json
+from ..spec.container import ContainerConfig, Mount
+from .engine import Engine
+from .inspection import LEASE_LABEL, SERVICE_LABEL, UNIT_LABEL, Inspection
 from .network import checks, leases, rules
 from .network.leases import Lease, Leases
 from .network.resolver import machine_settings
@@ -29,8 +31,8 @@ from .network.system import run
 
 log = logging.getLogger(__name__)
 
-#: Before the name of a unit, the named pipe at which its main process waits for the end of its container.
-WAITING = "/run/flotilla/waiting-"
+#: Seconds for which a start waits for an engine that does not answer.
+LISTING_SECONDS = 60.0
 RETRY = 0.5
 _IN_NAMESPACE = "ip -json link && echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet && exec nft --file -"
 
@@ -41,21 +43,28 @@ def bridge_port(links: str, address: str) -> rules.BridgePort | None:
     return next((rules.BridgePort(link["link_index"], link["address"], address) for link in outward), None)
 
 
-def wake(unit: str) -> None:
-    """Have a unit's main process look at its container."""
-    # nobody waits there
-    with suppress(OSError):
-        pipe = os.open(WAITING + unit, os.O_WRONLY | os.O_NONBLOCK)
-        try:
-            os.write(pipe, b"\n")
-        finally:
-            os.close(pipe)
+def observe(lease: Lease, known: Inspection) -> Lease:
+    """Return a lease with what the engine says of its container."""
+    is_same_run = lease.container in ("", known.id) and lease.pid == known.pid
+    # during an update the new container has a suffix, and afterwards the old one
+    names = (known.name.removesuffix(".new"), known.hostname)
+    return replace(
+        lease,
+        container=known.id,
+        pending=lease.pending and not known.pid,
+        names=tuple(dict.fromkeys(one.lower() for one in names if one)),
+        pid=known.pid,
+        unhealthy=known.is_paused or known.health == "unhealthy",
+        paused=known.is_paused,
+        up=lease.up and is_same_run,
+        leaving=lease.leaving and is_same_run,
+    )
 
 
-def is_alive(lease: Lease) -> bool:
+def is_alive(pid: int, container: str) -> bool:
     """Whether a container's first process is there, by the kernel alone. Another one may have got its number."""
     try:
-        return bool(lease.pid) and lease.container in Path(f"/proc/{lease.pid}/cgroup").read_text("utf-8", "replace")
+        return bool(pid) and container in Path(f"/proc/{pid}/cgroup").read_text("utf-8", "replace")
     except OSError:
         return False
 
@@ -90,7 +99,15 @@ class Containers:
         self._started: asyncio.Queue[Lease] = asyncio.Queue()
         self._attached: dict[str, int] = {}
         """By the keys of leases, the processes whose namespaces were or will be entered."""
-        self._looking = asyncio.Lock()
+        self.known: dict[str, Inspection] = {}
+        """The containers that have joined the network, running or not, by id."""
+        self.is_listed = asyncio.Event()
+        """Set once ``known`` is complete."""
+        self.has_no_engine = False
+        self.on_running: Callable[[str], None] = lambda _unit: None
+        """Is called with the unit of each container that is seen to have started."""
+        self._looking: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._changes: WeakValueDictionary[str, asyncio.Event] = WeakValueDictionary()
         # there is none after a reboot
         with suppress(OSError, ValueError):
             self.leases = {one.key: one for one in codec.decode(Leases, json.loads(self._file.read_bytes())).leases}
@@ -114,19 +131,32 @@ class Containers:
         if lease.pid and lease.has_address and self._attached.get(lease.key) != lease.pid:
             self._attached[lease.key] = lease.pid
             self._started.put_nowait(lease)
-        if lease.unit and not (lease.pid or lease.pending):
-            wake(lease.unit)
         if lease != before:
-            self._mark(lease.unit)
             self._changed()
 
-    def _mark(self, unit: str) -> None:
-        """fleetd tells people of a replica that stays unhealthy."""
-        path = Path(records.UNHEALTHY + unit)
-        if unit and any(one.unit == unit and one.state == UNHEALTHY for one in self.leases.values()):
-            path.touch()
-        elif unit:
-            path.unlink(missing_ok=True)
+    def list_of(self, unit: str) -> list[Inspection]:
+        """Return the containers of a unit."""
+        return [one for one in self.known.values() if one.labels.get(UNIT_LABEL) == unit and one.unit]
+
+    def wake(self, *units: str) -> None:
+        """End :meth:`await_change` for these units."""
+        for unit in units:
+            if event := self._changes.pop(unit, None):
+                event.set()
+
+    async def await_change(self, unit: str, seconds: float | None = None) -> None:
+        """Return when a container of a unit may have changed, or after so many seconds."""
+        with suppress(TimeoutError):  # the caller looks again either way
+            async with asyncio.timeout(seconds):
+                await self._changes.setdefault(unit, asyncio.Event()).wait()
+
+    async def await_listing(self) -> None:
+        """Return once it is known which containers there are. Raises OSError if the engine does not tell."""
+        try:
+            async with asyncio.timeout(LISTING_SECONDS):
+                await self.is_listed.wait()
+        except TimeoutError:
+            raise OSError("the container engine does not answer: see 'systemctl status docker'") from None
 
     async def attach(self) -> None:
         """Find the bridge port of each container that starts, and give it the rules for 127.0.0.11, for ever.
@@ -151,35 +181,48 @@ class Containers:
                 with suppress(OSError):  # the next start finds the port again, a moment later
                     self.save()
 
-    def _is_genuine(self, new: Lease, known: Json) -> bool:
+    def _is_genuine(self, new: Lease, known: Inspection) -> bool:
         """Whether a container's labels are those of a lease. An image can bring any labels."""
         if "/" in new.unit:
             return False
         if not (checks.is_address(new.key) and checks.is_within(new.key, self._settings.container_range)):
-            return new.key in self.leases
-        attached = ((known.get("NetworkSettings") or {}).get("Networks") or {}).get(ENGINE_NETWORK) or {}
-        return not known["State"].get("Running") or attached.get("IPAddress") == new.key
+            return new.key in self.leases or (not new.has_address and bool(known.unit))
+        return not known.pid or known.address == new.key
 
-    async def look(self, container: str) -> Lease | None:
-        """Take what the engine says of a container, by id or name, and return its lease. Raises OSError."""
-        async with self._looking:  # an older answer must not overwrite a newer one
+    async def refresh(self, container: str) -> Inspection | None:
+        """Take and return what the engine says of a container, by id; None if it is gone. Raises OSError."""
+        async with self._looking.setdefault(container, asyncio.Lock()):  # an older answer must not replace a newer one
             known = await self._engine.inspect(container)
-            if known is None:
-                for lease in [one for one in self.leases.values() if one.container == container]:
-                    self._set(Lease(lease.key, lease.service, lease.unit, lease.since))
-                return None
-            labels = known["Config"].get("Labels") or {}
-            if (key := labels.get(LEASE_LABEL)) is None:
-                return None
-            new = Lease(key, labels.get(SERVICE_LABEL, ""), labels.get("flotilla.unit", ""), time.monotonic())
-            if not self._is_genuine(new, known):
-                return None
-            held = self.leases.get(key, new)
-            is_other = held.service != new.service or held.container not in ("", known["Id"])
-            if is_other and (held.pid or held.pending) and not known["State"].get("Running"):
-                return None  # a leftover of before a reboot, whose address is another container's now
-            self._set(leases.observed(new if held.service != new.service else held, known))
-            return self.leases[key]
+        before = self.known.pop(container, None)
+        if known is None:
+            if lease := self.find_lease(container):
+                self._set(Lease(lease.key, lease.service, lease.unit, lease.since))
+        elif LEASE_LABEL in known.labels:
+            self.known[container] = known
+            self._observe(known)
+            if known.unit and known.pid and not (before and before.pid == known.pid):
+                self.on_running(known.unit)
+        self.wake(*(one.labels.get(UNIT_LABEL, "") for one in (before, known) if one))
+        return known
+
+    def _observe(self, known: Inspection) -> None:
+        labels = known.labels
+        new = Lease(labels[LEASE_LABEL], labels.get(SERVICE_LABEL, ""), labels.get(UNIT_LABEL, ""), time.monotonic())
+        held = self.leases.get(new.key, new)
+        is_other = held.service != new.service or held.container not in ("", known.id)
+        # a stopped container does not take an address that another one has
+        if self._is_genuine(new, known) and (known.pid or not (is_other and (held.container or held.pending))):
+            self._set(observe(held if (held.service, held.unit) == (new.service, new.unit) else new, known))
+
+    def find_lease(self, container: str) -> Lease | None:
+        return next((one for one in self.leases.values() if one.container == container), None)
+
+    async def _list_all(self) -> None:
+        had = {*self.known, *(one.container for one in self.leases.values())} - {""}
+        for container in had.union(await self._engine.containers()):
+            await self.refresh(container)
+        self.is_listed.set()
+        self.wake(*list(self._changes))
 
     async def follow(self) -> None:
         """Keep the leases in line with the engine, for ever. While it is away its containers run on."""
@@ -188,16 +231,10 @@ class Containers:
             try:
                 async for container in self._engine.events():
                     if container:
-                        await self.look(container)
+                        await self.refresh(container)
                         continue
                     self._on_engine()
-                    for one in {*await self._engine.containers(), *(one.container for one in self.leases.values())} - {
-                        ""
-                    }:
-                        await self.look(one)
-                    for path in Path(WAITING).parent.glob(f"{Path(WAITING).name}*"):
-                        if not any(WAITING + one.unit == str(path) and one.pid for one in self.leases.values()):
-                            wake(str(path).removeprefix(WAITING))
+                    await self._list_all()
                     self.is_known.set()
                     said = ""
             except OSError as error:
@@ -207,67 +244,61 @@ class Containers:
             self.is_known.set()
             await asyncio.sleep(RETRY)
 
-    async def join(self, service: NetworkService, unit: str, mode: str, subnet: str) -> list[str]:
-        """Hand out a lease for a container that is about to be made; returns its options. Raises OSError.
+    def join(self, service: NetworkService, unit: str, mode: str, subnet: str, key: str = "") -> ContainerConfig:
+        """Hand out a lease for a container that is about to start, and return its settings. Raises OSError.
 
         :param mode: bridge, host, or none for a container in any other network
+        :param key: of the lease that a kept container has
         """
-        for lease in [one for one in self.leases.values() if unit and one.unit == unit]:
-            if lease.container:
-                await self.look(lease.container)  # its removal may be on the way
-            elif lease.pending:
-                self._set(replace(lease, pending=False))
-        now = time.monotonic()
-        key = (
-            leases.free_address(self.leases, subnet, unit, now) if mode == "bridge" else f"{mode}/{os.urandom(6).hex()}"
-        )
-        self._set(Lease(key, service.name, unit, now, pending=True))
+        for lease in [one for one in self.leases.values() if unit and one.unit == unit and one.pending]:
+            self._set(replace(lease, pending=False))
+        now, container = time.monotonic(), self.leases[key].container if key in self.leases else ""
+        if mode == "bridge":
+            key = key or leases.free_address(self.leases, subnet, unit, now)
+        key = key or f"{mode}/{os.urandom(6).hex()}"
+        self._set(Lease(key, service.name, unit, now, pending=True, container=container))
         self.save()
-        options = [f"--label={LEASE_LABEL}={key}", f"--label={SERVICE_LABEL}={service.name}"]
+        config = ContainerConfig(labels={LEASE_LABEL: key, SERVICE_LABEL: service.name})
         if mode != "bridge":
-            return options
-        options += [f"--network={ENGINE_NETWORK}", f"--ip={key}", f"--dns={self._settings.resolver}"]
-        options.append(f"--mac-address={leases.derive_mac(key)}")  # a service's own comes later, and counts
+            return config
+        config = replace(config, dns=[self._settings.resolver], mac_address=leases.derive_mac(key))
         if is_podman():
-            return options
+            return config
         # docker's own file leads to its resolver, which answers for the containers of all applications
         path = self._directory / f"resolv-{key}.conf"
+        if path.is_dir():  # docker makes a folder for a container that is started by hand after a boot
+            path.rmdir()
         write_atomic(path, resolv_conf(self._settings.resolver, service))
-        return [*options, f"--volume={path}:/etc/resolv.conf"]
+        return replace(config, volumes=[Mount(str(path), "/etc/resolv.conf")])
 
-    async def set_up(self, container: str) -> None:
+    def end_joining(self, container: str) -> None:
+        """Note that a container's start is over, whether it runs or not."""
+        if lease := self.find_lease(container):
+            self._set(replace(lease, pending=False))
+
+    def set_up(self, container: str) -> None:
         """Note that a container is up. It takes over from the others of its unit. Raises OSError."""
-        if lease := await self.look(container):
+        if lease := self.find_lease(container):
             self._set(replace(lease, up=True, leaving=False))
             for other in [one for one in self.leases.values() if one.unit == lease.unit and one.key != lease.key]:
                 self._set(replace(other, leaving=bool(other.pid)))
             self.save()
 
-    def note_ended(self) -> None:
-        """Ask the kernel which containers have ended, as no events tell while the engine does not answer."""
-        for lease in [one for one in self.leases.values() if one.pid and not is_alive(one)]:
-            self._set(replace(lease, pid=0))
-
-    def running(self, name: str) -> list[Lease]:
-        """Return the running containers of a name, without asking the engine."""
-        self.note_ended()
-        return [one for one in self.leases.values() if one.pid and one.names[:1] == (name.lower(),)]
-
-    def set_leaving_without_engine(self, name: str) -> Lease | None:
-        """As :meth:`set_leaving`, for all running containers of a name."""
-        found = self.running(name)
-        for lease in found:
+    def set_leaving(self, container: str) -> Lease | None:
+        """Note that a container is about to be stopped; returns its lease as it was."""
+        if lease := self.find_lease(container):
             self._set(replace(lease, leaving=True))
-        return next(iter(found), None)
+        return lease
+
+    def note_engine(self, has_none: bool) -> None:
+        """Note whether the engine has a fault. No events tell then which containers end, so the kernel is asked."""
+        self.has_no_engine = has_none
+        if has_none:
+            for lease in [one for one in self.leases.values() if one.pid and not is_alive(one.pid, one.container)]:
+                self._set(replace(lease, pid=0))
+            self.wake(*list(self._changes))
 
     @property
     def unhealthy(self) -> tuple[str, ...]:
         """The units whose containers fail their health checks."""
         return tuple(sorted({one.unit for one in self.leases.values() if one.state == UNHEALTHY and not one.paused}))
-
-    async def set_leaving(self, container: str) -> Lease | None:
-        """Note that a container is about to be stopped; returns its lease as it was. Raises OSError."""
-        if lease := await self.look(container):
-            self._set(replace(lease, leaving=True))
-            self.save()
-        return lease

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """flotilla-supervisor.service: wires the parts together, and answers requests at its control socket.
 
-A request and its answer are one line of JSON each. ``action`` is ``join``, ``up``, ``leave`` or ``processes`` from the
-program "container", or ``report`` from fleetd. To ``health`` there is a line at each change, for as long as it is read.
+A request and its answer are one line of JSON each. ``action`` is ``report``, ``engine``, ``outdated``, ``create`` or
+``release``. To ``health`` there is a line at each change, for as long as it is read. Units use calls.py.
 """
 
 from __future__ import annotations
@@ -42,16 +42,23 @@ from ..common.network import (
 from ..common.sd_notify import notify
 from ..common.unit.faults import NETWORK, Health
 from ..fleetd.files import Cipher, FileStore
+from ..fleetd.model import Target, Unit, decode_target, decode_unit
 from ..fleetd.supervisor_client import HEARTBEAT
+from ..spec.container import ContainerConfig
+from ..spec.replica import OneOff
 from .containers import Containers
 from .engine import Engine
-from .network import announcer, haproxy, kernel, leases, mesh, probe, proxy
+from .factory import Factory
+from .images import prune_daily
+from .inspection import Inspection
+from .network import announcer, checks, haproxy, kernel, leases, mesh, probe, proxy
 from .network.gateway_unit import GatewayUnit
 from .network.registry import Registry
 from .network.resolver import Resolver
 from .network.rules import BridgePort
 from .network.system import Job
 from .network.view import View
+from .replicas import Replicas
 from .vitals import Vitals
 
 log = logging.getLogger("flotilla.supervisor")
@@ -100,13 +107,15 @@ class Supervisor:
         self._registry = Registry(lambda: load(FLEET_CONF)[0], machine, self._on_change, self._on_file)
         self._engine = Engine()
         self._containers = Containers(settings, self._engine, RUNTIME, self._on_change, self._on_engine)
+        self._factory = Factory(self._engine, self._containers, self, machine)
+        self._replicas = Replicas(self._factory, machine, self._read_placement)
         self._mesh = mesh.Mesh(settings, machine)
         self._kernel, self._proxy = kernel.Kernel(settings), proxy.Proxy()
         self._gateway_unit = GatewayUnit(RUNTIME, lambda: load(FLEET_CONF)[0])
         self._announcer = announcer.Announcer(config.socket)
         self._known = View(settings, machine, metadata=config.metadata, etcd_hosts=_etcd_hosts(config))
         self._is_stale = True
-        self._vitals = Vitals(self._engine, self._is_cut_off, self._on_change)
+        self._vitals = Vitals(self._engine, self._is_cut_off, self._on_vitals)
         self._health_changed = asyncio.Event()
         self._own = Peer(socket.gethostname(), "", settings.address, settings.port)
         self._links: dict[str, Link] = {}
@@ -187,6 +196,10 @@ class Supervisor:
         ):
             job.kick()
 
+    def _on_vitals(self) -> None:
+        self._containers.note_engine(self._vitals.has_no_engine)
+        self._on_change()
+
     def _on_file(self, name: str) -> None:
         if not name or name.partition("/")[0] in (self._certificate_groups or ()):
             self._certificates.kick()
@@ -208,6 +221,7 @@ class Supervisor:
         while True:
             for _round in range(int(REPAIR_SECONDS / PROBE_SECONDS)):
                 await asyncio.sleep(PROBE_SECONDS)
+                self._containers.note_engine(self._vitals.has_no_engine)
                 self._probe.kick()
                 self._gateway.kick()  # its certificate or password may have been replaced
                 self._save()
@@ -302,27 +316,42 @@ class Supervisor:
             await self._certificates.done()
         await self._proxy.apply(self.view())
 
-    # requests
+    # the network, as factory.Network describes it
 
-    async def _join(self, name: str, unit: str, mode: str) -> list[str]:
-        async with asyncio.timeout(JOIN_SECONDS):
-            while self._why_not_joinable(name):
-                # the release stores a service before its units, so this machine may only be late
-                with suppress(e.EtcdError):
-                    await self._registry.read()
-                await self._bridge.done()
-                if self._why_not_joinable(name):
-                    await asyncio.sleep(0.2)
-        view = self.view()
-        service = view.services.get(name) or NetworkService(name, 0)
-        options = await self._containers.join(service, unit, mode, self._own.subnet)
+    async def await_service(self, service: str) -> list[str]:
+        await _within(JOIN_SECONDS, self._await_joinable(service))
+        if why := self._why_not_joinable(service):
+            raise OSError(why)
+        services = self.view().services
+        uses = services[service].uses if service and services[service].host_network else {}
+        numbers = {alias: services[other].number for alias, other in uses.items() if other in services}
+        return [f"{alias}:{self._settings.service_address(number)}" for alias, number in numbers.items()]
+
+    async def _await_joinable(self, service: str) -> None:
+        while self._why_not_joinable(service):
+            # the release stores a service before its units, so this machine may only be late
+            with suppress(e.EtcdError):
+                await self._registry.read()
+            await self._bridge.done()
+            if self._why_not_joinable(service):
+                await asyncio.sleep(0.2)
+
+    async def join(self, service: str, unit: str, mode: str, key: str = "") -> ContainerConfig:
+        known = self.view().services.get(service) or NetworkService(service, 0)
+        config = self._containers.join(known, unit, mode, self._own.subnet, key)
         if error := await self._rules.done() or self._prepare.error:
             raise OSError(f"this machine {error}")
-        if service.etcd and (error := await self._gateway.done()):
+        if known.etcd and (error := await self._gateway.done()):
             raise OSError(f"this machine {error}")
-        used = {alias: view.services[other] for alias, other in service.uses.items() if other in view.services}
-        hosts = [f"--add-host={alias}:{self._settings.service_address(one.number)}" for alias, one in used.items()]
-        return [*options, *hosts] if mode == "host" else options
+        return config
+
+    def can_rejoin(self, container: Inspection) -> bool:
+        lease = self._containers.find_lease(container.id)
+        return lease is not None and (not lease.has_address or checks.is_within(lease.key, self._own.subnet))
+
+    async def set_up(self, container: str) -> None:
+        self._containers.set_up(container)
+        await self._tell_others()
 
     def _why_not_joinable(self, service: str) -> str:
         if not self._own.subnet or self._engine_subnet != self._own.subnet:
@@ -335,22 +364,26 @@ class Supervisor:
     async def _tell_others(self) -> None:
         await _within(ETCD_SECONDS, self._rules.done(), self._publish.done())
 
-    async def _leave(self, container: str) -> None:
-        if self._vitals.has_no_engine:
-            lease = self._containers.set_leaving_without_engine(container)
-        else:
-            lease = await self._containers.set_leaving(container)
+    async def leave(self, container: str) -> None:
+        lease = self._containers.set_leaving(container)
         if lease and lease.state == READY:
             await self._tell_others()
             if self.view().ready(lease.service):  # else there is nowhere to turn to
                 await asyncio.sleep(LINGER)
 
+    # requests
+
+    async def _read_placement(self, name: str) -> tuple[Unit | None, Target]:
+        keys = self._registry.keys
+        read = [e.op_get(keys.unit(name)), e.op_get(keys.target(name))]
+        units, targets = (await self._registry.etcd().txn([], read)).ranges
+        unit = next((decode_unit(kv.key, name, kv.value) for kv in units), None)
+        return unit, next((decode_target(kv.key, kv.value) for kv in targets), Target())
+
     async def _tell_health(self, writer: asyncio.StreamWriter) -> None:
         told, due = None, 0.0
         while True:
             changed, faults = self._health_changed, self._vitals.faults
-            if self._vitals.has_no_engine:
-                self._containers.note_ended()
             health = Health(faults, self._vitals.recovering, self._containers.unhealthy)
             if health != told or time.monotonic() >= due:
                 told, due = health, time.monotonic() + HEARTBEAT
@@ -383,23 +416,16 @@ class Supervisor:
             view.endpoints[self._machine],
         )
 
-    async def _answer(self, request: dict[str, str]) -> dict[str, Any]:
+    async def _answer(self, request: dict[str, Any]) -> dict[str, Any]:
         action = request["action"]
         if action == "report":
             return codec.encode(await self.report())
-        if action == "join":
-            try:
-                return {"options": await self._join(request["service"], request["unit"], request["mode"])}
-            except TimeoutError:
-                return {"error": self._why_not_joinable(request["service"]) or "the network was not ready in time"}
-        if action == "up":
-            await self._containers.set_up(request["container"])
-            await self._tell_others()
-        elif action == "leave":
-            await self._leave(request["container"])
-        elif action == "processes":
-            found = self._containers.running(request["container"])
-            return {"processes": [(one.pid, one.stop_signal) for one in found]}
+        if action == "create":
+            return {"container": await self._factory.create_one_off(codec.decode(OneOff, request["one_off"]))}
+        if action == "outdated":
+            return {"units": self._replicas.list_outdated()}
+        if action == "release":
+            await self._replicas.release(request["unit"])
         return {"engine_fault": self._vitals.has_no_engine}
 
     async def _serve_request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -420,7 +446,9 @@ class Supervisor:
         works: list[Awaitable[object]] = [job.run() for job in self._local_jobs]
         for one in sockets:
             if one.family == socket.AF_UNIX:
-                works.append((await asyncio.start_unix_server(self._serve_request, sock=one)).serve_forever())
+                works.append(
+                    (await asyncio.start_unix_server(self._serve_request, sock=one, limit=2**20)).serve_forever()
+                )
             elif one.type == socket.SOCK_STREAM:
                 works.append(resolver.serve_tcp(one))
             else:
@@ -428,7 +456,7 @@ class Supervisor:
         await asyncio.gather(*works)
 
     async def run(self, sockets: Sequence[socket.socket]) -> None:
-        """Work until SIGTERM. Tunnels, rules and the proxy stay as they are then."""
+        """Work until SIGTERM. Containers, tunnels, rules and the proxy stay as they are then."""
         stop = asyncio.Event()
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
         for path in (LASTING / "peers.json", RUNTIME / "records.json"):
@@ -438,7 +466,7 @@ class Supervisor:
         works = [job.run() for job in self._jobs if job not in self._local_jobs]
         works += [self._registry.run(), self._containers.follow(), self._containers.attach()]
         works += [kernel.watch(self._repair), self._tick(), self._serve(sockets)]
-        works += [self._vitals.run(), self._watch_proxy()]
+        works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_daily()]
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()
         await _within(ETCD_SECONDS, self._tunnel.done())
@@ -465,6 +493,7 @@ async def _remove(settings: NetworkSettings) -> None:
     await kernel.remove(settings)
     engine = Engine()
     try:
+        await engine.remove_stopped_replicas()
         await engine.remove_network()
     except OSError as error:  # the engine may be broken, and a machine has to be able to leave all the same
         log.warning("the engine keeps its network: %s", error)
@@ -479,7 +508,7 @@ async def _run(settings: NetworkSettings) -> None:
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the service, and return its exit status."""
     parser = argparse.ArgumentParser(prog="supervisor", description="The supervisor of a machine.")
-    parser.add_argument("--remove", action="store_true", help="remove the interfaces and rules that it has made")
+    parser.add_argument("--remove", action="store_true", help="remove the containers, links and rules that it has made")
     options = parser.parse_args(argv)
     logging.basicConfig(level=logging.INFO, format="%(levelname)s: %(message)s", stream=sys.stderr)
     try:

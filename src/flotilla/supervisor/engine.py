@@ -9,20 +9,24 @@ import asyncio
 import json
 import os
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
 from typing import Any
+from urllib.parse import quote
 
 import aiohttp
 
 from ..common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
 from ..fleetd.docker_api import SOCKET, is_podman
+from ..spec.container import Mount
+from .inspection import JOINS_LABEL, LEASE_LABEL, Inspection, parse_inspection
 from .network.system import succeeds
 
 Json = dict[str, Any]
 
-#: Labels of a container that has joined: the key of its lease, and its service.
-LEASE_LABEL, SERVICE_LABEL = "flotilla.lease", "flotilla.network-service"
 SECONDS = 30.0
+#: Seconds for a request that may copy an image's files into a volume, or remove many.
+SLOW_SECONDS = 900.0
 # Pauses before a read is repeated. podman 4.3.1 answers with status 500 if a container is removed while it is being
 # inspected; its issues 10120 and 17341 report the same of lists of containers and of networks.
 READ_RETRY_SECONDS = (0.1, 0.5)
@@ -47,39 +51,79 @@ def _describe_outdated(info: Json) -> str:
     )
 
 
+class RefusalError(OSError):
+    """The engine has answered with an error."""
+
+    def __init__(self, status: int, text: str) -> None:
+        with suppress(ValueError, LookupError, TypeError):  # the text is shown as it is
+            text = str(json.loads(text)["message"])
+        super().__init__(f"the container engine refuses: {text.strip()[:600] or f'status {status}'}")
+        self.status = status
+
+
+def _pick(answer: Any, key: str) -> str:
+    if not isinstance(answer, dict) or answer.get(key) is None:
+        raise OSError(f"the container engine's answer has no {key}")
+    return str(answer[key])
+
+
+def split_frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
+    """Return the whole frames of a container's output, each as its stream and its bytes, and the rest."""
+    frames, at = [], 0
+    # each has a head: its stream, three zeros, its length
+    while len(data) >= (end := at + 8 + int.from_bytes(data[at + 4 : at + 8])):
+        frames.append((data[at], data[at + 8 : end]))
+        at = end
+    return frames, data[at:]
+
+
 class Engine:
     """Every call raises OSError when the engine does not answer, or refuses."""
 
     def __init__(self) -> None:
         # a timeout of aiohttp 3.8, which Debian 12 has, leaves the task marked as cancelled
         no_limit = aiohttp.ClientTimeout(total=None)
-        self._session = aiohttp.ClientSession(connector=aiohttp.UnixConnector(SOCKET), timeout=no_limit)
+        self._session = aiohttp.ClientSession(connector=aiohttp.UnixConnector(SOCKET, limit=0), timeout=no_limit)
 
     async def close(self) -> None:
         await self._session.close()
 
-    async def _exchange(self, method: str, path: str, body: Json | None, query: dict[str, str]) -> tuple[int, str]:
-        """Send one request, and return the status and the text of the answer."""
+    @asynccontextmanager
+    async def _open(
+        self, method: str, path: str, body: Json | None, query: dict[str, str], seconds: float | None
+    ) -> AsyncIterator[aiohttp.ClientResponse]:
+        """Send one request, and give its answer to be read within so many seconds."""
         try:
             async with (
-                asyncio.timeout(SECONDS),
+                asyncio.timeout(seconds),
                 self._session.request(method, f"http://docker{path}", json=body, params=query) as response,
             ):
-                # text() would guess the encoding
-                return response.status, (await response.read()).decode(errors="replace")
+                if response.status >= 400:
+                    raise RefusalError(response.status, (await response.read()).decode(errors="replace"))
+                yield response
         except (aiohttp.ClientError, TimeoutError) as error:
             raise OSError(f"the container engine does not answer: {str(error) or 'timed out'}") from None
 
+    async def _exchange(self, method: str, path: str, body: Json | None, query: dict[str, str], seconds: float) -> Any:
+        async with self._open(method, path, body, query, seconds) as response:
+            text = await response.read()
+        try:
+            return json.loads(text) if text.strip() else None
+        except ValueError:
+            raise OSError(f"the container engine's answer to {method} {path} is not JSON") from None
+
     async def _ask(self, method: str, path: str, body: Json | None = None, **query: str) -> Any:
         """Return the answer; None if there is no such thing."""
-        status, text = await self._exchange(method, path, body, query)
-        for pause in READ_RETRY_SECONDS:
-            if method == "GET" and status == 500:
-                await asyncio.sleep(pause)
-                status, text = await self._exchange(method, path, body, query)
-        if status >= 400 and status != 404:
-            raise OSError(f"the container engine refuses {method} {path}: {text.strip()[:300]}")
-        return json.loads(text) if text and status != 404 else None
+        pauses = list(READ_RETRY_SECONDS if method == "GET" else ())
+        while True:
+            try:
+                return await self._exchange(method, path, body, query, SLOW_SECONDS if method == "DELETE" else SECONDS)
+            except RefusalError as error:
+                if error.status == 404:
+                    return None
+                if error.status != 500 or not pauses:
+                    raise
+            await asyncio.sleep(pauses.pop(0))
 
     async def ping(self, seconds: float) -> None:
         """Return when it has answered. It is asked every few seconds, and so without aiohttp."""
@@ -98,15 +142,82 @@ class Engine:
         except OSError:
             return ""
 
-    async def inspect(self, container: str) -> Json | None:
+    async def inspect(self, container: str) -> Inspection | None:
         """Return what the engine knows of a container, by id or name."""
-        known: Json | None = await self._ask("GET", f"/containers/{container}/json")
-        return known
+        known = await self._ask("GET", f"/containers/{quote(container, safe='')}/json")
+        return None if known is None else parse_inspection(known)
+
+    async def find_image(self, name: str, platform: str | None = None) -> str:
+        """Return the id of an image; "" if the machine has none of this name for a platform such as linux/arm64."""
+        if (known := await self._ask("GET", f"/images/{quote(name)}/json")) is None:
+            return ""
+        wanted = (platform or "").replace("x86_64", "amd64").replace("aarch64", "arm64").split("/")[1:2]
+        return _pick(known, "Id") if not wanted or wanted == [_pick(known, "Architecture")] else ""
+
+    async def provide_volume(self, mount: Mount) -> str:
+        """Create the volume of a mount unless it exists, and return its folder."""
+        # for a missing one podman would inspect another whose name begins with this
+        listed = await self._ask("GET", "/volumes", filters=json.dumps({"name": [mount.source]}))
+        known = next((one for one in (listed or {}).get("Volumes") or () if one["Name"] == mount.source), None)
+        options = dict(one.partition("=")[::2] for one in mount.options)
+        body = {"Name": mount.source, "Driver": mount.driver, "DriverOpts": options}
+        return _pick(known or await self._exchange("POST", "/volumes/create", body, {}, SECONDS), "Mountpoint")
+
+    async def create(self, name: str, body: Json, platform: str | None) -> str:
+        """Create a container, and return its id."""
+        query = {"name": name, **({"platform": platform} if platform else {})}
+        return _pick(await self._exchange("POST", "/containers/create", body, query, SLOW_SECONDS), "Id")
+
+    async def start(self, container: str) -> None:
+        await self._exchange("POST", f"/containers/{container}/start", None, {}, SLOW_SECONDS)
+
+    async def stop(self, container: str, grace: int) -> None:
+        """Send a container its stop signal, and SIGKILL after so many seconds; returns when it has ended."""
+        await self._exchange("POST", f"/containers/{container}/stop", None, {"t": str(grace)}, grace + SECONDS)
+
+    async def rename(self, container: str, name: str) -> None:
+        await self._ask("POST", f"/containers/{container}/rename", name=name)
+
+    async def remove(self, container: str) -> None:
+        """Remove a stopped container with its anonymous volumes, if it is there."""
+        await self._ask("DELETE", f"/containers/{container}", v="1")
+
+    async def reconnect(self, container: str, endpoint: Json) -> None:
+        """Connect a stopped container to the cluster's network, in place of an earlier one of that name."""
+        path = f"/networks/{ENGINE_NETWORK}"
+        await self._ask("POST", f"{path}/disconnect", {"Container": container, "Force": True})
+        await self._ask("POST", f"{path}/connect", {"Container": container, "EndpointConfig": endpoint})
+
+    async def execute(self, container: str, command: Sequence[str], seconds: float) -> int:
+        """Run a command in a container, and return its exit status."""
+        created = await self._ask("POST", f"/containers/{container}/exec", {"Cmd": command, "AttachStdout": True})
+        path = f"/exec/{_pick(created, 'Id')}"
+        async with self._open("POST", f"{path}/start", {"Detach": False}, {}, seconds) as response:
+            while await response.content.readany():
+                pass
+        ended = await self._ask("GET", f"{path}/json")
+        return int(_pick(ended, "ExitCode")) or int(bool(ended.get("Running")))
+
+    async def read_users(self, container: str) -> str:
+        """Return a text that has the lines of a container's /etc/passwd."""
+        path, data = f"/containers/{container}/archive", b""
+        async with self._open("GET", path, None, {"path": "/etc/passwd"}, SECONDS) as response:
+            while len(data) < 1 << 20 and (part := await response.content.readany()):
+                data += part
+        return data.replace(b"\0", b"\n").decode(errors="replace")  # a tar archive of that one file
+
+    async def follow_output(self, container: Inspection, since: float) -> AsyncGenerator[list[tuple[int, bytes]], None]:
+        """Yield frames of what a container has written since a moment (seconds since the epoch), until it ends."""
+        query, rest = {"follow": "1", "stdout": "1", "stderr": "1", "since": f"{since:.9f}"}, b""
+        async with self._open("GET", f"/containers/{container.id}/logs", None, query, None) as response:
+            while data := await response.content.read(8192):
+                frames, rest = ([(1, data)], b"") if container.has_terminal else split_frames(rest + data)
+                yield frames
 
     async def containers(self) -> list[str]:
         """Return the ids of all containers that have joined the network, running or not."""
         found = await self._ask("GET", "/containers/json", all="1", filters=json.dumps({"label": [LEASE_LABEL]}))
-        return [one["Id"] for one in found or ()]
+        return [_pick(one, "Id") for one in found or ()]
 
     async def events(self) -> AsyncIterator[str]:
         """Yield "" once events flow, and then the id of each container that has changed."""
@@ -118,7 +229,7 @@ class Engine:
                 async for line in response.content:
                     if line.strip():
                         yield json.loads(line)["Actor"]["ID"]
-        except (aiohttp.ClientError, ValueError) as error:
+        except (aiohttp.ClientError, ValueError, LookupError, TypeError) as error:
             raise OSError(f"the container engine does not answer: {error}") from None
 
     async def ensure_network(self, own: Peer, mtu: int) -> str:
@@ -137,6 +248,8 @@ class Engine:
         if known:
             if (known.get("Labels") or {}).get("flotilla") is None:
                 raise OSError(f"the container engine has a network {ENGINE_NETWORK} of somebody else: remove it")
+            if is_podman():  # it keeps a network that a stopped container is in; their addresses are void anyway
+                await self.remove_stopped_replicas()
             await self.remove_network()
         await (self._create_in_podman(own, mtu) if is_podman() else self._create_in_docker(own, mtu, info))
         return ""
@@ -155,6 +268,13 @@ class Engine:
         subnets = [{"subnet": own.subnet, "gateway": own.gateway}]
         more = {"subnets": subnets, "options": {"mtu": str(mtu)}, "labels": {"flotilla": ""}}
         await self._ask("POST", "/v4.0.0/libpod/networks/create", {**body, **more})
+
+    async def remove_stopped_replicas(self) -> None:
+        """Remove the containers that are kept for the next start of their units."""
+        found = [await self.inspect(one) for one in await self.containers()] if os.path.exists(SOCKET) else []
+        for one in sorted(filter(None, found), key=lambda one: JOINS_LABEL not in one.labels):
+            if one.unit and not one.pid:
+                await self.remove(one.id)
 
     async def remove_network(self) -> None:
         if os.path.exists(SOCKET):

@@ -18,6 +18,7 @@ from pathlib import Path
 from ..common.unit.faults import DISK, ENGINE, MEMORY, NETWORK
 from ..common.volumes import POOL_FOLDER, POOL_UNIT, size_text
 from ..fleetd.docker_api import SOCKET, is_podman
+from . import host
 from .engine import Engine
 from .network.system import succeeds
 
@@ -66,7 +67,7 @@ class Faults:
             del self.current[kind], self._since[kind]
 
 
-def disk_problem(folder: str, least: int, root: str = "/proc/1/root") -> str:
+def disk_problem(folder: str, least: int, root: str = host.ROOT) -> str:
     """Return why a folder takes no files, or "". It blocks for as long as the disk does.
 
     :param root: of the machine's own view, as this service has /usr read-only and no /home

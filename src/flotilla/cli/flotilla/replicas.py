@@ -7,26 +7,30 @@ from __future__ import annotations
 
 import contextlib
 import io
+import json
 import os
 import shlex
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import replace
 from functools import partial
 
 from ...client.errors import CtlError, UsageError
 from ...client.session import local_machine_id, out
 from ...client.ssh import Ssh, as_root, call
+from ...common import codec
+from ...common.layout import USR
 from ...common.network import access_log
 from ...common.releases import StoredUnit
 from ...common.unit.file import runs_once
-from ...common.unit.name import expand, instance_of, is_template, template_of
+from ...common.unit.name import instance_of, is_template, template_of
 from ...common.unit.progress import Goal
 from ...deploy import operations
 from ...deploy.follow import await_network
-from ...deploy.render.replica import PROGRAM, one_off_arguments
+from ...deploy.render.replica import build_spec
 from ...deploy.stored import claims_of, options_of
 from ...spec import order
+from ...spec.container import ContainerConfig
 from ...spec.deployment import Deployment
+from ...spec.replica import OneOff
 from ..fleetctl import change, journal, remote, restart
 from ..fleetctl.commands import COMMANDS
 from .context import Context, short_name
@@ -92,14 +96,15 @@ def run_command(context: Context) -> int:
     if service is None:
         raise CtlError(f"service {given.service} is not in the current release: run 'flotilla up' first")
     terminal = os.isatty(0) and os.isatty(1) and not given.no_tty
-    options = ["-it" if terminal else "-i", *(f"--env={variable}" for variable in given.env)]
-    options += [f"--{name}={value}" for name in ("user", "workdir") if (value := getattr(given, name))]
-    options += [] if given.entrypoint is None else [f"--entrypoint={given.entrypoint}"]
-    # the description has systemd's specifiers in it, and the command line has none
-    escaped = [[word.replace("%", "%%") for word in words] for words in (options, _command(context))]
-    service = replace(service, arguments=[*service.arguments, *escaped[0]], command=escaped[1] or service.command)
-    arguments = ["%".join(expand(part, unit.name) for part in word.split("%%")) for word in one_off_arguments(service)]
-    words = as_root([PROGRAM, "--once", *arguments])
+    changes = ContainerConfig(
+        command=_command(context),
+        entrypoint=None if given.entrypoint is None else [given.entrypoint] * bool(given.entrypoint),
+        environment=dict(one.split("=", 1) if "=" in one else (one, os.environ.get(one)) for one in given.env),
+        user=given.user or None,
+        working_dir=given.workdir or None,
+        tty=terminal,
+    )
+    words = as_root([USR.node, "run-once", json.dumps(codec.encode(OneOff(unit.name, build_spec(service), changes)))])
     if machine == local_machine_id():
         return call(words, keep_input=True)
     ssh = Ssh.from_options(context.session.options)._replace(terminal=terminal)

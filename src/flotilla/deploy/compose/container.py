@@ -7,9 +7,13 @@
 from __future__ import annotations
 
 import itertools
+import json
 import re
 import typing as t
+from dataclasses import replace
 
+from ...spec.container import ContainerConfig, Port, map_texts, merge_configs
+from ...spec.run_options import parse_size
 from ...spec.service import PORT, Service
 from ..render.files import is_line
 from . import jobs, keys, options
@@ -37,6 +41,8 @@ _PULL_SECONDS = 120
 def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, report: Report) -> Description:
     """Return a service as an entry of ``service_list``, with empty keys, and its proxy's ports in ``everywhere``.
 
+    ``config`` has what that has no key for, as a :class:`ContainerConfig`.
+
     :param is_awaited: whether another service waits for its end
     """
     service: Model = project.model["services"][name]
@@ -47,28 +53,25 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     update = deploy.get("update_config") or {}
     parallel = update.get("parallelism")
     ports, spans, everywhere = _ports(name, service, once or mode.startswith("global"), report)
-    entrypoint, command = _command(service)
     resources, limits = _resources(service)
     health, checks = _health(name, service, report)
-    if not health and "--no-healthcheck" not in checks and not once and _has_to_be_healthy(name, project):
+    is_unchecked = checks.health_test == ("NONE",)
+    if not health and not is_unchecked and not once and _has_to_be_healthy(name, project):
         health = {"from_image": True}
     environment, secret = _environment(service)
-    arguments = [
-        *spans,
-        *mounts.arguments,
-        *_arguments(name, project.model["services"], report),
-        *entrypoint,
-        *limits,
-        *checks,
-    ]
-    # without a value, docker takes the variable out of the image's environment
-    arguments += [f"--env={key}" for key, value in (service.get("environment") or {}).items() if value is None]
+    own = ContainerConfig(
+        ports=spans,
+        volumes=mounts.others,
+        tmpfs=mounts.tmpfs,
+        entrypoint=service.get("entrypoint"),
+        environment={key: None for key, value in (service.get("environment") or {}).items() if value is None},
+    )
     texts: Description = {
-        "command": command,
+        "command": service.get("command") or [],
         "environment": environment,
         "volumes": mounts.volumes,
         "health": health,
-        "arguments": arguments,
+        "config": merge_configs(own, *_read_plain_keys(name, project.model["services"], report), limits, checks),
     }
     # one that is not required may be left out with its profile
     waits_for = [other for other in service.get("depends_on") or {} if other in project.model["services"]]
@@ -76,8 +79,9 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     # tools that read the engine's socket, such as traefik, go by these
     labels = {"project": project.model["name"], "service": name, "oneoff": "False"}
     labels["container-number"] = "1" if once or mode.startswith("global") or service.get(jobs.SCHEDULE) else "%i"
-    texts = _literal(texts)
-    texts["arguments"] += [f"--label=com.docker.compose.{key}={value}" for key, value in labels.items()]
+    texts = map_texts(texts, lambda text: text.replace("%", "%%"))  # a compose file has no specifiers
+    of_compose = ContainerConfig(labels={f"com.docker.compose.{key}": value for key, value in labels.items()})
+    texts["config"] = merge_configs(texts["config"], of_compose)
     return {
         "name": project.named(name),
         "image": service.get("image"),
@@ -95,12 +99,13 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         "constraints": _constraints(name, deploy.get("placement") or {}, report),
         "resources": resources,
         "parallel": None if once or parallel is None else int(parallel) or replicas,
+        "update_order": None if once else update.get("order"),
         "monitor": options.seconds(update["monitor"]) if update.get("monitor") else None,
         # not what is exposed: a worker has the image of a server, and does not listen
         "wait_for_ports": [int(port["target"]) for port in service.get("ports") or () if port.get("protocol") != "udp"],
         "pull": _pull(str(service.get("pull_policy") or "")),
         "restart": _restart(name, service, once, report),
-        "start_timeout": None if once or "--no-healthcheck" in checks else _start_timeout(service),
+        "start_timeout": None if once or is_unchecked else _start_timeout(service),
         "stop_timeout": options.seconds(service["stop_grace_period"]) if service.get("stop_grace_period") else None,
     }
 
@@ -117,28 +122,11 @@ def _has_to_be_healthy(name: str, project: Project) -> bool:
     return any(wait.get("condition") == "service_healthy" for wait in waits)
 
 
-def _literal(value: t.Any) -> t.Any:
-    """Texts in which systemd finds no specifier."""
-    if isinstance(value, dict):
-        return {key: _literal(inner) for key, inner in value.items()}
-    if isinstance(value, list):
-        return [_literal(inner) for inner in value]
-    return value.replace("%", "%%") if isinstance(value, str) else value
-
-
 def _environment(service: Model) -> tuple[Description, Description]:
     """Variables that docker cannot read from a file, which become secret arguments, and all others."""
     variables = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
     multiline = {key: value for key, value in variables.items() if not is_line(value)}
     return multiline, {key: value for key, value in variables.items() if key not in multiline}
-
-
-def _command(service: Model) -> tuple[list[str], list[str]]:
-    """An option for the entrypoint, which is one word there, and the command with the other words."""
-    entrypoint, command = service.get("entrypoint"), service.get("command") or []
-    if entrypoint is None:
-        return [], command
-    return [f"--entrypoint={entrypoint[0] if entrypoint else ''}"], [*entrypoint[1:], *command]
 
 
 def joined(name: str, services: Model) -> dict[str, str]:
@@ -150,9 +138,8 @@ def joined(name: str, services: Model) -> dict[str, str]:
     return {kind: owners[services[name][key]] for key, kind in _NAMESPACES.items() if services[name].get(key) in owners}
 
 
-def _arguments(name: str, services: Model, report: Report) -> list[str]:
-    """Options of ``docker run`` that take the values of keys as they are."""
-    arguments: list[str] = []
+def _read_plain_keys(name: str, services: Model, report: Report) -> t.Iterator[ContainerConfig]:
+    """Yield what each key sets whose value reaches the container as it is."""
     for place in keys.places({"services": {name: services[name]}}):
         option = keys.KEYS[place.key].option if place.key else ""
         if option in _SHARED and ":" in str(place.value):
@@ -161,21 +148,23 @@ def _arguments(name: str, services: Model, report: Report) -> list[str]:
                 report.refuse(
                     place.path, f"{place.value} refers to a container that may run on another machine: {hint}"
                 )
-        elif option and place.value != "bridge":
-            arguments += options.words(option, place.value)
-    return list(dict.fromkeys(arguments))
+        elif option and (option, place.value) != ("--network", "bridge"):
+            try:
+                yield options.read_config(option, place.value)
+            except ValueError as error:
+                report.refuse(place.path, f"{json.dumps(place.value)} is invalid: {error}")
 
 
 def _ports(
     name: str, service: Model, on_machine: bool, report: Report
-) -> tuple[list[str], list[str], list[Description]]:
-    """Ports of the machine that runs the service, options for those that docker chooses, and ports of all
+) -> tuple[list[str], list[Port], list[Description]]:
+    """Ports of the machine that runs the service, those that docker chooses, and ports of all
     machines, with the ``target`` in the container.
 
     :param on_machine: whether all are of the first kind
     """
     ports: list[str] = []
-    spans: list[str] = []
+    spans: list[Port] = []
     everywhere: list[Description] = []
     if service.get("ports") and service.get("network_mode") == "host":
         sentence = "ignored with network_mode host, so only the service's machine answers: remove one of the two"
@@ -185,14 +174,15 @@ def _ports(
         address, published = str(port.get("host_ip") or ""), str(port.get("published") or "")
         container = f"{port['target']}/{port.get('protocol') or 'tcp'}".removesuffix("/tcp")
         before = f"[{address}]:" if ":" in address else f"{address}:" if address else ""
-        if "-" in published:
-            spans.append(f"--publish={before}{published}:{container}")
+        chosen = Port(int(port["target"]), 0, address, port.get("protocol") or "tcp")
+        if span := re.fullmatch("([0-9]+)-([0-9]+)", published):
+            spans.append(replace(chosen, host=int(span[1]), last_choice=int(span[2])))
         elif not published.isdigit() or not int(published):
             if address in _ANY:
                 # with its protocol it is open to all, even if it is announced too
                 ports.append(container if "/" in container else f"{container}/tcp")
             else:
-                spans.append(f"--publish={before}:{container}")
+                spans.append(chosen)
         elif on_machine or port.get("mode") == "host" or "/" in container or address not in _EACH_HAS:
             ports.append(f"{before}{published}:{container}")
         else:
@@ -213,8 +203,8 @@ def _refuse_twice(name: str, ports: list[str], everywhere: list[Description], re
             report.refuse(f"services.{name}.ports", f"host port {one[0]} is published twice: {hint}")
 
 
-def _resources(service: Model) -> tuple[Description, list[str]]:
-    """What fleet keeps free, and options for what the container gets at most, where that is not the same."""
+def _resources(service: Model) -> tuple[Description, ContainerConfig]:
+    """What fleet keeps free, and what the container gets at most, where that is not the same."""
     declared = (service.get("deploy") or {}).get("resources") or {}
     limits, kept = declared.get("limits") or {}, declared.get("reservations") or {}
     most = {
@@ -223,13 +213,18 @@ def _resources(service: Model) -> tuple[Description, list[str]]:
     }
     resources = {key: kept[key] for key in most if kept.get(key)}
     # what is kept free is a limit as well, unless another one follows
-    arguments = [f"--{key}={most[key] or 0}" for key in most if most[key] != kept.get(key)]
-    arguments += [f"--pids-limit={limits['pids']}"] if limits.get("pids") else []
-    return resources, [*arguments, *options.words("--gpus", kept.get("devices") or [])]
+    other = {key: str(most[key] or 0) for key in most if most[key] != kept.get(key)}
+    config = ContainerConfig(
+        mem_limit=parse_size(other["memory"]) if "memory" in other else None,
+        mem_reservation=parse_size(str(kept["memory"])) if kept.get("memory") else None,
+        cpus=float(other["cpus"]) if "cpus" in other else None,
+        pids_limit=limits.get("pids"),
+    )
+    return resources, merge_configs(config, options.read_config("--gpus", kept.get("devices") or []))
 
 
-def _health(name: str, service: Model, report: Report) -> tuple[Description, list[str]]:
-    """The health check, and options for that of the image."""
+def _health(name: str, service: Model, report: Report) -> tuple[Description, ContainerConfig]:
+    """The health check, and what changes that of the image."""
     check: Model = service.get("healthcheck") or {}
     test = check.get("test") or []
     if test == ["CMD-SHELL", "NONE"]:
@@ -237,16 +232,16 @@ def _health(name: str, service: Model, report: Report) -> tuple[Description, lis
         report.warn(f"services.{name}.healthcheck.test", sentence)
     if test in (["CMD"], ["CMD-SHELL"]):
         report.refuse(f"services.{name}.healthcheck.test", f"{test[0]} has no command: add it to the list")
-        return {}, []
+        return {}, ContainerConfig()
     if check.get("disable") or test in (["NONE"], ["CMD-SHELL", "NONE"]):
-        return {}, ["--no-healthcheck"]
+        return {}, ContainerConfig(health_test=("NONE",))
     times = {key: options.seconds(check[key]) for key in ("interval", "timeout", "start_period") if check.get(key)}
     retries = {"retries": check["retries"]} if check.get("retries") else {}
     if test:
         times = {"interval": _DOCKERS_SECONDS, "timeout": _DOCKERS_SECONDS, **times}
-        return {"command": test[1] if test[0] == "CMD-SHELL" else test[1:], **times, **retries}, []
-    arguments = [f"--health-{key.replace('_', '-')}={value}s" for key, value in times.items()]
-    return {}, [*arguments, *(f"--health-{key}={value}" for key, value in retries.items())]
+        return {"command": test[1] if test[0] == "CMD-SHELL" else test[1:], **times, **retries}, ContainerConfig()
+    changes: Description = {f"health_{key}": value for key, value in {**times, **retries}.items()}
+    return {}, ContainerConfig(**changes)
 
 
 def _start_timeout(service: Model) -> int | None:

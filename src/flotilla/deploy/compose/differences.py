@@ -9,7 +9,6 @@ import os
 import re
 from collections.abc import Iterator, Mapping
 
-from ..claims import reads_socket
 from . import networks
 from .mounts import Mounts
 from .report import Model, Project, Report
@@ -17,6 +16,7 @@ from .report import Model, Project, Report
 #: Keys of a service whose values its program, or a reader of the engine's socket, gets to see.
 _SETTINGS = ("command", "dns", "entrypoint", "environment", "extra_hosts", "healthcheck", "labels")
 _SMTP = 25
+_TEMPLATE = re.compile(r"\{\{\s*\.(Node|Service|Task)\.[\w.]+\s*\}\}")
 
 
 def _texts(value: object) -> Iterator[str]:
@@ -52,15 +52,21 @@ def _fixed_addresses(name: str, project: Project, settings: Mapping[str, str], r
                 report.warn(path, f"ignored, so nothing answers at {address}: {hint}, which leads to a fixed one")
 
 
-def _container_names(name: str, project: Project, settings: str, report: Report) -> None:
-    """Of a service that reads the engine's socket, and may look for containers by their names there."""
-    given = {other: one.get("container_name") for other, one in project.model["services"].items() if other != name}
-    # one in a URL or before a port is a host name, which resolves
-    rest = re.sub(r"//[\w.-]+|[\w.-]+:[0-9]+", "", settings)
-    if found := {other: word for other, word in given.items() if word and _holds(rest, word)}:
-        pairs = ", ".join(f"{project.named(other)}-1 for {word}" for other, word in found.items())
-        sentence = "it reads the engine's socket, where no container has its container_name"
-        report.warn(f"services.{name}.volumes", f"{sentence}: if it looks for them there, write {pairs}")
+def _judge_swarm_keys(name: str, model: Model, report: Report) -> None:
+    """Refuse Swarm's templates, with which all replicas would have one identity, and its DNS round robin."""
+    service = model["services"][name]
+    volumes = [(model.get("volumes") or {}).get(one.get("source"), one) for one in service.get("volumes") or ()]
+    for key, value in {**{key: service.get(key) for key in ("hostname", "environment")}, "volumes": volumes}.items():
+        if template := _TEMPLATE.search("\n".join(_texts(value))):
+            hint = "each replica has a lasting host name of its own, which ends with its number"
+            report.refuse(
+                f"services.{name}.{key}", f"Swarm's template {template[0]} is not filled in: remove it; {hint}"
+            )
+    if (service.get("deploy") or {}).get("endpoint_mode") == "dnsrr":
+        hint = f"remove it, and look up tasks.{name} for the addresses of all replicas"
+        report.refuse(
+            f"services.{name}.deploy.endpoint_mode", f"dnsrr is unsupported, as {name} has one address: {hint}"
+        )
 
 
 def _ports(name: str, service: Model, report: Report) -> None:
@@ -105,6 +111,5 @@ def judge(project: Project, mounted: Mapping[str, Mounts], report: Report) -> No
         _fixed_addresses(name, project, settings, report)
         if not networks.describe(name, project).get("internal"):  # else it publishes none
             _ports(name, service, report)
-        if reads_socket(mounted[name].volumes, mounted[name].arguments):
-            _container_names(name, project, settings[name], report)
+        _judge_swarm_keys(name, project.model, report)
     _folders(project, report)

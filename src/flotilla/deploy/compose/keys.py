@@ -107,9 +107,7 @@ KEYS: dict[str, Key] = {
     "services.*.cgroup_parent": _option("--cgroup-parent"),
     "services.*.command": Key("`command`. One text is cut at an unquoted `&`, `;`, `|`, `<` or `>`, with a warning"),
     "services.*.configs": Key("`files`, which are root's; with `uid` or `gid` every user of the container may read it"),
-    "services.*.container_name": Key(
-        "a further name for other services. The container is called as docker compose would without it"
-    ),
+    "services.*.container_name": _option("--name", "and a further name for other services"),
     "services.*.cpu_count": _WINDOWS,
     "services.*.cpu_percent": _WINDOWS,
     "services.*.cpu_period": _option("--cpu-period"),
@@ -124,7 +122,7 @@ KEYS: dict[str, Key] = {
         "`after`: the other one is up, or healthy if it has a health check. `restart` has no effect"
     ),
     "services.*.depends_on.*.condition": Key("`service_completed_successfully` makes the other one run `once`"),
-    "services.*.deploy.endpoint_mode": Key("no effect"),
+    "services.*.deploy.endpoint_mode": Key("`dnsrr` is refused: `tasks.NAME` has the addresses of all replicas"),
     "services.*.deploy.labels": _option("--label"),
     "services.*.deploy.mode": Key("`global`; `replicated-job` and `global-job` run `once`"),
     "services.*.deploy.placement.constraints": Key(
@@ -144,6 +142,7 @@ KEYS: dict[str, Key] = {
     "services.*.deploy.rollback_config": Key("no effect: a failed deployment is rolled back as a whole"),
     "services.*.deploy.update_config": Key("no effect: each replica is up before the next one is updated"),
     "services.*.deploy.update_config.monitor": Key("`monitor`"),
+    "services.*.deploy.update_config.order": Key("`update_order`: see [updates](replicas.md#updates)"),
     "services.*.deploy.update_config.parallelism": Key("`parallel`"),
     "services.*.develop": Key("no effect"),
     "services.*.device_cgroup_rules": _option("--device-cgroup-rule"),
@@ -155,7 +154,7 @@ KEYS: dict[str, Key] = {
     "services.*.entrypoint": Key("`docker run --entrypoint`; the same warning as for `command`"),
     "services.*.env_file": _RESOLVED,
     "services.*.environment": Key("`secret_environment`; what has several lines is `environment`"),
-    "services.*.expose": Key("tells a proxy the port. Other services reach all ports without it"),
+    "services.*.expose": _option("--expose", "also tells a proxy the port. Other services reach all ports without it"),
     "services.*.extends": _RESOLVED,
     "services.*.external_links": _refused(
         "share an external network, or list the service in `uses` under `x-flotilla`"

@@ -13,10 +13,11 @@ import re
 import typing as t
 
 from ...common.volumes import covers
+from ...spec.container import ContainerConfig, Mount
+from ...spec.run_options import parse_volume
 from .. import validation
 from ..data import SCRATCH, holds_data, machine_mounts, word_of
 from ..render.files import JOINED_MAX
-from . import options
 from .report import Model, Project, Report
 from .source import inner
 
@@ -38,20 +39,28 @@ class UnfitError(Exception):
 class Mounts:
     """What a container gets to see, in the terms of ``service_list``.
 
+    :ivar others: the mounts that ``volumes`` has no syntax for
+    :ivar tmpfs: the options of each file system in memory, by its path
     :ivar origins: names of its volumes, each with what it stands for
     :ivar uncopied: for each volume whose folder has files that cannot be brought to it, the error that says so
     """
 
     volumes: list[str] = dataclasses.field(default_factory=list)
-    arguments: list[str] = dataclasses.field(default_factory=list)
+    others: list[Mount] = dataclasses.field(default_factory=list)
+    tmpfs: dict[str, str] = dataclasses.field(default_factory=dict)
     files: list[dict[str, t.Any]] = dataclasses.field(default_factory=list)
     origins: list[tuple[str, str]] = dataclasses.field(default_factory=list)
     uncopied: dict[str, str] = dataclasses.field(default_factory=dict)
 
     @property
+    def config(self) -> ContainerConfig:
+        """All its volumes and folders."""
+        return ContainerConfig(volumes=[*map(parse_volume, self.volumes), *self.others])
+
+    @property
     def data(self) -> set[str]:
         """The volumes and folders of its machine in which it keeps data, also those in memory."""
-        return {one.source for one in machine_mounts(self.volumes, self.arguments) if holds_data(one)}
+        return {one.source for one in machine_mounts(self.config.volumes) if holds_data(one)}
 
     def keep(self, volume: str, target: str, origin: str) -> None:
         """Mount a volume that the file does not declare; ``origin`` is what it stands for, for errors."""
@@ -184,7 +193,7 @@ def _bind(mount: Model, place: str, project: Project, mounts: Mounts, report: Re
     if below == ".":
         mounts.volumes.append(f"{volume}:{target}{mode}")
     else:
-        mounts.arguments.append(f"--subfolder={volume}:{below}:{target}{mode}")
+        mounts.others.append(Mount(volume, target.rstrip("/"), read_only, below))
 
 
 def _own_folder(mount: Model, volume: str, place: str, project: Project, mounts: Mounts, report: Report) -> None:
@@ -201,7 +210,7 @@ def _own_folder(mount: Model, volume: str, place: str, project: Project, mounts:
     if read_only or os.path.isfile(path):
         if not unfit and not files:
             # docker compose creates a folder that is missing
-            mounts.arguments.append(f"--tmpfs={target}:ro,mode=755")
+            mounts.tmpfs[target] = "ro,mode=755"
         elif unfit:
             hint = "copy it into the service's image with build"
             report.refuse(place, f"{source} cannot be copied to the machines: {unfit}; {hint}")
@@ -228,10 +237,10 @@ def _nameless(target: str, name: str, project: Project, mounts: Mounts, report: 
     """A volume without a name. docker compose hands it on to the next container, and here it goes with its own."""
     service, place = project.model["services"][name], f"services.{name}.volumes"
     if SCRATCH.fullmatch(target):
-        mounts.arguments.append(f"--volume={target}")
+        mounts.others.append(Mount("", target.rstrip("/")))
     elif (service.get("scale") or (service.get("deploy") or {}).get("replicas") or 1) > 1:
         # with a name, replicas on one machine would write to the same
-        mounts.arguments.append(f"--volume={target}")
+        mounts.others.append(Mount("", target.rstrip("/")))
         report.warn(place, f"data in {target} is lost when a container is replaced: name the volume to keep it")
     else:
         volume = f"{project.model['name']}_{name}_{word_of(target)}"
@@ -260,22 +269,19 @@ def _volume(mount: Model, service: str, project: Project, mounts: Mounts, report
     mounts.origins.append((name, "the volume of that name"))
     flags = ["ro"] * bool(mount.get("read_only")) + ["nocopy"] * bool(extra.get("nocopy"))
     if driver not in (None, "local") or driver_opts:
-        texts = ["type=volume", f"source={name}", f"target={target}"]
-        # podman refuses the option, also with the default as its value
-        texts += [f"volume-driver={driver}"] * (driver not in (None, "local"))
-        texts += [f"volume-opt={key}={value}" for key, value in (driver_opts or {}).items()]
-        texts += [{"ro": "readonly", "nocopy": "volume-nocopy"}[flag] for flag in flags]
-        mounts.arguments.append(f"--mount={options.fields(*texts)}")
+        options = tuple(f"{key}={value}" for key, value in (driver_opts or {}).items())
+        nocopy = ("nocopy",) * ("nocopy" in flags)
+        mounts.others.append(Mount(name, target.rstrip("/"), "ro" in flags, "", driver or "local", options, nocopy))
     else:
         mounts.volumes.append(":".join([name, target, *([",".join(flags)] if flags else [])]))
 
 
 def _memory(mount: Model) -> str:
-    """A file system in memory."""
+    """Return the options of a file system in memory."""
     tmpfs = mount.get("tmpfs") or {}
     texts = [f"size={tmpfs['size']}"] if tmpfs.get("size") else []
     texts += [f"mode={tmpfs['mode']:o}"] if tmpfs.get("mode") else []
-    return f"--tmpfs={mount['target']}{':' if texts else ''}{','.join(texts)}"
+    return ",".join(["ro"] * bool(mount.get("read_only")) + texts)
 
 
 def _content(kind: str, name: str, project: Project) -> str:
@@ -325,7 +331,7 @@ def read(name: str, project: Project, report: Report) -> Mounts:
         elif mount["type"] == "volume":
             _volume(mount, name, project, mounts, report)
         elif mount["type"] == "tmpfs":
-            mounts.arguments.append(_memory(mount))
+            mounts.tmpfs[mount["target"]] = _memory(mount)
         else:
             report.refuse(place, f"type {mount['type']} is unsupported: use volume, bind or tmpfs")
     _given(service, project, mounts, report)

@@ -7,15 +7,11 @@
 from __future__ import annotations
 
 import dataclasses
-import re
 import typing as t
 
 from ...common.network import title
 from .container import Description, outline
 from .report import Project, Report
-
-_SPAN = re.compile(r"--publish=(?:.*:)?([0-9]+)-([0-9]+):[0-9]+")
-
 
 #: Keys of x-flotilla that are those of ``service_proxies``.
 OF_PROXY = ("listen", "acme", "trusted_proxies", "floating")
@@ -152,7 +148,8 @@ def _listen(
         of_its_machine = {int(port) for _ip, port, protocol in outline(draft).host_ports if protocol == "tcp"}
         _refuse(name, of_its_machine, owners, report)
         # docker passes over what others have, but may be faster than the proxy that comes with it
-        spans = [range(int(match[1]), int(match[2]) + 1) for match in map(_SPAN.fullmatch, draft["arguments"]) if match]
+        chosen = (port for port in draft["config"].ports if port.last_choice and port.protocol == "tcp")
+        spans = [range(port.host, port.last_choice + 1) for port in chosen]
         _refuse(name, {entry["port"] for entry in entries for span in spans if entry["port"] in span}, owners, report)
     return entries
 

@@ -2,10 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Keeps values that come from variables out of units, because any of them may be a password. Pure.
+"""Keeps values that come from variables out of releases, because any of them may be a password. Pure.
 
-Each such value moves into the service's ``secret_environment``, as a JSON string. The unit has a placeholder in its
-place, which the program "container" (src/flotilla/node/container/arguments.py) replaces when it calls the engine.
+Each such value moves into the service's ``secret_environment``, as a JSON string. The spec has a placeholder in its
+place, which the supervisor replaces when it creates a container.
 """
 
 from __future__ import annotations
@@ -13,22 +13,15 @@ from __future__ import annotations
 import json
 import re
 import typing as t
+from dataclasses import replace
 
+from ...spec.container import ContainerConfig
+from ...spec.replica import SECRET_PREFIX
 from .container import Description
 from .report import Project, Report
 from .source import Source, inner
 
-#: Tells "container" to replace placeholders.
-OPTION = "--secret-arguments"
-_VARIABLE = "FLOTILLA_ARGUMENT_"
-# Options of docker run for the keys of a service that are mappings.
-_MAPPINGS = {
-    "labels": "--label",
-    "deploy.labels": "--label",
-    "annotations": "--annotation",
-    "logging.options": "--log-opt",
-}
-# Keys of x-flotilla that go into the unit as they are, with systemd's specifiers.
+# Keys of x-flotilla that go into the release as they are, with their specifiers.
 _UNIT_KEYS = ("arguments", "before_move", "command", "environment", "health.command")
 
 
@@ -64,41 +57,46 @@ def hide(name: str, draft: Description, project: Project, source: Source) -> Non
         return _from_variables(project, source, "services", name, *key.split("."))
 
     def placeholder(text: str) -> str:
-        variable = f"{_VARIABLE}{len(secrets) + 1}"
+        variable = f"{SECRET_PREFIX}{len(secrets) + 1}"
         secrets[variable] = json.dumps(text.replace("%%", "%"), ensure_ascii=False)
         return f"@{variable}@"
 
     def words(texts: t.Iterable[str], secret: t.Collection[str]) -> list[str]:
         return [placeholder(text) if text in secret else text for text in texts]
 
-    draft["command"] = words(draft["command"], changed("command") | changed("entrypoint"))
+    def hide_values(values: t.Mapping[str, str], secret: t.Collection[str]) -> dict[str, str]:
+        return dict(zip(values, words(values.values(), secret), strict=True))
+
+    def hide_option(text: str) -> str:
+        key, _equals, value = text.partition("=")
+        paths = (("volumes", volume, "driver_opts") for volume in project.model.get("volumes") or {})
+        # a volume's type stays readable, as it tells whether the data are on the machine
+        is_secret = key != "type" and any(value in _from_variables(project, source, *path) for path in paths)
+        return f"{key}={placeholder(value)}" if is_secret else text
+
+    draft["command"] = words(draft["command"], changed("command"))
     if check := draft["health"].get("command"):
         hidden = words(check if isinstance(check, list) else [check], changed("healthcheck.test"))
         draft["health"]["command"] = hidden if isinstance(check, list) else hidden[0]
     draft["environment"] = {key: placeholder(value) for key, value in draft["environment"].items()}
-    # patterns for options of docker run: the first group stays, the second is the secret
-    patterns = [rf"(^--entrypoint=)({re.escape(text)})\Z" for text in sorted(changed("entrypoint"))]
-    for key, option in _MAPPINGS.items():
-        patterns += [rf"(^{option}=[^=]*=)({re.escape(text)})\Z" for text in sorted(changed(key))]
-    for volume in project.model.get("volumes") or {}:
-        texts = sorted(_from_variables(project, source, "volumes", volume, "driver_opts"))
-        # its type stays readable, as it tells whether the data are on the machine
-        patterns += [rf'(,"?volume-opt=(?!type=)[^=]*=)({re.escape(text)})(?=[",]|\Z)' for text in texts]
-    for pattern in patterns:
-        draft["arguments"] = [
-            re.sub(pattern, lambda match: match[1] + placeholder(match[2]), word) for word in draft["arguments"]
-        ]
-    if secrets:
-        draft["secret_environment"] = {**draft["secret_environment"], **secrets}
-        draft["arguments"] = [*draft["arguments"], OPTION]
+    config: ContainerConfig = draft["config"]
+    draft["config"] = replace(
+        config,
+        entrypoint=config.entrypoint and words(config.entrypoint, changed("entrypoint")),
+        labels=hide_values(config.labels, changed("labels") | changed("deploy.labels")),
+        annotations=hide_values(config.annotations, changed("annotations")),
+        log_options=hide_values(config.log_options, changed("logging.options")),
+        volumes=[replace(mount, options=tuple(map(hide_option, mount.options))) for mount in config.volumes],
+    )
+    draft["secret_environment"] = {**draft["secret_environment"], **secrets}
 
 
 def warn_of_unit_keys(section: str, names: t.Iterable[str], report: Report) -> None:
-    """Warn of variables in those keys of the section x-flotilla whose values stand in units."""
+    """Warn of variables in those keys of the section x-flotilla whose values stand in releases."""
     for name in names:
         for key in _UNIT_KEYS:
             if _has_variable(report.source, section, name, *key.split(".")):
                 hint = "if one is a password, use the service's own key, or secret_environment"
                 report.warn(
-                    f"{section}.{name}.{key}", f"its variables are visible to anyone who can read units: {hint}"
+                    f"{section}.{name}.{key}", f"its variables are visible to anyone who can read releases: {hint}"
                 )

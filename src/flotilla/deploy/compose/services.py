@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import dataclasses
 import difflib
+import os
 import re
 import typing as t
 
 from ...common.machine_requests import Image
 from ...spec import order as _service_order
+from ...spec.container import ContainerConfig
 from ...spec.deployment import Build
 from ...spec.keys import empty_errors, keys_of
 from ...spec.proxy import Proxy
 from ...spec.service import Service
-from ..claims import reads_socket
 from . import builds, container, differences, jobs, keys, mounts, networks, published, secret_arguments
 from .container import Description
 from .report import Model, Project, Report
@@ -62,12 +63,14 @@ class Imported:
     """What compose files ask for.
 
     :ivar services: as ``service_list`` takes them
+    :ivar configs: by the names of services, what ``service_list`` has no keys for
     :ivar proxies: as ``service_proxies`` takes them
     :ivar external: names of the volumes that somebody else has made
     :ivar uncopied: for each volume whose folder has files that cannot be brought to it, the error that says so
     """
 
     services: list[Description]
+    configs: dict[str, ContainerConfig]
     proxies: list[Description]
     builds: list[Build]
     external: list[str]
@@ -109,15 +112,17 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     _wait_for_guests(services, drafts)
     others = published.Others(known.published, known.listening)
     proxies = published.proxies(project, drafts, sites, known.taken, others, report)
-    _keep_together(drafts, {name: mount.data for name, mount in mounted.items()}, known, report)
+    _keep_together(drafts, mounted, known, report)
     for name, draft in drafts.items():
         secret_arguments.hide(name, draft, project, source)
         if draft["health"] or ({*draft["announce"]} <= {*draft["wait_for_ports"]} and not draft["namespaces"]):
             del draft["wait_for_ports"]  # the default does no harm
     secret_arguments.warn_of_unit_keys(OURS, ours, report)
+    of_file = {name: draft.pop("config") for name, draft in drafts.items()}
     _add_ours(ours, drafts)
+    configs = {str(drafts[name]["name"]): config for name, config in of_file.items()}
     for name, draft in drafts.items():
-        _tell_split_data(name, draft, mounted[name].data, report)
+        _name_concurrent_volumes(services[name], draft, mounted[name])
     _keep_to_images(drafts, {build.name: build.key for build in built.values()})
     described = [
         {
@@ -130,7 +135,9 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     ]
     external = sorted(mounts.external(project.model, used).values())
     uncopied = {volume: error for mount in mounted.values() for volume, error in mount.uncopied.items()}
-    return Imported(described, proxies, list(built.values()), external, uncopied, report.errors, report.warnings)
+    return Imported(
+        described, configs, proxies, list(built.values()), external, uncopied, report.errors, report.warnings
+    )
 
 
 def _share_built(services: Model, drafts: Model) -> None:
@@ -167,10 +174,9 @@ def _judge(project: Project, report: Report) -> None:
     for name, service in model["services"].items():
         for key, sentence in report.source.changes(name, service, project.filled):
             report.warn(f"services.{name}.{key}", sentence)
-        ports = [("ports", port["published"]) for port in service.get("ports") or [] if port.get("published")]
-        for key, text in [*ports, *(("expose", text) for text in service.get("expose") or [])]:
+        for text in (port["published"] for port in service.get("ports") or [] if port.get("published")):
             if not _PORTS.fullmatch(str(text)):
-                report.refuse(f"services.{name}.{key}", f'"{text}" is not a port: use a number or a range like 80-82')
+                report.refuse(f"services.{name}.ports", f'"{text}" is not a port: use a number or a range like 80-82')
 
 
 def _refuse_missing(external: t.Mapping[str, str], known: Known, report: Report) -> None:
@@ -211,7 +217,7 @@ def _connect(
     if ours.get("internal", draft.get("internal")) and service.get("ports"):
         sentence = "not published, as with docker compose: all its networks are internal, so add one that is not"
         report.warn(f"services.{name}.ports", sentence)
-        draft["arguments"] = [word for word in draft["arguments"] if not word.startswith("--publish=")]
+        draft["config"] = dataclasses.replace(draft["config"], ports=())
         draft["ports"], draft["everywhere"] = [], []
     matches = [re.fullmatch(rf"{re.escape(draft['name'])}(?:\.([0-9]+))?", title) for title in known.served]
     # who says what is announced has the last word
@@ -242,13 +248,16 @@ def _wait_for_guests(services: Model, drafts: Model) -> None:
             drafts[guests[0]]["wait_for_ports"] = listened if len(guests) == 1 else []
 
 
-def _tell_split_data(name: str, draft: Model, data: t.Collection[str], report: Report) -> None:
-    """Warn of replicas that have one volume with docker compose, and one on each machine here."""
-    replicas, constraints = draft["replicas"], draft["constraints"]
-    is_tied = isinstance(constraints, dict) and (constraints.get("machine_id") or constraints.get("machine_of"))
-    if data and isinstance(replicas, int) and replicas > 1 and not is_tied:
-        sentence = f"its {replicas} replicas have separate data in {', '.join(sorted(data))} on each machine"
-        report.warn(f"services.{name}.volumes", f"{sentence}: run one replica, or use an nfs volume to share data")
+def _name_concurrent_volumes(service: Model, draft: Description, mounted: mounts.Mounts) -> None:
+    """Replace each entry of ``concurrent_volumes`` that is a source as the file has it by its name on machines."""
+    by_target = {mount.target: mount.source for mount in mounted.config.volumes}
+    names = {
+        os.path.normpath(one["source"]): by_target.get(one["target"].rstrip("/"))
+        for one in service.get("volumes") or ()
+        if one.get("source")
+    }
+    if isinstance(given := draft.get("concurrent_volumes"), list):  # what has another type is refused later
+        draft["concurrent_volumes"] = [names.get(os.path.normpath(str(one))) or one for one in given]
 
 
 def _sharing_groups(drafts: Model, data: t.Mapping[str, set[str]]) -> list[set[str]]:
@@ -266,11 +275,12 @@ def _sharing_groups(drafts: Model, data: t.Mapping[str, set[str]]) -> list[set[s
     return [members for members, _volumes in groups]
 
 
-def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], known: Known, report: Report) -> None:
+def _keep_together(drafts: Model, mounted: t.Mapping[str, mounts.Mounts], known: Known, report: Report) -> None:
     """Keep those services on one machine that share data, a namespace or the engine's socket.
 
     Of these one chooses the machine: the one that did so before, or that is started first.
     """
+    data = {name: mount.data for name, mount in mounted.items()}
     outlines = {name: container.outline(draft) for name, draft in drafts.items()}
     # a cycle is refused later
     level_of = {} if _service_order.errors([*outlines.values()]) else _service_order.levels([*outlines.values()])
@@ -282,7 +292,7 @@ def _keep_together(drafts: Model, data: t.Mapping[str, set[str]], known: Known, 
 
     groups = [(min(members, key=rank), members) for members in _sharing_groups(drafts, data)]
     movable = {name for name, one in outlines.items() if not one.is_global}
-    has_reader = any(reads_socket(drafts[name]["volumes"], drafts[name]["arguments"]) for name in movable)
+    has_reader = any(mounted[name].config.reads_socket for name in movable)
     joined = (network for draft in drafts.values() for network in draft.get("networks", ()))
     foreign = next(filter(None, map(known.networks.get, joined)), "")
     if has_reader or (foreign and movable):

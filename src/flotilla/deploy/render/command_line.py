@@ -34,25 +34,6 @@ def _joined(parts: t.Iterable[str], end: str) -> str:
     return end.join(lines)
 
 
-def _folded(text: str) -> str:
-    """A word that may be longer than a line. Of the end of a continued line systemd makes one blank.
-
-    It drops blanks at the beginning of the next one, and all of it behind a "#" or ";".
-    """
-    return text if len(text.encode()) <= _MAX else _joined(re.split(r" (?=[\w$./-])", text), "\\\n")
-
-
 def command(words: t.Iterable[str]) -> str:
     """Return the value of ``ExecStart=`` for these arguments."""
-    return _joined((_folded(word(text)) for text in words), " \\\n")
-
-
-def errors(words: t.Iterable[str]) -> list[str]:
-    """Return an error for each argument that is too long for a line and has no blank at which to wrap it."""
-    return [
-        f'"{part[:40]}..." would have {len(part.encode())} bytes in the unit file, whose lines hold {_MAX}: put it into'
-        " one of files"
-        for line in command(words).split("\\\n")
-        for part in [line.strip()]
-        if len(part.encode()) > _MAX
-    ]
+    return _joined((word(text) for text in words), " \\\n")

@@ -16,6 +16,7 @@ from ...common.releases import certificates_group
 from ...common.unit.records import FILE_MAX
 from ...spec.deployment import Deployment
 from ...spec.proxy import Proxy, obtained
+from ...spec.replica import reveal_secrets
 from ...spec.service import File, Service
 from ..data import saved_mounts
 
@@ -48,7 +49,7 @@ def is_line(value: str) -> bool:
 
 
 def container_files(service: Service) -> list[File]:
-    """Return the files of a service, and the one from which ``docker run`` reads its secret variables."""
+    """Return the files of a service, and the one from which the supervisor reads its secret variables."""
     text = "".join(f"{key}={value}\n" for key, value in sorted(service.secret_environment.items()))
     return [*service.files, *([File(path=ENVIRONMENT, content=text, mode="0400")] if text else [])]
 
@@ -77,15 +78,6 @@ def parts_of(application: str, service: Service, file: File) -> list[ClusterFile
     ]
 
 
-def _revealed(service: Service, argument: str) -> str:
-    """Return an argument of ``docker run`` as the engine gets it: see ``compose/secret_arguments.py``."""
-    hidden = {f"@{name}@": str(value) for name, value in service.secret_environment.items()}
-    plain = argument.replace("%%", "%")
-    return re.sub(
-        r"@FLOTILLA_ARGUMENT_\d+@", lambda one: json.loads(hidden[one[0]]) if one[0] in hidden else one[0], plain
-    )
-
-
 def backup_file(application: str, service: Service) -> ClusterFile | None:
     """Return the file with the settings of a service's backup, which has its password; None without a backup."""
     backup = service.backup
@@ -101,7 +93,7 @@ def backup_file(application: str, service: Service) -> ClusterFile | None:
         "copies": {key: str(value) for key, value in backup.copies.items()},
         "keep_seconds": backup.keep_seconds,
         "volume_options": {
-            one.source: [_revealed(service, text) for text in one.options]
+            one.source: [reveal_secrets(text.replace("%%", "%"), service.secret_environment) for text in one.options]
             for one in saved_mounts(service)
             if one.options
         },

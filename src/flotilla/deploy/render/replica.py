@@ -1,26 +1,27 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The unit file of a service's replicas."""
+"""The spec of a service's replicas, and the unit file that names it."""
 
 from __future__ import annotations
 
 import dataclasses
-import itertools
+import hashlib
 import json
 
 from ...common.image_names import is_kept_name
 from ...common.layout import USR
-from ...common.network import ETCD_ENDPOINT
-from ...common.unit.records import UNLIMITED_LINES
-from ...spec.service import Health, PlacedFile, Service
-from .. import claims
-from ..claims import Claims
+from ...common.unit.records import FILES
+from ...spec.replica import ReplicaSpec
+from ...spec.service import Service
+from .. import update_order
+from ..claims import compute_claims
 from ..data import saved_data, saved_mounts
 from . import command_line as _command_line
+from .files import ClusterFile
 from .unit_file import NO_START_LIMIT, NODE, Sections, own_section, serialize
 
-PROGRAM = f"{USR.library}/container"
+PROGRAM = f"{USR.library}/replica"
 FINAL_BACKUP_SECONDS = 3600  # in which a replica that is stopped may save its volumes
 START_SECONDS = 300
 
@@ -32,84 +33,52 @@ def volumes_command(action: str, service: Service) -> str:
     return _command_line.command(words)
 
 
-def _publish(service: Service) -> list[str]:
-    """The values of ``--publish``. A bare number that is announced is for the cluster alone, which needs none."""
-    ports = (port for port in service.ports if not (port.isdigit() and int(port) in service.announce))
-    return [f"{port}/tcp" if port.isdigit() else port for port in ports]
+def _list_ready_ports(service: Service) -> list[int]:
+    ports = service.wait_for_ports
+    # its ports may be those of a container that joins its network, and that starts only once this one is up
+    if ports is None and not service.joined_by:
+        ports = [
+            *(int(port["container"]) for port in service.published if port["protocol"] in (None, "tcp")),
+            *service.announce,
+        ]
+    return [] if service.health or service.ends else sorted(set(ports or ()))
 
 
-def _health(health: Health | None) -> list[str]:
-    if not health or not (command := health.command):
-        return []
-    if isinstance(command, list):
-        command = json.dumps([str(word) for word in command], ensure_ascii=False)
-    return [
-        f"--health-cmd={command}",
-        f"--health-interval={health.interval or 5}s",
-        f"--health-timeout={health.timeout or 5}s",
-        f"--health-retries={health.retries or 3}",
-        *([f"--health-start-period={health.start_period}s"] if health.start_period else []),
-    ]
+def _choose_hostname(service: Service) -> str | None:
+    """Return a host name that is the same on any machine: programs such as RabbitMQ name their data after it."""
+    config = service.config
+    if config.hostname or config.uts or config.network_mode not in (None, "none") or "network" in service.namespaces:
+        return config.hostname
+    return service.container.replace("_", "-").replace(".", "-") + "-%l" * service.is_global
 
 
-def _file_option(file: PlacedFile) -> str:
-    """A mount, or an option of the program "container" for what one mount cannot give."""
-    if file.writable:
-        return f"--writable-file={':'.join([file.path, *file.parts])}"
-    if len(file.parts) > 1:
-        return f"--joined-file={':'.join([file.path, *file.parts])}"
-    return f"--volume={file.parts[0]}:{file.path}:ro"
-
-
-def run_arguments(service: Service) -> list[str]:
-    """Return the arguments of ``docker run``: options, image, command."""
-    resources = service.resources
-    mode = claims.network_mode(service.arguments, "network" in service.namespaces)
-    # an option of the program "container", which has to be the first
-    arguments = [f"--join={service.name}" + ("" if mode == "bridge" else f":{mode}")]
-    arguments += [f"--publish={port}" for port in _publish(service)]
-    of_etcd = dict.fromkeys(("ETCD_ENDPOINTS", "ETCDCTL_ENDPOINTS") if service.etcd else (), ETCD_ENDPOINT)
-    arguments += [f"--env={key}={value}" for key, value in sorted({**of_etcd, **service.environment}.items())]
-    arguments += [f"--env-file={path}" for path in service.environment_files]
-    arguments += [f"--volume={volume}" for volume in service.volumes]
-    arguments += [_file_option(file) for file in service.placed_files]
-    if service.namespace_owner:
-        arguments += [f"--{kind}=container:{service.namespace_owner[1]}" for kind in sorted(service.namespaces)]
-    arguments += [f"--memory={resources.memory}"] if resources.memory else []
-    arguments += [f"--cpus={resources.cpus:g}"] if resources.cpus is not None else []
-    # a digest needs no registry where the machine has it, and no registry has a tag of ours
-    pull = "never" if is_kept_name(service.pinned_image) else service.pull
-    arguments += [f"--pull={pull}"] if pull == "never" or (pull == "always" and not service.pinned_image) else []
-    # by the second one a container is known whose unit runs no more
-    arguments += [*_health(service.health), f"--label=flotilla.service={service.name}", "--label=flotilla.unit=%n"]
+def build_spec(service: Service) -> ReplicaSpec:
+    """Return the spec of a service that the planner has completed."""
     # "docker ps" shows a pinned image without its tag
-    arguments += [f"--label=flotilla.image={service.image}"] if service.pinned_image else []
-    # an update waits for these as for published ones
-    arguments += [f"--label=flotilla.announce={','.join(map(str, service.announce))}"] if service.announce else []
-    # the cluster's resolver asks these servers
-    pairs = itertools.pairwise(["", *service.arguments])
-    own = [word for last, word in pairs if mode != "bridge" or "--dns" not in (last, word.partition("=")[0])]
-    return [*arguments, *own, service.pinned_image or service.image, *service.command]
+    labels = {**service.config.labels, **({"flotilla.image": service.image} if service.pinned_image else {})}
+    # a digest needs no registry where the machine has it, and no registry has a tag of ours
+    pull = "missing" if service.pinned_image and service.pull == "always" else service.pull
+    return ReplicaSpec(
+        service=service.name,
+        name=service.container,
+        image=service.pinned_image or service.image,
+        config=dataclasses.replace(service.config, labels=labels, hostname=_choose_hostname(service)),
+        files=service.placed_files,
+        pull="never" if is_kept_name(service.pinned_image) else pull,
+        stop_timeout=service.stop_timeout,
+        ready_ports=_list_ready_ports(service),
+        needs_health_check=bool(service.health and service.health.from_image),
+        is_job=service.ends,
+        namespaces=sorted(service.namespaces),
+        namespace_unit=service.namespace_unit,
+    )
 
 
-def one_off_arguments(service: Service) -> list[str]:
-    """Return the arguments of ``docker run`` for a container beside a replica: no ports, and no label of its unit."""
-    bare = dataclasses.replace(service, ports=(), announce=(), health=None)
-    own = ("--publish=", "--label=flotilla.", "--label=com.docker.compose.")
-    arguments = run_arguments(bare)
-    options = arguments[: len(arguments) - len(bare.command) - 1]
-    return [
-        options[0],
-        "--no-healthcheck",
-        *(word for word in options[1:] if not word.startswith((*own, "--health-"))),
-        *arguments[len(options) :],
-    ]
-
-
-def claims_of(service: Service) -> Claims:
-    """Return what each replica of a service holds."""
-    held = claims.of_container(run_arguments(service))
-    return dataclasses.replace(held, container=service.container, image=service.image)
+def build_spec_file(spec: ReplicaSpec, application: str) -> ClusterFile:
+    """Return the file in which the cluster stores a spec. Its version is its digest, as it holds no secret."""
+    text = spec.to_json()
+    version = hashlib.sha256(text.encode()).hexdigest()[:16]
+    return ClusterFile(f"{application}/{spec.service}-spec@{version}", text, "0400", versioned=False)
 
 
 def start_timeout(service: Service) -> int:
@@ -118,32 +87,12 @@ def start_timeout(service: Service) -> int:
     return seconds if seconds > period else seconds + period
 
 
-def _readiness(service: Service) -> str:
-    """Return the word that tells the program ``container`` when a replica is up."""
-    if service.health:
-        return "image-healthy" if service.health.from_image else "healthy"
-    if service.ends:
-        return "started"
-    ports = service.wait_for_ports
-    # its ports may be those of a container that joins its network, and that starts only once this one is up
-    if ports is None and not service.joined_by:
-        ports = [
-            *(int(port["container"]) for port in service.published if port["protocol"] in (None, "tcp")),
-            *service.announce,
-        ]
-    return f"up:{','.join(map(str, sorted(set(ports))))}" if ports else "up"
-
-
 def _metadata(service: Service) -> list[tuple[str, str]]:
     return [("MachineMetadata", text) for text in service.constraints.metadata]
 
 
 def _moves(service: Service) -> list[tuple[str, str]]:
-    """A replica is up on its new machine before the old one stops it, unless it writes to a volume."""
-    if service.ends or service.constraints.single or service.namespaces or service.joined_by or service.data:
-        return []
-    held = claims_of(service)
-    return [] if held.has_data or held.host_network else [("StartFirst", "true")]
+    return [("StartFirst", "true")] if update_order.starts_first_when_moved(service) else []
 
 
 def _data(service: Service) -> list[tuple[str, str]]:
@@ -211,24 +160,23 @@ def _life(service: Service) -> list[tuple[str, str]]:
 
 def render(service: Service, application: str) -> str:
     """Return the text of the unit file of a service's replicas."""
-    name, container, grace = service.name, service.container, service.stop_timeout
+    name, grace, spec = service.name, service.stop_timeout, build_spec(service)
     copy = "" if service.alone else ", copy %i"
-    command = _command_line.command([PROGRAM, container, _readiness(service), *run_arguments(service)])
-    owner = [(name, unit) for unit in service.namespace_owner[:1] for name in ("PartOf", "After")]
-    # two containers cannot have one port of the machine, and must not write to one volume
-    held = claims_of(service)
-    alone = held.is_exclusive or service.constraints.single or "network" in service.namespaces
+    spec_path = f"{FILES}/{build_spec_file(spec, application).name}"
+    owner = [(option, service.namespace_unit) for option in ("PartOf", "After") if service.namespace_unit]
     # restores what is missing, or asked for by hand
     prepares = [("ExecStartPre", volumes_command("prepare", service))] if service.backup else []
-    # The final backup, for the next machine. Unlike ExecStop, this also runs for a container that never became healthy.
+    # The final backup, for the next machine.
     leaves = [("ExecStopPost", volumes_command("leave", service))] if service.backup and service.backup.restore else []
-    update = ("ExecReload", f"{PROGRAM} --update {'instead' if alone else 'beside'} {grace}")
+    order = update_order.choose_order(service)
+    update = ("ExecReload", f"{PROGRAM} update %n {spec_path} {order} {start_timeout(service)}")
     marks = [("Backup", service.backup_file)] if service.backup_file else []
     marks += [("Saves", name) for name in saved_data(service)]
     # what a standby machine has to have
     marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
     marks += [("BeforeMove", json.dumps(service.before_move))] if service.before_move else []
+    marks += [("File", path) for path in spec.cluster_files]  # fleetd brings a machine the files that a unit names
     kind = [
         # a job has no time by which it must have ended
         ("Type", "oneshot" if service.ends else "notify"),
@@ -249,20 +197,18 @@ def render(service: Service, application: str) -> str:
             "Service": [
                 *kind,
                 *prepares,
-                ("ExecStart", command),
+                ("ExecStart", f"{PROGRAM} run %n {spec_path}"),
                 *([] if service.ends or service.joined_by else [update]),
-                # "-": the container may have ended by itself
-                ("ExecStop", f"-{PROGRAM} --stop {container} {grace}"),
-                # "-": the next start removes what is left, and the final backup refuses a container that still runs
-                ("ExecStopPost", f"-{PROGRAM} --remove {container}"),
+                # Not ExecStop, which systemd skips while a unit is activating, as a running job is.
+                # "-": a fence kills this command, and the next one must then end the container
+                ("ExecStopPost", f"-{PROGRAM} stop %n {grace}"),
+                ("ExecStopPost", f"{PROGRAM} kill %n"),
                 *leaves,
                 *_life(service),
-                # journald would drop what comes after a burst, which is where the reason for a crash stands
-                ("LogRateLimitBurst", str(UNLIMITED_LINES)),
-                ("TimeoutStopSec", str(grace + (FINAL_BACKUP_SECONDS if leaves else 20))),
+                ("TimeoutStopSec", str(grace + (FINAL_BACKUP_SECONDS if leaves else 30))),
             ],
             "X-Fleet": _fleet(service),
-            **own_section(application, name, held, *marks),
+            **own_section(application, name, compute_claims(service), *marks),
         }
     )
 

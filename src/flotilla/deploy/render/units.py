@@ -12,7 +12,8 @@ from ...common.releases import ReleaseUnit
 from ...common.unit.records import FILES
 from ...spec import namespaces, order
 from ...spec.deployment import Deployment
-from ...spec.service import PlacedFile, Service
+from ...spec.replica import PlacedFile
+from ...spec.service import Service
 from ..claims import Claims
 from ..data import with_data
 from . import backup, files, floating, proxy

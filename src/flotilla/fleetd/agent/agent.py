@@ -25,6 +25,7 @@ from ...common.layout import installed
 from ...common.unit.file import parse_unit, requirements, runs_once, serialize
 from ...common.unit.name import is_quadlet
 from ...common.unit.quadlet import pod_of
+from .. import supervisor_client
 from ..files import Cipher, FileError, FileStore
 from ..keys import Keys
 from ..model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState, digest_of
@@ -463,6 +464,8 @@ class Agent:
             self.quadlets.remove(service)
         self.quadlets.forget(name)
         (self.units_directory / name).unlink(missing_ok=True)
+        if not self.draining:
+            await supervisor_client.release(name)
         self.relocation.remove(name)
         self.volumes.forget(name)
         self.files.release(name)

@@ -30,7 +30,7 @@ VALID_SECONDS = 5.0  # for which the check before a unit is installed also count
 class VolumeGuard:
     """The engine places a unit by the records; only its machine can see that a volume has been removed or replaced.
 
-    ``required`` gets a folder for each unit that must keep its data: see ``node/container/required_volumes.py``.
+    ``required`` gets a folder for each unit that must keep its data: see ``node/required_volumes.py``.
     """
 
     def __init__(self, assignments: Assignments, client: e.Etcd, keys: Keys, machine_id: str, required: Path) -> None:

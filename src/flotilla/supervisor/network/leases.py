@@ -10,10 +10,9 @@ is free goes to another replica as late as possible, as they may not have heard 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network
-from typing import Any
 
 from ...common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY, Endpoint
 
@@ -27,11 +26,10 @@ class Lease:
 
     :ivar key: its address; for a container that has none of its own, a word that begins with "host/" or "none/"
     :ivar since: when it was handed out, in seconds of the monotonic clock
-    :ivar pending: whether its container has yet to be made
+    :ivar pending: whether its container has yet to be started
     :ivar container: the container's id, "" while there is none
     :ivar pid: of its first process while it runs, else 0
     :ivar paused: whether somebody has paused it, which makes it ``unhealthy`` too
-    :ivar stop_signal: the name or number of the signal that stops it; "" for SIGTERM
     :ivar up: whether its unit has said that it is up
     :ivar leaving: whether it is about to be stopped
     """
@@ -48,7 +46,6 @@ class Lease:
     up: bool = False
     leaving: bool = False
     paused: bool = False
-    stop_signal: str = ""
 
     @property
     def has_address(self) -> bool:
@@ -96,26 +93,6 @@ def derive_mac(address: str) -> str:
     With a random one, neighbours send to the previous container until their ARP entry fails, for up to a minute.
     """
     return f"02:42:{IPv4Address(address).packed.hex(':')}"
-
-
-def observed(lease: Lease, known: Mapping[str, Any]) -> Lease:
-    """Return a lease with what the engine's inspection says of its container."""
-    state, is_same = known["State"], lease.container in ("", known["Id"])
-    pid = int(state.get("Pid") or 0) if state.get("Running") or state.get("Paused") else 0
-    # during an update the new container has a suffix, and afterwards the old one
-    name = known["Name"].lstrip("/").removesuffix(".new")
-    return replace(
-        lease,
-        container=known["Id"],
-        pending=lease.pending and not pid and state.get("Status") in ("created", "configured", "initialized"),
-        names=tuple(dict.fromkeys(one.lower() for one in (name, known["Config"].get("Hostname")) if one)),
-        pid=pid,
-        unhealthy=bool(state.get("Paused")) or (state.get("Health") or {}).get("Status") == "unhealthy",
-        paused=bool(state.get("Paused")),
-        stop_signal=str(known["Config"].get("StopSignal") or ""),
-        up=lease.up and is_same,
-        leaving=lease.leaving and is_same,
-    )
 
 
 def endpoints(leases: Iterable[Lease], machine_address: str) -> tuple[Endpoint, ...]:

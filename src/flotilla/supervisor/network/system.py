@@ -23,22 +23,27 @@ class CommandError(OSError):
     """A program has failed; the text has its name and its own words."""
 
 
-async def run(*words: str, text: str = "") -> str:
-    """Run a program with this input, and return its output. Raises CommandError, or OSError if there is none."""
+async def run(*words: str, text: str = "", seconds: float = 0.0, name: str = "") -> str:
+    """Run a program with this input, and return its output. Raises CommandError, or OSError if there is none.
+
+    :param seconds: that it may take, if not ``COMMAND_SECONDS``
+    :param name: what errors call it, if not by its first words
+    """
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(*words, stdin=pipe, stdout=pipe, stderr=pipe)
     try:
-        async with asyncio.timeout(COMMAND_SECONDS):
+        async with asyncio.timeout(seconds := seconds or COMMAND_SECONDS):
             output, said = await process.communicate(text.encode())
     except TimeoutError:
-        raise CommandError(f"{words[0]} did not end within {COMMAND_SECONDS:g} s") from None
+        raise CommandError(f"{name or words[0]} did not end within {seconds:g} s") from None
     finally:
         if process.returncode is None:
             # it may have ended just now
             with suppress(ProcessLookupError):
                 process.kill()
     if process.returncode:
-        raise CommandError(f"{' '.join(words[:3])} failed: {' '.join(said.decode(errors='replace').split())[:500]}")
+        name = name or " ".join(words[:3])
+        raise CommandError(f"{name} failed: {' '.join(said.decode(errors='replace').split())[:500]}")
     return output.decode(errors="replace")
 
 

@@ -4,18 +4,16 @@
 
 """Keeps systemd from starting a container on a new volume where it has had data, after a crash or by a timer.
 
-Between two containers nothing holds a volume, and "docker volume prune" removes it. fleetd checks the starts that it
+"docker system prune --volumes" removes a stopped container, and then its volumes. fleetd checks the starts that it
 makes itself, and gives a unit that must keep its data a folder here. That check and each of the unit's containers
 leave a link to each of its volumes there.
 """
 
 from __future__ import annotations
 
-import json
 import os
-import re
-
-from .arguments import unit_of
+from collections.abc import Callable, Collection
+from pathlib import Path
 
 FOLDER = "/run/fleet/volumes"
 
@@ -31,17 +29,6 @@ def require(unit: str, name: str, path: str) -> None:
         os.replace(draft, f"{FOLDER}/{unit}/{name}")
 
 
-def note(known: bytes) -> None:
-    """Require the named volumes of the container with this inspection."""
-    inspection = json.loads(known or "{}")
-    for one in inspection.get("Mounts") or ():
-        if one.get("Driver") == "local" and not re.fullmatch("[0-9a-f]{64}", one["Name"]):
-            try:
-                require(inspection["Config"]["Labels"].get("flotilla.unit", ""), one["Name"], one["Source"])
-            except OSError:  # a container that runs must not end for this
-                return
-
-
 def hint(name: str) -> str:
     """Return what a user can do about a volume whose data are missing."""
     return (
@@ -50,11 +37,14 @@ def hint(name: str) -> str:
     )
 
 
-def refusal(arguments: list[str]) -> str:
-    """Return an error if a required volume that these arguments of "docker run" name is gone, else ""."""
-    for name in _names(folder := f"{FOLDER}/{unit_of(arguments)}"):
-        if not os.path.exists(f"{folder}/{name}") and name in re.split("[ =:,]", " ".join(arguments)):
-            return f"Error: {name} has had data on this machine, and is gone: {hint(name)}"
+def find_refusal(unit: str, volumes: Collection[str], locate: Callable[[str], Path]) -> str:
+    """Return an error if one of these volumes that a unit requires is gone, else "".
+
+    :param locate: returns where the caller sees a path of the machine
+    """
+    for name in _names(folder := f"{FOLDER}/{unit}"):
+        if name in volumes and not locate(f"{folder}/{name}").exists():
+            return f"{name} has had data on this machine, and is gone: {hint(name)}"
     return ""
 
 

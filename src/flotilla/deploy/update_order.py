@@ -1,0 +1,87 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Decides whether a replica's new container starts before its old one stops. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from ..spec.replica import BY_PORTS, START_FIRST, STOP_FIRST
+from ..spec.service import Service
+from .claims import compute_claims
+
+
+def _find_obstacle(service: Service) -> str:
+    """Return why two containers of a replica can never run side by side, or ""."""
+    held = compute_claims(service)
+    obstacles = {
+        "it has a port of its machine": held.ports or held.host_network,
+        "it shares a namespace with another service": "network" in service.namespaces or service.joined_by,
+        "it has constraints.single": service.constraints.single,
+        "it has a fixed MAC address": service.config.mac_address,
+        "it writes to the volumes of another container": held.volumes_from,
+    }
+    return next((text for text, applies in obstacles.items() if applies), "")
+
+
+def _may_be_singleton(service: Service) -> bool:
+    """Whether it is one replica that declares no port, as a scheduler or a bot is, of which two must not run."""
+    has_ports = service.config.ports or service.config.expose or service.announce or service.wait_for_ports
+    return not has_ports and (service.replicas or 1) == 1
+
+
+def choose_order(service: Service) -> str:
+    """Return the order in which a replica is updated on its machine: START_FIRST, STOP_FIRST or BY_PORTS."""
+    if service.update_order:
+        return service.update_order
+    if _find_obstacle(service) or compute_claims(service).volumes:
+        return STOP_FIRST
+    return BY_PORTS if _may_be_singleton(service) else START_FIRST
+
+
+def starts_first_when_moved(service: Service) -> bool:
+    """Whether a replica is up on its new machine before the old one stops it."""
+    if service.ends or service.constraints.single or service.namespaces or service.joined_by or service.data:
+        return False
+    held = compute_claims(service)
+    if held.has_data or held.host_network:
+        return False
+    return service.update_order == START_FIRST if service.update_order else not _may_be_singleton(service)
+
+
+def _name_key(service: Service) -> str:
+    return "deploy.update_config.order" if service.compose_config else "update_order"
+
+
+def explain_pause(service: Service) -> str:
+    """Return what a plan says of a service whose replicas stop before their update; "" if they do not."""
+    order = choose_order(service)
+    if order != STOP_FIRST:
+        return "stops first if it listens on no port" if order == BY_PORTS else ""
+    if service.update_order:
+        return "stops first"
+    if obstacle := _find_obstacle(service):
+        return f"stops first, as {obstacle}"
+    hint = f"if two containers may, set concurrent_volumes and {_name_key(service)}"
+    return f"stops first, as it writes to {', '.join(compute_claims(service).volumes)}: {hint}"
+
+
+def find_errors(services: Iterable[Service]) -> Iterator[str]:
+    """Yield why services that the planner has completed cannot be updated in the order that they ask for."""
+    for service in services:
+        written = compute_claims(service).volumes
+        for name in (one for one in service.concurrent_volumes if one not in written):
+            hint = f"give one of {', '.join(written)}" if written else "remove the key"
+            yield f"service {service.name}: concurrent_volumes holds {name}, which it does not write to: {hint}"
+        if service.update_order != START_FIRST:
+            continue
+        asked = f"service {service.name}: {_name_key(service)} is {START_FIRST}"
+        if obstacle := _find_obstacle(service):
+            yield f"{asked}, but {obstacle}: write {STOP_FIRST}"
+        elif unsafe := [name for name in written if name not in service.concurrent_volumes]:
+            key = "concurrent_volumes" + " under x-flotilla" * bool(service.compose_config)
+            yield (
+                f"{asked}, so two containers would write to {', '.join(unsafe)} at once: write {STOP_FIRST}, or if that"
+                f" is safe (uploads, but no database), list it in {key}"
+            )

@@ -1,0 +1,242 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Creates the containers of replicas, or finds those that were kept, and starts them."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import json
+import os
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Protocol
+
+from ..fleetd.docker_api import is_podman
+from ..node import required_volumes
+from ..spec.container import ContainerConfig, merge_configs
+from ..spec.replica import OneOff, ReplicaSpec
+from . import host, resolve
+from .containers import Containers
+from .create_request import Json, build_endpoint, build_request
+from .engine import Engine, RefusalError
+from .images import Images
+from .inspection import DIGEST_LABEL, JOINS_LABEL, LEASE_LABEL, NAME_LABEL, UNIT_LABEL, Inspection
+from .network.leases import derive_mac
+
+#: Seconds for which one request to create or start keeps others waiting.
+TURN_SECONDS = 3.0
+#: What podman's API accepts and ignores.
+NOT_IN_PODMAN = ("domainname", "gpus", "runtime")
+
+
+class Network(Protocol):
+    """The machine's network, as containers need it."""
+
+    async def await_service(self, service: str) -> list[str]:
+        """Return when a service's containers can join, with their hosts if they have no resolver. Raises OSError."""
+
+    async def join(self, service: str, unit: str, mode: str, key: str = "") -> ContainerConfig:
+        """Admit a container that is about to start, under the lease that it has or a new one; return its settings."""
+
+    async def set_up(self, container: str) -> None:
+        """Send new connections to a container, in place of its unit's others."""
+
+    async def leave(self, container: str) -> None:
+        """Return when no machine sends new connections to a container."""
+
+    def can_rejoin(self, container: Inspection) -> bool:
+        """Whether a stopped container's address is still its own."""
+
+
+@dataclass(frozen=True)
+class Wanted:
+    """The container that a unit is to have now.
+
+    :ivar spec: with specifiers, secrets and namespaces filled in
+    :ivar digest: of all that decides whether a container may be kept
+    """
+
+    unit: str
+    spec: ReplicaSpec
+    digest: str
+
+    def is_met_by(self, container: Inspection) -> bool:
+        return container.labels.get(DIGEST_LABEL) == self.digest
+
+
+def read_spec(path: str) -> ReplicaSpec:
+    """Return the spec in a file. Raises OSError."""
+    try:
+        return ReplicaSpec.from_json(Path(path).read_text("utf-8"))
+    except ValueError as error:
+        raise OSError(f"cannot use the spec {path}: {error}") from None
+
+
+class Factory:
+    """All methods raise OSError, with a sentence for the unit's status."""
+
+    def __init__(self, engine: Engine, containers: Containers, network: Network, machine: str) -> None:
+        self.engine, self.containers, self.network, self._machine = engine, containers, network, machine
+        self._images, self._mounting = Images(engine), asyncio.Lock()
+        self._turns = asyncio.Semaphore(os.cpu_count() or 1)
+
+    @contextlib.asynccontextmanager
+    async def take_turn(self) -> AsyncIterator[None]:
+        """Let as many requests through as there are processors: with more, each takes more of their time."""
+        await self._turns.acquire()
+        with contextlib.ExitStack() as turn:
+            turn.callback(self._turns.release)
+            turn.callback(asyncio.get_running_loop().call_later(TURN_SECONDS, turn.close).cancel)
+            yield
+
+    async def resolve(self, spec: ReplicaSpec, unit: str) -> Wanted:
+        """Return what a spec means for a unit on this machine, once the network knows its service."""
+        hosts = ContainerConfig(extra_hosts=await self.network.await_service(spec.service))
+        await self.containers.await_listing()
+        spec = await asyncio.to_thread(resolve.resolve_texts, spec, unit, self._machine)
+        spec = replace(spec, config=merge_configs(hosts, spec.config, self._share_namespaces(spec)))
+        if refusal := required_volumes.find_refusal(unit, [one.source for one in spec.config.volumes], host.locate):
+            raise OSError(refusal)
+        if is_podman() and (ignored := [key for key in NOT_IN_PODMAN if getattr(spec.config, key)]):
+            raise OSError(f"podman's API ignores {ignored[0]}: remove the key, or use a machine with docker")
+        return Wanted(unit, spec, hashlib.sha256(spec.to_json().encode()).hexdigest())
+
+    def _share_namespaces(self, spec: ReplicaSpec) -> ContainerConfig:
+        if not spec.namespaces:
+            return ContainerConfig()
+        running = (one for one in self.containers.list_of(spec.namespace_unit) if one.pid)
+        if not (owner := min(running, key=lambda one: len(one.name), default=None)):
+            raise OSError(f"{spec.namespace_unit}, whose namespace it shares, does not run: start that")
+        network, pid, ipc = (
+            f"container:{owner.id}" if k in spec.namespaces else None for k in ("network", "pid", "ipc")
+        )
+        return ContainerConfig(network_mode=network, pid=pid, ipc=ipc, labels={JOINS_LABEL: owner.id})
+
+    async def provide(self, wanted: Wanted) -> Inspection:
+        """Return a stopped unit's container, ready to start: the one that it has if that fits, else a new one."""
+        spec = wanted.spec
+        found = [await self.containers.refresh(one.id) for one in self.containers.list_of(wanted.unit)]
+        own = sorted(filter(None, found), key=lambda one: len(one.name))
+        kept = next((one for one in own if wanted.is_met_by(one) and self.network.can_rejoin(one)), None)
+        if kept is None or spec.is_job:
+            image = await self._images.provide(spec)  # without it the old container is still of use
+            for one in own:
+                await self.remove(one)
+            return await self._create_replica(wanted, image, "")
+        for one in (one for one in own if one is not kept):
+            await self.remove(one)
+        await self.rename(kept, kept.labels[NAME_LABEL])
+        await resolve.provide_mounts(spec, self.engine, self._mounting)
+        await self.network.join(spec.service, wanted.unit, spec.network_mode, kept.labels[LEASE_LABEL])
+        return kept
+
+    async def create_successor(self, wanted: Wanted) -> Inspection:
+        """Create a unit's next container, under a temporary name."""
+        return await self._create_replica(wanted, await self._images.provide(wanted.spec), ".new")
+
+    async def _choose_name(self, wanted: Wanted) -> str:
+        """Return its container_name, unless another container has that, as in a second copy of an application."""
+        name = wanted.spec.config.container_name
+        holder = await self.engine.inspect(name) if name else None
+        # the engine also takes a name such as "db" for the beginning of an id
+        is_taken = holder and holder.name == name and holder.unit != wanted.unit
+        return name if name and not is_taken else wanted.spec.name
+
+    async def _create_replica(self, wanted: Wanted, image: str, suffix: str) -> Inspection:
+        spec, name = wanted.spec, await self._choose_name(wanted)
+        labels = {UNIT_LABEL: wanted.unit, NAME_LABEL: name, DIGEST_LABEL: wanted.digest}
+        own = ContainerConfig(labels={**labels, "flotilla.service": spec.service})
+        config = merge_configs(spec.config, own, resolve.choose_logging(spec.config, spec.name, wanted.unit))
+        body = await self._build_body(replace(spec, config=config), image, wanted.unit)
+        created = await self._create(name + suffix, body, config.platform)
+        kind, *words = config.health_test or [""]
+        if kind == "CMD" and created.health_command != tuple(words):
+            # podman joins the words with blanks, and reads the result as JSON if it can
+            await self.remove(created)
+            body = await self._build_body(replace(spec, config=config), image, wanted.unit)
+            body["Healthcheck"]["Test"] = [json.dumps(config.health_test)]
+            created = await self._create(name + suffix, body, config.platform)
+        if spec.needs_health_check and not created.health_command:
+            await self.remove(created)
+            raise OSError(
+                "its image has no health check to wait for: give the service one, or add HEALTHCHECK to the image"
+                " (podman ignores it in images of the OCI format)"
+            )
+        return created
+
+    async def _build_body(self, spec: ReplicaSpec, image: str, unit: str) -> Json:
+        mounts = await resolve.provide_mounts(spec, self.engine, self._mounting)
+        own = await asyncio.to_thread(resolve.apply_client_settings, spec.config)
+        joined = await self.network.join(spec.service, unit, spec.network_mode)
+        by_target = {one.target: resolve.relabel(one) for one in (*joined.volumes, *mounts)}
+        config = replace(
+            merge_configs(joined, own),
+            labels={**own.labels, **joined.labels, "flotilla": ""},
+            volumes=list(by_target.values()),
+            dns=joined.dns or own.dns,  # the cluster's resolver asks the service's servers
+        )
+        address = joined.labels[LEASE_LABEL] if spec.network_mode == "bridge" else ""
+        return build_request(config, image, address, is_podman()) | {"StopTimeout": spec.stop_timeout}
+
+    async def _create(self, name: str, body: Json, platform: str | None) -> Inspection:
+        async with self.take_turn():
+            try:
+                container = await self.engine.create(name, body, platform)
+            except RefusalError:
+                if not (holder := await self.engine.inspect(name)) or holder.name != name:
+                    raise
+                if not holder.unit or holder.pid:
+                    whose = f"of {holder.unit}" if holder.unit else "that no unit has made"
+                    raise OSError(f"{name} is the name of a container {whose}: rename or remove it") from None
+                await self.remove(holder)
+                container = await self.engine.create(name, body, platform)
+        if not (created := await self.containers.refresh(container)):
+            raise OSError(f"the container {name} was removed before it could start")
+        return created
+
+    async def create_one_off(self, one_off: OneOff) -> str:
+        """Create a container like a replica's, which takes input and is removed when it ends; returns its id."""
+        spec = (await self.resolve(one_off.spec, one_off.unit)).spec
+        labels = {key: value for key, value in spec.config.labels.items() if not key.startswith("com.docker.compose.")}
+        config = replace(
+            merge_configs(spec.config, one_off.changes),
+            command=one_off.changes.command or (spec.config.command if one_off.changes.entrypoint is None else ()),
+            labels=labels,
+            ports=(),
+            hostname=None,  # others would find it under the replica's name
+            mac_address=None,
+            health_test=("NONE",),
+            stdin_open=True,
+        )
+        body = await self._build_body(replace(spec, config=config), await self._images.provide(spec), "")
+        body |= dict.fromkeys(("AttachStdin", "AttachStdout", "AttachStderr", "StdinOnce"), True)
+        body["HostConfig"]["AutoRemove"] = True
+        return (await self._create(f"{spec.name}-run-{os.urandom(6).hex()}", body, config.platform)).id
+
+    async def start(self, container: Inspection) -> None:
+        """Start a container, also one whose network has been made anew since it last ran."""
+        try:
+            await self.engine.start(container.id)
+        except RefusalError as error:
+            address = container.labels[LEASE_LABEL]
+            if error.status != 404 or "network" not in str(error) or "/" in address:
+                raise
+            await self.engine.reconnect(container.id, build_endpoint(address, derive_mac(address)))
+            await self.engine.start(container.id)
+
+    async def rename(self, container: Inspection, name: str) -> None:
+        if container.name != name:
+            await self.engine.rename(container.id, name)
+            await self.containers.refresh(container.id)
+
+    async def remove(self, container: Inspection) -> None:
+        """Remove a stopped container with its anonymous volumes, after those that have shared its namespaces."""
+        for guest in [one for one in self.containers.known.values() if one.labels.get(JOINS_LABEL) == container.id]:
+            if guest.unit and not guest.pid:
+                await self.remove(guest)
+        await self.engine.remove(container.id)
+        await self.containers.refresh(container.id)

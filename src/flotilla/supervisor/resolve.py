@@ -1,0 +1,150 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Completes a replica's spec with what only its machine knows: its number, secrets, files and folders."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import re
+import socket
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from ..common.unit.name import expand
+from ..fleetd.docker_api import is_podman
+from ..node import subfolders
+from ..spec.container import ContainerConfig, Mount, map_texts
+from ..spec.replica import SECRET_PREFIX, ReplicaSpec, reveal_secrets
+from . import files, host
+from .engine import Engine
+from .inspection import JOURNAL_FIELD
+
+DAEMON_SETTINGS, CLIENT_SETTINGS = "/etc/docker/daemon.json", "/root/.docker/config.json"
+# systemd makes it for a docker that was started without a limit on its lines. With one, a container that says much
+# would silence all others.
+UNLIMITED = "/run/systemd/units/log-rate-limit-burst:docker.service"
+SELINUX = "/sys/fs/selinux/enforce"
+_OURS = ("/run/flotilla/", "/run/flotilla-network/", "/run/fleet/files/")
+
+
+def _read_text(path: str, key: str) -> str:
+    try:
+        return host.locate(path).read_bytes().decode("utf-8-sig", "replace")
+    except OSError as error:
+        raise OSError(f"cannot read {path}, which {key} names: {error.strerror}") from None
+
+
+def parse_variables(text: str) -> dict[str, str]:
+    """Return the variables of a file as ``docker run --env-file`` reads them: quotes are part of a value."""
+    lines = (line.lstrip().removesuffix("\r").partition("=") for line in text.split("\n"))
+    return {name: value for name, equals, value in lines if equals and not name.startswith("#")}
+
+
+def _expand_specifiers(text: str, unit: str, machine: str) -> str:
+    def find_value(match: re.Match[str]) -> str:
+        name = socket.gethostname()
+        return {"%%": "%", "%H": name, "%l": name.partition(".")[0], "%m": machine}.get(
+            match[0], expand(match[0], unit)
+        )
+
+    return re.sub("%.", find_value, text)
+
+
+def resolve_texts(spec: ReplicaSpec, unit: str, machine: str) -> ReplicaSpec:
+    """Return a spec with specifiers and secrets filled in, and with the variables of its files. Raises OSError."""
+    spec = map_texts(spec, lambda text: _expand_specifiers(text, unit, machine))
+    variables: dict[str, str] = {}
+    for path in spec.config.env_file:
+        variables |= parse_variables(_read_text(path, "environment_files"))
+    config = map_texts(spec.config, lambda text: reveal_secrets(text, variables))
+    plain = {name: value for name, value in variables.items() if not name.startswith(SECRET_PREFIX)}
+    hostname = config.hostname and config.hostname[:64]  # the kernel's limit
+    return replace(spec, config=replace(config, environment={**plain, **config.environment}, hostname=hostname))
+
+
+def _read_settings(path: str) -> dict[str, Any]:
+    try:
+        return dict(json.loads(host.locate(path).read_bytes()))
+    except (OSError, ValueError, TypeError):  # docker has its defaults then
+        return {}
+
+
+def _inline_profile(option: str) -> str:
+    match = re.fullmatch("seccomp[=:](?!unconfined$|builtin$)(.+)", option)
+    return f"seccomp={_read_text(match[1], 'security_opt')}" if match and not is_podman() else option
+
+
+def apply_client_settings(config: ContainerConfig) -> ContainerConfig:
+    """Return a configuration with what docker's clients add: proxies, and the text of a seccomp profile."""
+    proxies = (_read_settings(CLIENT_SETTINGS).get("proxies") or {}).get("default") or {}
+    named = {key.replace("Proxy", "_proxy"): str(value) for key, value in proxies.items()}
+    environment = {**named, **{name.upper(): value for name, value in named.items()}, **config.environment}
+    return replace(config, environment=environment, security_opt=[*map(_inline_profile, config.security_opt)])
+
+
+def choose_logging(config: ContainerConfig, name: str, unit: str) -> ContainerConfig:
+    """Return the settings that bring a container's output to its unit's journal, unless the user has any.
+
+    Where the engine cannot write it there, ``logs.py`` copies it.
+    """
+    if config.log_driver or config.log_options:
+        return ContainerConfig()
+    if is_podman():
+        return ContainerConfig(log_driver="k8s-file", log_options={"max-size": "50m"})
+    driver = _read_settings(DAEMON_SETTINGS).get("log-driver") or "json-file"
+    if driver not in ("json-file", "journald") or not os.path.lexists(UNLIMITED):
+        return ContainerConfig()
+    options = {"tag": name, "labels": JOURNAL_FIELD}
+    return ContainerConfig(log_driver="journald", log_options=options, labels={JOURNAL_FIELD: unit})
+
+
+def relabel(mount: Mount) -> Mount:
+    """Return a mount so that SELinux, where it is on, lets the container use what we give it from /run."""
+    is_needed = mount.source.startswith(_OURS) and os.path.exists(SELINUX)
+    return replace(mount, flags=(*mount.flags, "z")) if is_needed else mount
+
+
+async def _mount_subfolder(mount: Mount, root: str) -> str:
+    """Mount a folder of a volume at a path that no container can change, and return that path. Raises OSError."""
+    os.makedirs(subfolders.MOUNTS, mode=0o700, exist_ok=True)
+    path = Path(subfolders.MOUNTS, mount.source, mount.subfolder.replace("%", "%25").replace("/", "%2F"))
+    path.mkdir(parents=True, exist_ok=True)
+    descriptor = await asyncio.to_thread(subfolders.open_below, str(host.locate(root)), mount.subfolder)
+    try:
+        if not os.path.samestat(os.fstat(descriptor), host.locate(str(path)).stat()):
+            # first that of a volume which has been removed since, if there is one
+            script = 'umount --lazy "$1" 2>/dev/null; mount --no-canonicalize --bind "$0" "$1"'
+            await host.run_outside("sh", "-c", script, f"/proc/{os.getpid()}/fd/{descriptor}", str(path))
+    finally:
+        os.close(descriptor)
+    return str(path)
+
+
+def _check_path(mount: Mount) -> None:
+    # a socket or a secret that is missing must not become a folder
+    is_required = mount.must_exist or mount.source.startswith(("/run/", "/var/run/", "/dev/") if is_podman() else _OURS)
+    if is_required and not os.path.lexists(host.locate(mount.source)):
+        raise OSError(f"this machine has no {mount.source}, which volumes names: create it, or correct the path")
+
+
+async def provide_mounts(spec: ReplicaSpec, engine: Engine, lock: asyncio.Lock) -> list[Mount]:
+    """Make what a container mounts, which a boot may have removed, and return all as the engine takes it.
+
+    Raises OSError. ``lock`` is held while something is made that replicas may share.
+    """
+    mounts = []
+    for mount in spec.config.volumes:
+        if mount.source.startswith("/"):
+            await asyncio.to_thread(_check_path, mount)
+        elif mount.source and (mount.subfolder or mount.options or mount.driver != "local"):
+            async with lock:
+                root = await engine.provide_volume(mount)
+                if mount.subfolder:
+                    mounts.append(Mount(await _mount_subfolder(mount, root), mount.target, mount.read_only))
+                    continue
+        mounts.append(mount)
+    return mounts + [Mount(files.join_parts(one), one.path, read_only=True) for one in spec.files if not one.writable]

@@ -1,0 +1,157 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Replaces the container of a running unit by a new version, or leaves the old one as it was.
+
+Each step may be repeated, so a supervisor that was killed in between goes on from the unit's record.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from dataclasses import replace
+from functools import partial
+
+from ..fleetd.files import is_versioned
+from ..spec.replica import BY_PORTS, STOP_FIRST, ReplicaSpec
+from . import files
+from .calls import Call
+from .factory import Wanted, read_spec
+from .inspection import NAME_LABEL, Inspection
+from .readiness import FIRST_EPHEMERAL_PORT, NotUpError, Readiness, list_ports
+from .unit_containers import PendingUpdate, UnitContainers
+
+#: Seconds in which all proxies turn to the new address, also on a busy machine, before the old container stops.
+HANDOVER_SECONDS = 5.0
+#: Seconds before systemd would give an update up, in which it is taken back.
+SPARE_SECONDS = 10.0
+
+
+async def update(own: UnitContainers, main: Call, call: Call) -> int:
+    """Carry out a call to update, and return its exit status: EX_UNAVAILABLE if the old container was stopped in vain.
+
+    :param main: the call of the unit's main process
+    """
+    try:
+        await _replace_container(own, main, call)
+    except OSError as error:
+        problem = f"the new version {error}" if isinstance(error, NotUpError) else str(error)
+    else:
+        await main.notify("container runs its new version")
+        return 0
+    was_stopped = own.record.update is not None and own.record.update.stops_first
+    again = "was started again" if await take_back(own, main) else "did not start again"
+    outcome = f"the old one was stopped for it, and {again}" if was_stopped else "the old one still runs"
+    call.say(f"{problem}; {outcome}")
+    await main.notify(f"{problem[:300]}; {outcome}" if was_stopped else problem)
+    return os.EX_UNAVAILABLE if was_stopped else 1
+
+
+async def _replace_container(own: UnitContainers, main: Call, call: Call) -> None:
+    path, order, seconds = call.arguments
+    resolved_at, limit = time.time(), max(int(seconds) - SPARE_SECONDS, int(seconds) / 2)
+    deadline, wanted = time.monotonic() + limit, await own.factory.resolve(read_spec(path), own.unit)
+    old = own.find(own.record.container)
+    # fleetd reloads a unit when a file without versions has changed, which only a new container sees
+    if not (old and old.pid and wanted.is_met_by(old) and all(map(is_versioned, wanted.spec.cluster_files))):
+        pending = own.record.update or await _begin(own, wanted, PendingUpdate(call.id, "", False, deadline), order)
+        new, copied = await _bring_up(own, wanted.spec, pending, main)
+        own.save(container=new.id, pid=new.pid, update=None)
+        await asyncio.to_thread(files.commit, copied)
+    own.save(env_files=wanted.spec.config.env_file, resolved_at=resolved_at)
+    await retire_others(own)
+
+
+async def _begin(own: UnitContainers, wanted: Wanted, pending: PendingUpdate, order: str) -> PendingUpdate:
+    """Create the new container, so that a missing image stops nothing, and record the update."""
+    try:
+        async with asyncio.timeout(pending.deadline - time.monotonic()):
+            new = await own.factory.create_successor(wanted)
+    except TimeoutError:
+        raise NotUpError("was not created in time: if its image is large, raise start_timeout") from None
+    tcp, udp = [await list_ports(own.record.pid, protocol) for protocol in ("tcp", "udp")]
+    listens = bool(tcp) or any(port < FIRST_EPHEMERAL_PORT for port in udp)
+    pending = replace(
+        pending,
+        container=new.id,
+        stops_first=order == STOP_FIRST or (order == BY_PORTS and not listens),
+        old_ports=sorted(port for port in tcp if port < FIRST_EPHEMERAL_PORT),
+    )
+    own.save(update=pending)
+    return pending
+
+
+async def _bring_up(
+    own: UnitContainers, spec: ReplicaSpec, pending: PendingUpdate, main: Call
+) -> tuple[Inspection, list[files.Copied]]:
+    """Start the new container, and return it with the files copied for it once it gets connections."""
+    if not (new := own.find(pending.container)):
+        raise NotUpError("was removed")
+    if pending.stops_first:
+        await own.stop(own.record.container)
+    if (copied := pending.copied) is None:
+        own.save(update=replace(pending, copied=(copied := await own.copy_files(spec, new, main))))
+    new = own.adopt(new.id) if new.pid else await own.start(new, main)
+    readiness = Readiness(own.factory.engine, own.factory.containers, new)
+    try:
+        async with asyncio.timeout(max(pending.deadline - time.monotonic(), SPARE_SECONDS / 2)):
+            await readiness.await_update(spec.ready_ports, pending.old_ports)
+    except TimeoutError:
+        raise NotUpError(readiness.problem) from None
+    await own.factory.network.set_up(new.id)
+    return new, list(copied)
+
+
+async def discard(own: UnitContainers) -> None:
+    """Stop and remove the new container of a pending update, and put its writable files back. Raises OSError."""
+    if pending := own.record.update:
+        await own.stop(pending.container)
+        if new := own.find(pending.container):
+            await own.factory.remove(new)
+        own.save(update=replace(pending, copied=()))
+        await asyncio.to_thread(files.undo, pending.copied or ())
+
+
+async def take_back(own: UnitContainers, main: Call) -> bool:
+    """End a pending update, if any, and have the old container run as before; returns whether that has worked."""
+    if not (pending := own.record.update):
+        return True
+    try:
+        await discard(own)
+        if pending.stops_first:
+            await own.stop(own.record.container)  # it may be within its grace
+            old = await own.start(own.require(own.record.container), main)
+            own.save(pid=old.pid or own.record.pid)
+        await own.factory.network.set_up(own.record.container)
+    except OSError as error:
+        main.say(f"the update was not taken back: {error}")
+        return False
+    finally:
+        if not main.ended.is_set():  # else the unit's stop discards it
+            own.save(update=None)
+    return True
+
+
+async def retire_others(own: UnitContainers) -> None:
+    """Give the unit's container its name, and have all its others stopped and removed. Failures are only logged."""
+    await asyncio.wait([own.spawn("rename", own.record.container, partial(_hand_over_name, own))])
+
+
+async def _hand_over_name(own: UnitContainers) -> None:
+    for other in (one for one in own.list_all() if one.id != own.record.container):
+        if other.pid:
+            own.spawn("retire", other.id, partial(_retire, own, other))
+            await own.factory.rename(other, other.retired_name)
+        else:
+            await own.factory.remove(other)
+    if current := own.find(own.record.container):
+        await own.factory.rename(current, current.labels[NAME_LABEL])
+
+
+async def _retire(own: UnitContainers, container: Inspection) -> None:
+    await asyncio.sleep(HANDOVER_SECONDS)
+    if container.id != own.record.container:  # a restart with the old spec may have taken it back
+        await own.stop(container.id)
+        await own.factory.remove(container)
