@@ -183,6 +183,10 @@ test-services: venv base pinned-etcd ## every example of a service deployed, upd
 test-compose: venv apt-lists base ## ten well-known applications by their compose files, on three hosts that lose one
 	$(BIN)/pytest -v -rP tests/compose
 
+.PHONY: test-replicas
+test-replicas: venv apt-lists base ## replicas beside real docker compose, through crashes, reboots and a failing supervisor, with docker and podman
+	$(BIN)/pytest -v tests/replicas
+
 .PHONY: test-network
 test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of the network, with docker and podman: about ten minutes
 	$(BIN)/pytest -v tests/network

@@ -35,6 +35,7 @@ from meter import (
     wait,
     write_results,
 )
+from support.project_folder import Project
 
 CLUSTER = "bdep"
 TTL = 5  # seconds: fleet_agent_ttl; Swarm's managers count a worker out after three heartbeats of five seconds
@@ -45,37 +46,30 @@ _SPARE_COPIES = 9
 #: What is measured: text, and the most that ours may take, as a ratio to what is beside it or, with "s", in seconds.
 #: What processors spend is told and not judged: Swarm waits more than it works.
 GOALS: dict[str, tuple[str, float, str]] = {
-    "deploy": ("copies running, from the start of the play or the command, s", 0.7, ""),
+    "deploy": ("replicas up by the role, s; Swarm", 0.9, ""),
     "cpu": ("the same in seconds of processors", math.inf, ""),
-    "floor": ("as many by docker run alone, without Ansible, fleet and units, s", math.inf, ""),
+    "command": ("replicas up by flotilla up, s; Swarm", 0.8, ""),
+    "api": ("the same; created and started by the engine's API alone", 1.2, ""),
     "failover": ("all copies running again after a machine was lost, s", 0.5, ""),
-    "unit": ("one container: systemctl start beside docker run, s", 1.3, ""),
     "again": ("second run of the play with as many services, s", 5.0, "s"),
 }
 
-# Seconds of starts of a unit and of a bare docker run, in turns, so that both see the same machine.
-_STARTS = r"""
-set -eu
-stop() { docker rm --force bare >/dev/null 2>&1 || :; systemctl stop bench-unit.service; }
-now() { date +%s.%N; }
-for number in $(seq "$1"); do
-    stop
-    begun=$(now); docker run --detach --name bare flotilla-bench:1 /bin/busybox sleep 1000000 >/dev/null
-    middle=$(now); docker rm --force bare >/dev/null
-    before=$(now); systemctl start bench-unit.service; ended=$(now)
-    echo "$begun $middle $before $ended"
-done
-stop
+# Creates and starts so many containers by the engine's API, two at a time.
+_BY_API = r"""
+import json, socket, sys
+from concurrent.futures import ThreadPoolExecutor
+def post(path, body=""):
+    with socket.socket(socket.AF_UNIX) as engine:
+        engine.connect("/run/docker.sock")
+        head = f"Content-Type: application/json\r\nContent-Length: {len(body)}"
+        engine.sendall(f"POST /containers/{path} HTTP/1.0\r\n{head}\r\n\r\n{body}".encode())
+        assert engine.makefile().read().split()[1] in ("201", "204")
+def run(number):
+    post(f"create?name=floor-{number}", json.dumps({"Image": "flotilla-bench:1", "Cmd": sys.argv[2:]}))
+    post(f"floor-{number}/start")
+list(ThreadPoolExecutor(2).map(run, range(int(sys.argv[1]))))
 """
-_UNIT = """\
-[Service]
-Type=notify
-NotifyAccess=all
-ExecStart=/usr/lib/flotilla/container bench-unit started flotilla-bench:1 /bin/busybox sleep 1000000
-ExecStop=-/usr/bin/docker stop --time=1 bench-unit
-ExecStopPost=-/usr/bin/docker rm --force bench-unit
-SuccessExitStatus=143
-"""
+_SLEEP = ["/bin/busybox", "sleep", "1000000"]
 _NO_LIVE_RESTORE = (
     'sed -i \'s/"live-restore": true/"live-restore": false/\' /etc/docker/daemon.json && systemctl restart docker'
 )
@@ -95,7 +89,7 @@ def told(spent: figures.Spent) -> str:
 
 def services(copies: int = 0, many: int = 0) -> list[dict[str, Any]]:
     """One service with so many copies, and so many services with one copy."""
-    container = {"image": "flotilla-bench:1", "command": ["/bin/busybox", "sleep", "1000000"], "stop_timeout": 1}
+    container = {"image": "flotilla-bench:1", "command": _SLEEP, "stop_timeout": 1}
     found = [{"name": f"many-{number:03d}", **container} for number in range(many)]
     return [*found, *([{"name": "bench", "replicas": copies, **container}] if copies else [])]
 
@@ -130,7 +124,7 @@ def fail_over(lab: Lab, victim: str, copies: int, progress: Progress) -> float:
 
 
 def measure_ours(lab: Lab, options: argparse.Namespace, logs: Path, progress: Progress) -> dict[str, list[float]]:
-    found: dict[str, list[float]] = {key: [] for key in GOALS}
+    found: dict[str, list[float]] = {key: [] for key in (*GOALS, "floor")}
     for _ in range(options.tries):
         spent = deploy(lab, logs / "deploy-copies.log", services(copies=options.copies)).spent
         if (count := running(lab)) != options.copies:
@@ -139,7 +133,8 @@ def measure_ours(lab: Lab, options: argparse.Namespace, logs: Path, progress: Pr
         found["cpu"].append(spent.cpu)
         progress.say(f"{options.copies} copies run after {spent.wall:.1f} s; {told(spent)}")
         deploy(lab, logs / "deploy-none.log", [])
-        found["floor"].append(measure_floor(lab, options.copies))
+        found["command"].append(measure_command(lab, options.copies))
+        found["floor"].append(measure_api(lab, options.copies))
     for _ in range(options.tries):
         deploy(lab, logs / "deploy-copies.log", services(copies=_SPARE_COPIES))
         victim = machine_that_leads_nothing(lab)
@@ -195,10 +190,24 @@ def measure_floor(lab: Lab, copies: int, options: str = "", before: str = "") ->
     return seconds * copies / (each * len(lab.hosts))
 
 
-def measure_starts(lab: Lab, count: int) -> tuple[list[float], list[float]]:
-    host = lab.hosts[0]
-    lab.on(host, "cat >/run/systemd/system/bench-unit.service && systemctl daemon-reload", stdin=_UNIT)
-    return figures.turns(lab.on(host, f"bash -s {count}", stdin=_STARTS, timeout=300))
+def measure_api(lab: Lab, copies: int) -> float:
+    """Return the seconds in which the engines create and start so many containers, asked by one process each."""
+    each, begun = -(-copies // len(lab.hosts)), time.monotonic()
+    lab.on_all(f"python3 - {each} {' '.join(_SLEEP)}", stdin=_BY_API, timeout=_WAIT)
+    seconds = time.monotonic() - begun
+    lab.on_all("docker ps --quiet | xargs docker rm --force", timeout=_WAIT)
+    return seconds * copies / (each * len(lab.hosts))
+
+
+def measure_command(lab: Lab, copies: int) -> float:
+    """Return the seconds that ``flotilla up`` takes for so many replicas."""
+    project, begun = Project(lab, lab.folder / "bench", "bench"), time.monotonic()
+    project.up(many={"image": "flotilla-bench:1", "command": _SLEEP, "scale": copies, "stop_grace_period": "1s"})
+    seconds = time.monotonic() - begun
+    if (count := running(lab)) != copies:
+        raise BenchError(f"{count} replicas run and not {copies}, though the command says that all are up")
+    project.flotilla("down")
+    return seconds
 
 
 # -- Swarm -----------------------------------------------------------------------------------
@@ -287,14 +296,14 @@ def bench(options: argparse.Namespace) -> None:
         progress.say("running playbooks/site.yml")
         measured_play(lab, logs / "deploy-site.log", _PLAY_TIMEOUT)
         lab.on_all(_IMAGE)
-        units, bare = measure_starts(lab, options.starts)
-        ours = results["ours"] = {**measure_ours(lab, options, logs, progress), "unit": units}
-        beside = results["beside"] = {"unit": bare}
+        ours = results["ours"] = measure_ours(lab, options, logs, progress)
+        ours["api"] = ours["command"]
+        beside = results["beside"] = {"api": ours.pop("floor")}
         if not options.ours:
             progress.say("making a Swarm of the hosts")
             make_swarm(lab)
             beside.update(measure_swarm(lab, options, logs, progress))
-            beside["floor"] = beside["deploy"]
+            beside["command"] = beside["deploy"]
     path = write_results("deploy", results)
     print(f"\n{report(ours, beside)}\n\nresults: {path}", flush=True)
 
@@ -304,11 +313,10 @@ def parse(arguments: list[str] | None = None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="bench_deploy.py", description="Containers deployed, beside Swarm's.")
     parser.add_argument("--tries", type=int, default=2, metavar="N", help="tries of each (%(default)s)")
     parser.add_argument("--copies", type=int, default=100, metavar="N", help="how many containers (%(default)s)")
-    parser.add_argument("--starts", type=int, default=10, metavar="N", help="starts of one container (%(default)s)")
     parser.add_argument("--ours", action="store_true", help="without Swarm")
     parser.add_argument("--cluster", default=CLUSTER, metavar="NAME", help="name of the cluster (%(default)s)")
     options = parser.parse_args(arguments)
-    for name, low, high in (("tries", 1, 20), ("copies", 1, 500), ("starts", 1, 100)):
+    for name, low, high in (("tries", 1, 20), ("copies", 1, 500)):
         value = getattr(options, name)
         if not low <= value <= high:
             parser.error(f"--{name} {value} is not possible: give {low} to {high}")

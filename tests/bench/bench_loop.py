@@ -45,10 +45,10 @@ SECONDS = 900.0
 LOG = OUTPUT / "logs/loop.log"
 #: What is measured, what it is compared with, and the highest ratio that meets the goal.
 GOALS = {
-    "unchanged": ("nothing changed; docker compose", 2.0),
+    "unchanged": ("nothing changed; docker compose", 1.2),
     "first": ("first deployment; docker compose", 2.0),
     "unproxied": ("the same with mode: host, which needs no proxy; docker compose", 2.0),
-    "changed": ("one service changed; docker compose", 3.0),
+    "changed": ("one service changed; docker compose", 2.5),
     "role": ("role service, nothing changed; two pings", 1.3),
     "git": ("from the push to the new page; flotilla up", 1.5),
 }

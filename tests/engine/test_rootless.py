@@ -119,15 +119,6 @@ def test_units_run_with_it_as_they_are(lab: Lab) -> None:
     says(lab, "systemctl start hello.service")
     wait("an answer", 15, lambda: get(lab.addresses[0], 8080).strip() == f"Hello from {lab.hosts[0]}")
     says(lab, "systemctl stop hello.service")
-    # what units of role service run
-    says(
-        lab,
-        "systemd-run --quiet --unit=copy --property=Type=notify --property=NotifyAccess=all"
-        " --property='ExecStopPost=-/usr/bin/docker rm --force copy'"
-        f" /usr/lib/flotilla/container copy started {IMAGE} sleep 1000",
-    )
-    assert says(lab, "docker ps --format '{{.Names}}'") == "copy"
-    says(lab, "systemctl stop copy.service")
     assert says(lab, "docker ps --all --quiet") == ""
 
 

@@ -341,14 +341,14 @@ def test_a_replica_that_restarts_without_quorum_is_reached_and_tunnels_come_up_a
     shop.deploy({"db": peer("db", restart="always"), "web": peer("web")}, {"db": 2, "web": 1})
     first, second, third = lab.hosts
     gateway = lab.on(third, "ip -4 -brief address show flotilla-mesh").split()[2].partition("/")[0]
-    started = "docker inspect --format '{{.Id}}' shop-db-1"
+    started = "docker inspect --format '{{.State.StartedAt}}' shop-db-1"
     before = lab.on(second, started)
     try:
         for host in (first, second):
             lab.on(host, "systemctl stop etcd")
         lab.kill(third)
         lab.on(second, "docker kill shop-db-1")
-        wait("another container", 60, lambda: lab.on(second, started) != before)
+        wait("another start", 60, lambda: lab.on(second, started) != before)
         wait("its answer", 30, lambda: shop.ask("web", "db:7000", host=first) == ["db"])
         lab.start(third)
         wait("the tunnel", 60, lambda: lab.on(first, f"ping -c 1 -W 1 {gateway}"))

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from ansible_collections.flotilla.cluster.plugins.module_utils._common.layout import OPT, USR
 from support.cluster_access import Machine
 from support.stranger import HOST4, HOST6, Stranger, beside
 from support.wait import wait
@@ -17,9 +16,7 @@ IMAGE = "flotilla/busybox:1"
 # PRIVATE is in the range that only the cluster reaches, and 50001 in the kernel's ephemeral range.
 PRIVATE = 62500
 START = (
-    "systemd-run --quiet --collect --unit=private --service-type=notify --property=NotifyAccess=all"
-    f" $(ls {USR.library}/container {OPT.library}/container 2>/dev/null) private started"
-    f" --publish={PRIVATE}:5432 --publish=50001:5432 {IMAGE} httpd -f -p 5432 -h /etc"
+    f"docker run --detach --name=private --publish={PRIVATE}:5432 --publish=50001:5432 {IMAGE} httpd -f -p 5432 -h /etc"
 )
 
 
@@ -31,7 +28,7 @@ def private_port(machines: list[Machine]) -> Iterator[int]:
         host.check_output(START)
         yield PRIVATE
     finally:
-        host.run("systemctl stop private; docker rm --force private")
+        host.run("docker rm --force private")
 
 
 @pytest.fixture(scope="module")

@@ -70,11 +70,13 @@ def test_it_goes_on_trying_until_its_database_is_back(lab: Lab) -> None:
 
 
 @pytest.mark.usefixtures("trial")
-def test_one_that_has_to_be_killed_has_not_failed_and_leaves_nothing(lab: Lab) -> None:
+def test_one_that_has_to_be_killed_has_not_failed_and_leaves_nothing_when_unloaded(lab: Lab) -> None:
     machine = place(lab)
-    assert left(lab, machine)
+    assert (kept := left(lab, machine))
     lab.fleetctl("stop trial@1")
     assert lab.on(machine, f"systemctl is-failed {UNIT} || :").strip() != "failed"
+    assert left(lab, machine) == kept
+    lab.fleetctl("unload trial@1")
     assert left(lab, machine) == []
     lab.fleetctl("start trial@1")
 
@@ -89,7 +91,8 @@ def test_what_a_crash_has_left_goes_when_the_machine_is_back(lab: Lab) -> None:
     finally:
         lab.start(machine)
     wait("docker there again", 60, lambda: lab.on(machine, "systemctl is-active docker.service"))
-    assert left(lab, machine) == []
+    assert not lab.on(machine, "docker ps --quiet --filter label=flotilla.service=trial")
+    wait("the removal of its container", 60, lambda: left(lab, machine) == [])
     assert place(lab, other) != machine
 
 

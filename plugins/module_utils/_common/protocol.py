@@ -13,9 +13,9 @@ from typing import NamedTuple
 #: The version of the collection, for modules, which have no galaxy.yml; "make release" sets it.
 RELEASE = "4.0.0"
 #: The number of all formats together: of requests about applications and volumes, and of what a cluster stores.
-PROTOCOL = 1
+PROTOCOL = 2
 #: The lowest protocol of a cluster that site.yml upgrades.
-OLDEST_UPGRADABLE = 1
+OLDEST_UPGRADABLE = 2
 #: In requests about applications and volumes, and in all answers: the sender's :class:`Version`.
 HEADER = "Flotilla-Version"
 #: The status of an answer that refuses for the sake of versions ("Upgrade Required").

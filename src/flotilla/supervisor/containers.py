@@ -22,6 +22,7 @@ from ..common.network import UNHEALTHY, NetworkService, NetworkSettings
 from ..fleetd.docker_api import is_podman
 from ..fleetd.model import encode_record
 from ..spec.container import ContainerConfig, Mount
+from . import host
 from .engine import Engine
 from .inspection import LEASE_LABEL, SERVICE_LABEL, UNIT_LABEL, Inspection
 from .network import checks, leases, rules
@@ -64,7 +65,7 @@ def observe(lease: Lease, known: Inspection) -> Lease:
 def is_alive(pid: int, container: str) -> bool:
     """Whether a container's first process is there, by the kernel alone. Another one may have got its number."""
     try:
-        return bool(pid) and container in Path(f"/proc/{pid}/cgroup").read_text("utf-8", "replace")
+        return bool(pid) and container in (host.PROCESSES / f"{pid}/cgroup").read_text("utf-8", "replace")
     except OSError:
         return False
 

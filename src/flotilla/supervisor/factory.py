@@ -76,6 +76,19 @@ def read_spec(path: str) -> ReplicaSpec:
         raise OSError(f"cannot use the spec {path}: {error}") from None
 
 
+def _judge_health_check(spec: ReplicaSpec, created: Inspection) -> str:
+    """Return an error if a container lacks the health check that it is to have, else ""."""
+    kind, *words = spec.config.health_test or [""]
+    if kind == "CMD" and created.health_command != tuple(words):
+        return "the container engine has changed the words of its health check: give it as one text (CMD-SHELL)"
+    if spec.needs_health_check and not created.health_command:
+        return (
+            "its image has no health check to wait for: give the service one, or add HEALTHCHECK to the image (podman"
+            " ignores it in images of the OCI format)"
+        )
+    return ""
+
+
 class Factory:
     """All methods raise OSError, with a sentence for the unit's status."""
 
@@ -155,17 +168,14 @@ class Factory:
         created = await self._create(name + suffix, body, config.platform)
         kind, *words = config.health_test or [""]
         if kind == "CMD" and created.health_command != tuple(words):
-            # podman joins the words with blanks, and reads the result as JSON if it can
+            # podman joins the words with blanks, and reads the result as JSON if it can (see findings/)
             await self.remove(created)
             body = await self._build_body(replace(spec, config=config), image, wanted.unit)
-            body["Healthcheck"]["Test"] = [json.dumps(config.health_test)]
+            body["Healthcheck"]["Test"] = [json.dumps(words)]
             created = await self._create(name + suffix, body, config.platform)
-        if spec.needs_health_check and not created.health_command:
+        if problem := _judge_health_check(spec, created):
             await self.remove(created)
-            raise OSError(
-                "its image has no health check to wait for: give the service one, or add HEALTHCHECK to the image"
-                " (podman ignores it in images of the OCI format)"
-            )
+            raise OSError(problem)
         return created
 
     async def _build_body(self, spec: ReplicaSpec, image: str, unit: str) -> Json:

@@ -12,6 +12,7 @@ from .network.system import run
 
 #: In memory: what the supervisor shares with the units of replicas, and keeps for its next start.
 STATE = Path("/run/flotilla")
+PROCESSES = Path("/proc")
 ROOT = "/proc/1/root"
 
 

@@ -9,8 +9,8 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
-from pathlib import Path
 
+from . import host
 from .containers import Containers
 from .engine import Engine
 from .inspection import Inspection
@@ -49,7 +49,7 @@ def _read_ports(pid: int, protocol: str) -> set[int]:
     rows: list[list[str]] = []
     for table in (protocol, f"{protocol}6"):
         with suppress(OSError):  # it has ended, or there is no IPv6
-            rows += map(str.split, Path(f"/proc/{pid}/net/{table}").read_text("ascii").splitlines())
+            rows += map(str.split, (host.PROCESSES / f"{pid}/net/{table}").read_text("ascii").splitlines())
     places = (row[1].split(":") for row in rows if row[3] == _WAITING[protocol])
     return {int(port, 16) for address, port in places if not _is_loopback(address)}
 

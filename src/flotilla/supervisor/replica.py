@@ -136,8 +136,6 @@ class Replica:
             is_listed, pending = self._containers.is_listed.is_set(), own.record.update
             if is_listed and not is_adopted and own.record.pid and own.find(own.record.container):
                 is_adopted = bool(own.adopt(own.record.container))
-                if not pending:
-                    await update.retire_others(own)
             elif is_listed and pending and not (self._update and self._update.id == pending.call):
                 await update.take_back(own, call)
             elif is_listed and self._update:
@@ -145,6 +143,8 @@ class Replica:
             elif (status := self._find_exit_code()) is not None:
                 return await self._report_end(call, status)
             else:
+                if is_listed:
+                    update.retire_others(own)  # what an interrupted update has left
                 await self._containers.await_change(own.unit)
 
     async def _serve_update(self, main: Call, call: Call) -> None:
@@ -168,11 +168,12 @@ class Replica:
         record, known = self.own.record, self.own.find(self.own.record.container)
         if is_alive(record.pid, record.container):
             return None
+        if not self._containers.is_listed.is_set():  # an update may have stopped it
+            return 1 if self._containers.has_no_engine else None
         if known and not known.pid:
             return known.exit_code
         is_restarted = known and is_alive(known.pid, known.id)  # by hand: it has to come up as at any start
-        is_removed = not known and self._containers.is_listed.is_set()
-        return 1 if is_restarted or is_removed or self._containers.has_no_engine else None
+        return 1 if is_restarted or not known or self._containers.has_no_engine else None
 
     async def _report_end(self, call: Call, status: int) -> int:
         known = self.own.find(self.own.record.container)

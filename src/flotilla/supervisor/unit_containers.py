@@ -109,9 +109,13 @@ class UnitContainers:
             self._tasks[verb, container].add_done_callback(forget)
         return self._tasks[verb, container]
 
-    async def _await_tasks(self, verb: str, container: str = "", seconds: float | None = None) -> None:
-        if tasks := [task for key, task in self._tasks.items() if key[0] == verb and container in ("", key[1])]:
-            await asyncio.wait(tasks, timeout=seconds)
+    def is_busy(self, verb: str, container: str) -> bool:
+        return (verb, container) in self._tasks
+
+    async def await_task(self, verb: str, container: str, seconds: float | None = None) -> None:
+        """Return when what :meth:`spawn` has begun is over, however it has ended, or after so many seconds."""
+        if self.is_busy(verb, container):
+            await asyncio.wait([self._tasks[verb, container]], timeout=seconds)
 
     async def copy_files(self, spec: ReplicaSpec, container: Inspection, call: Call) -> list[files.Copied]:
         """Bring a spec's writable files into the volumes of a container that has not started. Raises OSError."""
@@ -164,7 +168,7 @@ class UnitContainers:
 
     async def note_end(self, container: str) -> None:
         """Wait for the last output of a container that has ended, and relieve the script of it."""
-        await self._await_tasks("copy the output of", container, OUTPUT_SECONDS)
+        await self.await_task("copy the output of", container, OUTPUT_SECONDS)
         if copy := self._tasks.get(("copy the output of", container)):
             copy.cancel()
         for path in (self.folder / "running" / container, self.folder / f"log-{container}"):
@@ -175,7 +179,7 @@ class UnitContainers:
         await asyncio.shield(self.spawn("stop", container, lambda: self._stop(container)))
 
     async def _stop(self, container: str) -> None:
-        await self._await_tasks("start", container)
+        await self.await_task("start", container)
         if (known := self.find(container)) and known.pid:
             await self.factory.network.leave(container)
         if (known := await self.factory.containers.refresh(container)) and known.pid:

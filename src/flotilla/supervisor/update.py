@@ -61,13 +61,14 @@ async def _replace_container(own: UnitContainers, main: Call, call: Call) -> Non
         own.save(container=new.id, pid=new.pid, update=None)
         await asyncio.to_thread(files.commit, copied)
     own.save(env_files=wanted.spec.config.env_file, resolved_at=resolved_at)
-    await retire_others(own)
+    await asyncio.wait([retire_others(own)])  # its failure is none of the update
 
 
 async def _begin(own: UnitContainers, wanted: Wanted, pending: PendingUpdate, order: str) -> PendingUpdate:
     """Create the new container, so that a missing image stops nothing, and record the update."""
     try:
         async with asyncio.timeout(pending.deadline - time.monotonic()):
+            await asyncio.wait([retire_others(own)])
             new = await own.factory.create_successor(wanted)
     except TimeoutError:
         raise NotUpError("was not created in time: if its image is large, raise start_timeout") from None
@@ -121,7 +122,7 @@ async def take_back(own: UnitContainers, main: Call) -> bool:
     try:
         await discard(own)
         if pending.stops_first:
-            await own.stop(own.record.container)  # it may be within its grace
+            await own.await_task("stop", own.record.container)  # it may be within its grace
             old = await own.start(own.require(own.record.container), main)
             own.save(pid=old.pid or own.record.pid)
         await own.factory.network.set_up(own.record.container)
@@ -134,9 +135,9 @@ async def take_back(own: UnitContainers, main: Call) -> bool:
     return True
 
 
-async def retire_others(own: UnitContainers) -> None:
-    """Give the unit's container its name, and have all its others stopped and removed. Failures are only logged."""
-    await asyncio.wait([own.spawn("rename", own.record.container, partial(_hand_over_name, own))])
+def retire_others(own: UnitContainers) -> asyncio.Task[None]:
+    """Return a task that gives the unit's container its name, and has all its others stopped and removed."""
+    return own.spawn("rename", own.record.container, partial(_hand_over_name, own))
 
 
 async def _hand_over_name(own: UnitContainers) -> None:
@@ -144,7 +145,7 @@ async def _hand_over_name(own: UnitContainers) -> None:
         if other.pid:
             own.spawn("retire", other.id, partial(_retire, own, other))
             await own.factory.rename(other, other.retired_name)
-        else:
+        elif not own.is_busy("retire", other.id):
             await own.factory.remove(other)
     if current := own.find(own.record.container):
         await own.factory.rename(current, current.labels[NAME_LABEL])

@@ -1,0 +1,13 @@
+---
+major_changes:
+  - >-
+    A replica keeps its container through crashes, stops and reboots, and its host name for good. It gets its stop signal and grace in every
+    state. One supervisor on each machine runs all replicas through the engine's API.
+minor_changes:
+  - >-
+    ``deploy.update_config.order`` (``update_order``) is obeyed, and ``concurrent_volumes`` lets two containers share a volume for an
+    update. ``container_name`` and ``expose`` reach the engine.
+breaking_changes:
+  - A single replica that listens on no port stops before its new version starts.
+  - An option in a service's ``arguments`` that is unsupported is refused, as are Swarm's templates and ``dnsrr``.
+  - "``flotilla-network.service`` is now ``flotilla-supervisor.service``, and the program ``/usr/lib/flotilla/container`` is gone."

@@ -1,0 +1,197 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A replica's container through crashes, stops, reboots and updates, and while the supervisor or the engine fails."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from support.on_one_host import Project, script
+from support.wait import wait
+
+WEB, UNIT = "shop-web-1", "shop-web@1.service"
+SUPERVISOR = "flotilla-supervisor.service"
+KILL_SUPERVISOR = f"systemctl kill --signal=KILL --kill-who=main {SUPERVISOR}"
+IDLE = "while :; do sleep 1 & wait; done"
+docker_only = pytest.mark.parametrize("project", ["docker"], indirect=True)
+
+
+def polite(name: str, before: str = ":", **more: Any) -> dict[str, Any]:
+    """Return a service that needs two seconds after its stop signal, which is not the default one."""
+    text = f"trap 'sleep 2; echo ended {name}; exit 0' USR1; echo began {name}; {before}; {IDLE}"
+    return script(text, stop_signal="SIGUSR1", stop_grace_period="20s", **more)
+
+
+def list_events(project: Project, unit: str = UNIT) -> list[str]:
+    return [line for line in project.read_journal(unit) if line.startswith(("began", "ended"))]
+
+
+def test_a_replica_keeps_its_container_and_its_secrets_until_its_service_changes(project: Project) -> None:
+    project.write({"password": "first"})
+    web = script(f"cat /run/secrets/password >>/starts; {IDLE}", restart="always", secrets=["password"])
+    project.describe({"web": web}, secrets={"password": {"file": "./password"}})
+    project.up()
+    first, lab = project.inspect(WEB)["Id"], project.lab
+    project.crash(WEB)
+    project.await_state(UNIT, "active")
+    project.flotilla("stop")
+    assert not project.inspect(WEB)["State"]["Running"]
+    project.flotilla("start")
+    for switch_off in (lab.stop, lab.kill):
+        switch_off(project.host)
+        lab.revive()
+        project.await_state(UNIT, "active")
+    assert project.inspect(WEB)["Id"] == first
+    assert project.on(f"docker exec {WEB} sh -c 'nslookup -type=a web. >/dev/null && cat /starts'") == "first" * 5
+    project.write({"password": "second"})
+    project.up()
+    assert project.on(f"docker exec {WEB} sh -c 'hostname; cat /starts'").split() == [WEB, "second"]
+
+
+@docker_only
+def test_a_replica_that_moves_keeps_its_host_name_and_leaves_no_container(project: Project) -> None:
+    project.describe({"web": script(IDLE)})
+    project.up()
+    old, project.host = project.host, project.lab.hosts[2]
+    project.describe({"web": script(IDLE)})
+    project.up()
+    assert project.on(f"docker exec {WEB} hostname") == WEB
+    wait("the old container's removal", 40, lambda: not project.lab.on(old, "docker ps -aq --filter=label=flotilla"))
+
+
+@docker_only
+def test_a_kept_container_starts_in_a_network_that_was_made_anew(project: Project) -> None:
+    """As after an upgrade to docker 28, or "docker network prune"."""
+    project.describe({"web": script(IDLE)})
+    project.up()
+    first = project.inspect(WEB)["Id"]
+    project.flotilla("stop")
+    project.on(f"docker network rm flotilla; systemctl restart {SUPERVISOR}")
+    project.flotilla("start")
+    assert project.inspect(WEB)["Id"] == first
+    project.on(f"docker exec {WEB} nslookup -type=a web.")
+
+
+def test_a_running_job_and_a_starting_replica_get_their_stop_signal_and_grace(project: Project) -> None:
+    check = {"test": ["CMD", "sh", "-c", "test ! -e /recovering"], "interval": "1s", "retries": 100}
+    project.describe(
+        {"job": polite("job"), "web": polite("web", healthcheck=check)}, {"job": {"schedule": "2099-01-01"}}
+    )
+    project.up()
+    project.on(f"docker exec {WEB} touch /recovering; systemctl restart --no-block shop-job.service {UNIT}")
+    for unit, name, runs in (("shop-job.service", "job", 1), (UNIT, "web", 2)):
+        expected = [f"began {name}", f"ended {name}"] * runs
+        wait("its start", 60, lambda unit=unit, expected=expected: list_events(project, unit) == expected[:-1])
+        assert project.on(f"systemctl show -P ActiveState {unit}; systemctl stop {unit}") == "activating"
+        assert list_events(project, unit)[: len(expected)] == expected
+
+
+def test_updates_overlap_only_where_that_is_safe_or_asked_for(project: Project) -> None:
+    def describe(version: str, safe: list[str]) -> None:
+        def ordered(order: str, **more: Any) -> dict[str, Any]:
+            return polite(version, "httpd -p 80", deploy={"update_config": {"order": order}}, **more)
+
+        services = {"bot": polite(version), "web": polite(version, "httpd -p 80"), "alone": ordered("stop-first")}
+        services["db"] = polite(version, "httpd -p 80", volumes=["data:/data"])
+        services["files"] = ordered("start-first", volumes=["uploads:/uploads"])
+        project.describe(services, {"files": {"concurrent_volumes": safe}}, volumes={"data": {}, "uploads": {}})
+
+    describe("1", [])
+    assert "concurrent_volumes" in project.up(fails=True)
+    describe("1", ["uploads"])
+    project.up()
+    describe("2", ["uploads"])
+    assert "stops first, as it writes to shop_data" in project.up()
+    wait("the end of the old containers", 60, lambda: ".old-" not in project.on("docker ps -a --format={{.Names}}"))
+    seen = {name: list_events(project, f"shop-{name}@1.service")[1:] for name in ("bot", "alone", "db", "web", "files")}
+    stops_first = ["ended 1", "began 2"]
+    assert seen == {name: stops_first[::-1] if name in ("web", "files") else stops_first for name in seen}
+
+
+def test_a_failed_update_leaves_the_old_container(project: Project) -> None:
+    project.describe({"web": script(IDLE)})
+    project.up()
+    first = project.inspect(WEB)["Id"]
+    project.describe({"web": script("echo no such table; exit 3")})
+    said = project.up(fails=True)
+    assert "ended with 3" in said
+    assert "no such table" in said
+    assert project.on("docker ps --all --no-trunc --format='{{.ID}}' --filter=label=flotilla") == first
+    assert project.inspect(WEB)["State"]["Running"]
+
+
+def test_a_supervisor_that_is_killed_again_and_again_stops_no_container(project: Project) -> None:
+    def deploy(version: str) -> None:
+        web = polite(version, "sleep 3; httpd -p 80", ports=["8080:80"])
+        project.describe({"steady": polite("steady"), "web": web, "bot": polite(version)})
+        project.on(
+            f"systemd-run -q -u killer sh -c 'for pause in 3 2 3 2 3; do sleep $$pause; {KILL_SUPERVISOR}; done; :'"
+        )
+        project.up()
+        project.await_state("killer", "inactive")
+
+    deploy("1")
+    deploy("2")
+    names = "docker ps --all --filter=label=flotilla --format={{.Names}} | sort"
+    wait("one container each", 60, lambda: project.on(names).split() == ["shop-bot-1", "shop-steady-1", WEB])
+    assert list_events(project, "shop-steady@1.service") == ["began steady"]
+    assert list_events(project) == ["began 1", "began 2", "ended 1"]
+    assert list_events(project, "shop-bot@1.service") == ["began 1", "ended 1", "began 2"]
+
+
+def test_without_the_supervisor_no_exit_is_lost_and_a_stop_has_its_grace(project: Project) -> None:
+    project.describe({"web": polite("web"), "once": script(f"trap 'exit 7' HUP; {IDLE}", restart="no")})
+    project.up()
+    try:
+        project.on(f"systemctl kill --signal=STOP {SUPERVISOR}; docker kill --signal=HUP shop-once-1")
+        project.on(f"systemctl stop {UNIT}")
+        state = project.inspect(WEB)["State"]
+    finally:
+        project.on(KILL_SUPERVISOR)
+    assert (state["Running"], state["ExitCode"]) == (False, 0)
+    project.await_state("shop-once@1.service", "failed")
+    assert project.on("systemctl show -P ExecMainStatus shop-once@1.service") == "7"
+
+
+def test_a_fence_needs_neither_the_engine_nor_the_supervisor(project: Project) -> None:
+    project.describe({"web": script(IDLE, stop_grace_period="5m")}, {"web": {"constraints": {"single": True}}})
+    project.up()
+    pid = project.inspect(WEB)["State"]["Pid"]
+    daemons = project.on(f"systemctl show -P MainPID {SUPERVISOR} docker containerd podman").split()
+    frozen = " ".join(one for one in daemons if one != "0")
+    try:
+        project.on(f"kill -STOP {frozen}; systemctl stop etcd; ip route add blackhole {project.lab.addresses[1]}")
+        project.on(f"ip route add blackhole {project.lab.address(project.lab.others(project.host, 'node-02')[0])}")
+        wait("the container's end", 60, lambda: project.on(f"test -e /proc/{pid}/cwd || echo gone"))
+    finally:
+        project.on(f"kill -CONT {frozen}; ip route flush type blackhole; systemctl start etcd")
+    project.await_state(UNIT, "active")
+    project.on(f"systemd-run -q sh -c 'sleep 15; docker kill {WEB}; :'")  # so that its removal need not wait
+
+
+def test_a_container_that_is_started_by_hand_does_not_run_without_its_unit(project: Project) -> None:
+    project.describe({"web": script(IDLE)})
+    project.up()
+    project.flotilla("stop")
+    project.on(f"docker start {WEB}")
+    wait("its end", 30, lambda: not project.inspect(WEB)["State"]["Running"])
+
+
+def test_a_one_off_container_has_the_settings_of_its_service_and_its_own_exit_status(project: Project) -> None:
+    project.describe({"web": script(IDLE, environment={"WORD": "100%"}, container_name="front")})
+    project.up()
+    assert project.flotilla("run", "-e", "MORE=%i", "web", "sh", "-c", "echo $WORD $MORE").strip() == "100% %i"
+    assert project.flotilla("run", "--entrypoint", "false", "web", fails=True) == ""
+    wait("their removal", 30, lambda: project.on("docker ps -a --filter=label=flotilla --format={{.Names}}") == "front")
+
+
+@pytest.mark.parametrize("more", [{}, {"logging": {"driver": "json-file"}, "tty": True}], ids=["default", "own"])
+def test_each_line_of_output_is_in_the_journal_once(project: Project, more: dict[str, Any]) -> None:
+    project.describe({"web": script(f"seq 20000; trap 'echo 20001 >&2' HUP; {IDLE}", **more)})
+    project.up()
+    wait("the burst", 60, lambda: "20000" in project.read_journal(UNIT))
+    project.on(f"systemctl kill -s STOP {SUPERVISOR}; docker kill --signal=HUP {WEB}; sleep 1; {KILL_SUPERVISOR}")
+    wait("the line that the supervisor has missed", 60, lambda: "20001" in project.read_journal(UNIT))
+    assert [int(line) for line in project.read_journal(UNIT) if line.isdigit()] == list(range(1, 20002))
