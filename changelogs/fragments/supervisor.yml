@@ -10,4 +10,5 @@ minor_changes:
 breaking_changes:
   - A single replica that listens on no port stops before its new version starts.
   - An option in a service's ``arguments`` that is unsupported is refused, as are Swarm's templates and ``dnsrr``.
+  - The texts of a service know only the specifiers ``%i``, ``%n``, ``%N``, ``%p``, ``%H``, ``%l`` and ``%m``, and numbers none.
   - "``flotilla-network.service`` is now ``flotilla-supervisor.service``, and the program ``/usr/lib/flotilla/container`` is gone."

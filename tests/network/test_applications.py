@@ -260,7 +260,7 @@ def test_traefik_finds_services_by_their_labels(make: Make, lab: Lab, tmp_path: 
     labels = ["traefik.http.services.web.loadbalancer.server.port=8000"]
     services = {"proxy": traefik, "web": site("web", labels=labels, networks=["proxy"], scale=2)}
     shop.deploy(services, networks={"proxy": {"name": "proxy"}})
-    blog = site("blog", labels=[labels[0].replace(".web.", ".blog.")], networks=["proxy"])
+    blog = site("blog", expose=[8000], networks=["proxy"])
     other.deploy({"blog": blog}, networks={"proxy": {"external": True}})
     for name in ("web", "blog"):
         wait(name, 60, lambda name=name: {page(address, f"{name}.example") for address in lab.addresses} == {name})  # type: ignore[misc]

@@ -17,7 +17,7 @@ services:
     labels: {rule: "Host(`a`) && Path(`/%20`)", token: "${TOKEN}"}
     environment: {EMPTY: "", LINES: "one\ntwo", QUOTED: "'a b'", TOKEN: "${TOKEN}"}
     extra_hosts: ["old.example:192.0.2.7"]
-    healthcheck: {test: [CMD, test, "a b", =, "a b"], interval: 2s, timeout: 3s, retries: 4, start_period: 5s}
+    healthcheck: {test: [CMD, test, "a b", "=", "a b"], interval: 2s, timeout: 3s, retries: 4, start_period: 5s}
     stop_signal: SIGINT
     tty: true
     stdin_open: true

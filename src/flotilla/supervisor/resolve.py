@@ -14,6 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from ..common.layout import installed
 from ..common.unit.name import expand
 from ..fleetd.docker_api import is_podman
 from ..node import subfolders
@@ -139,8 +140,10 @@ async def provide_mounts(spec: ReplicaSpec, engine: Engine, lock: asyncio.Lock) 
     mounts = []
     for mount in spec.config.volumes:
         if mount.source.startswith("/"):
-            await asyncio.to_thread(_check_path, mount)
-        elif mount.source and (mount.subfolder or mount.options or mount.driver != "local"):
+            mounts.append(replace(mount, source=installed().relocated(mount.source)))
+            await asyncio.to_thread(_check_path, mounts[-1])
+            continue
+        if mount.source and (mount.subfolder or mount.options or mount.driver != "local"):
             async with lock:
                 root = await engine.provide_volume(mount)
                 if mount.subfolder:

@@ -161,10 +161,12 @@ class UnitContainers:
                 (self.folder / "running" / container.id).write_text(f"{container.pid} {container.stop_signal:d}\n")
             for mount in (one for one in container.mounts if one.volume):
                 required_volumes.require(self.unit, mount.volume, mount.source)
-        if logs.needs_copy(container):
-            copy = logs.LogCopy(self.factory.engine, container, self.folder / f"log-{container.id}")
-            self.spawn("copy the output of", container.id, copy.run)
+        self._copy_output(container)
         return container
+
+    def _copy_output(self, container: Inspection) -> None:
+        if (position := self.folder / f"log-{container.id}").exists():
+            self.spawn("copy the output of", container.id, logs.LogCopy(self.factory.engine, container, position).run)
 
     async def note_end(self, container: str) -> None:
         """Wait for the last output of a container that has ended, and relieve the script of it."""
@@ -180,7 +182,9 @@ class UnitContainers:
 
     async def _stop(self, container: str) -> None:
         await self.await_task("start", container)
-        if (known := self.find(container)) and known.pid:
+        if known := self.find(container):
+            self._copy_output(known)  # an earlier supervisor may have begun with that
+        if known and known.pid:
             await self.factory.network.leave(container)
         if (known := await self.factory.containers.refresh(container)) and known.pid:
             await self.factory.engine.stop(container, known.stop_timeout)

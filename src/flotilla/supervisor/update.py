@@ -146,6 +146,7 @@ async def _hand_over_name(own: UnitContainers) -> None:
             own.spawn("retire", other.id, partial(_retire, own, other))
             await own.factory.rename(other, other.retired_name)
         elif not own.is_busy("retire", other.id):
+            await own.stop(other.id)  # for its last output
             await own.factory.remove(other)
     if current := own.find(own.record.container):
         await own.factory.rename(current, current.labels[NAME_LABEL])
