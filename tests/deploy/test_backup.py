@@ -54,9 +54,10 @@ def test_a_timer_beside_the_replica_saves_its_data() -> None:
 def test_a_replica_stays_with_its_data_unless_it_restores_them() -> None:
     stays, moves = units()["db@1.service"], units(backup={**BACKUP, "restore": True})["db@1.service"]
     assert (stays["X-Fleet", "Data"], stays.get(("X-Fleet", "Sticky"))) == (["db"], ["true"])
-    assert stays["Service", "ExecStop"] == ["-/usr/lib/flotilla/container --stop db-%i 10"]
+    stops = ["-/usr/lib/flotilla/replica stop %n 10", "/usr/lib/flotilla/replica kill %n"]
+    assert stays["Service", "ExecStopPost"] == moves["Service", "ExecStopPost"][:2] == stops
     assert moves["X-Fleet", "Sticky"] == ["false"]
-    assert moves["Service", "ExecStopPost"][1] == "/usr/lib/flotilla/node volumes leave db@%i.service db-%i db:/data"
+    assert moves["Service", "ExecStopPost"][2] == "/usr/lib/flotilla/node volumes leave db@%i.service db-%i db:/data"
     # so that turning it on later starts no container anew
     assert stays["Service", "ExecStartPre"] == moves["Service", "ExecStartPre"]
     own_will = units(constraints={"sticky": False})["db@1.service"]
@@ -103,8 +104,8 @@ def test_backups_are_kept_for_a_time(keep: str, seconds: int) -> None:
         ({"arguments": ["--mount=type=bind,source=/srv/more/,target=/more"]}, ["/srv/more:/more"], True),
         ({"arguments": ["-v", "more:/more"]}, ["more:/more"], True),
         ({"volumes": ["db:/data", "/more"]}, ["shop_db_more:/more"], True),
-        ({"arguments": ["--subfolder=db:inner:/more"]}, [], True),
-        ({"arguments": ["--subfolder=more:inner:/more"]}, ["more/inner:/more"], False),
+        ({"arguments": ["--mount=src=db,volume-subpath=inner,dst=/more"]}, [], True),
+        ({"arguments": ["--mount=src=more,volume-subpath=inner,dst=/more"]}, ["more/inner:/more"], False),
         ({"volumes": ["db:/data", "more:/more:ro"]}, [], False),
         ({"arguments": ["--mount=source=more,target=/more,volume-opt=type=nfs"]}, [], True),
     ],

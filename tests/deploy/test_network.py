@@ -8,6 +8,7 @@ from __future__ import annotations
 import typing as t
 
 import pytest
+from support.create_body import create_body
 from support.planning import Planned, after, report, service_plan
 
 from flotilla.common.network import (
@@ -94,11 +95,11 @@ def test_what_is_wrong_with_names(keys: dict[str, t.Any], sentence: str) -> None
 
 
 @pytest.mark.parametrize("words", [["--dns=192.0.2.53"], ["--dns", "192.0.2.53"]])
-def test_dns_servers_go_to_the_resolver_and_not_to_the_container(words: list[str]) -> None:
+async def test_dns_servers_go_to_the_resolver_and_not_to_the_container(words: list[str]) -> None:
     plan = service_plan([{**WEB, "arguments": [*words, "--dns=127.0.0.1", "--dns-search=lan"]}])
     (service,) = plan.network.services
     assert (service.dns, service.resolver_lines) == (("192.0.2.53",), ("search lan",))
-    assert "192.0.2.53" not in plan.units[1]["content"]
+    assert (await create_body(plan.specs["web"], dns=["10.68.0.1"]))["HostConfig"]["Dns"] == ["10.68.0.1"]
 
 
 def test_a_used_service_that_is_not_in_the_network_is_told() -> None:

@@ -20,24 +20,24 @@ WEB = {"name": "web", "image": "example/web:1"}
 @pytest.mark.parametrize(
     ("keys", "way"),
     [
-        ({"health": {"command": "curl -v http://localhost/"}}, "beside"),
-        ({"command": ["serve", "-v", "data:/data", "-p", "81:81", "--network=host"]}, "beside"),
-        ({"environment": {"OPTIONS": "--volume=data:/data"}}, "beside"),
-        ({"arguments": ["--entrypoint", "-v", "--label", "a:/b"]}, "beside"),
-        ({"arguments": ["-v", "data:/data:ro,z", "--volumes-from=store:ro", "-v", "/cache"]}, "beside"),
-        ({"arguments": ["-p", "8080-8089:80", "-p", "127.0.0.1::80"]}, "beside"),
-        ({"arguments": ["-v", "data:/data"]}, "instead"),
-        ({"arguments": ["--init", "-tp81:81"]}, "instead"),
-        ({"arguments": ["-itp", "[::1]:81:81/udp"]}, "instead"),
-        ({"arguments": ["--volumes-from", "store"]}, "instead"),
-        ({"arguments": ["-p", "81-82:81-82"]}, "instead"),
-        ({"arguments": ["--mount", 'type=bind,"src=/a,b",dst=/a,ro=false']}, "instead"),
-        ({"arguments": ["--net", "host"]}, "instead"),
+        ({"health": {"command": "curl -v http://localhost/"}}, "start-first"),
+        ({"command": ["serve", "-v", "data:/data", "-p", "81:81", "--network=host"]}, "start-first"),
+        ({"environment": {"OPTIONS": "--volume=data:/data"}}, "start-first"),
+        ({"arguments": ["--entrypoint", "-v", "--label", "a:/b"]}, "start-first"),
+        ({"arguments": ["-v", "data:/data:ro,z", "--volumes-from=store:ro", "-v", "/cache"]}, "start-first"),
+        ({"arguments": ["-p", "8080-8089:80", "-p", "127.0.0.1::80"]}, "start-first"),
+        ({"arguments": ["-v", "data:/data"]}, "stop-first"),
+        ({"arguments": ["--init", "-tp81:81"]}, "stop-first"),
+        ({"arguments": ["-itp", "[::1]:81:81/udp"]}, "stop-first"),
+        ({"arguments": ["--volumes-from", "store"]}, "stop-first"),
+        ({"arguments": ["-p", "81-82:81-82"]}, "stop-first"),
+        ({"arguments": ["--mount", 'type=bind,"src=/a,b",dst=/a,ro=false']}, "stop-first"),
+        ({"arguments": ["--net", "host"]}, "stop-first"),
     ],
 )
 def test_only_ports_and_volumes_make_an_update_stop_the_old_container(keys: dict[str, t.Any], way: str) -> None:
-    unit = service_plan([{**WEB, **keys}], [], "shop").units[0]
-    assert re.findall(r"^ExecReload=.* --update (\w+)", unit["content"], re.MULTILINE)[0] == way
+    unit = service_plan([{**WEB, "replicas": 2, **keys}], [], "shop").units[0]
+    assert re.findall(r"^ExecReload=\S+ update %n \S+ (\S+)", unit["content"], re.MULTILINE)[0] == way
 
 
 def test_a_renamed_service_waits_for_a_port_within_a_range() -> None:

@@ -99,8 +99,10 @@ def test_no_start_is_ended_within_the_start_period() -> None:
 
 
 def test_dockers_socket_is_no_data_that_would_keep_two_versions_apart() -> None:
-    content = planned([{**WEB, "volumes": ["/var/run/docker.sock:/var/run/docker.sock"]}]).units[1]["content"]
-    assert "--update beside" in content
+    content = planned([{**WEB, "replicas": 2, "volumes": ["/var/run/docker.sock:/var/run/docker.sock"]}]).units[1][
+        "content"
+    ]
+    assert " start-first " in content
     assert "StartFirst=true" in content
 
 

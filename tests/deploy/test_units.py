@@ -20,10 +20,12 @@ from flotilla.common.network import Route
 from flotilla.common.unit import file as _unit_file
 from flotilla.deploy import ports
 from flotilla.deploy.render import command_line as _command_line
-from flotilla.deploy.render.replica import render, run_arguments
+from flotilla.deploy.render.replica import build_spec, render
 from flotilla.deploy.render.units import service_units
+from flotilla.spec.container import ContainerConfig, Mount, Port
 from flotilla.spec.deployment import read_descriptions
 from flotilla.spec.proxy import Proxy
+from flotilla.spec.replica import PlacedFile, ReplicaSpec
 from flotilla.spec.service import Service
 
 WEB: dict[str, t.Any] = {"name": "web", "image": "example/web:1"}
@@ -72,11 +74,17 @@ def test_the_least_that_can_be_said() -> None:
     assert (copy["name"], copy["state"]) == ("web@1.service", "launched")
     assert template["content"] == copy["content"]
     found = options(copy["content"])
-    assert found["Service", "ExecStart"] == [
-        "/usr/lib/flotilla/container web-%i up --join=web --label=flotilla.service=web --label=flotilla.unit=%n"
-        " example/web:1"
+    plan = service_plan([WEB], [], "g")
+    (file,) = plan.cluster.files
+    assert plan.plan.release.files == (file.name,)
+    assert found["Service", "ExecStart"] == [f"/usr/lib/flotilla/replica run %n /run/fleet/files/{file.name}"]
+    assert ReplicaSpec.from_json(file.content) == ReplicaSpec(
+        service="web", name="web-%i", image="example/web:1", config=ContainerConfig(hostname="web-%i")
+    )
+    assert found["Service", "ExecStopPost"] == [
+        "-/usr/lib/flotilla/replica stop %n 10",
+        "/usr/lib/flotilla/replica kill %n",
     ]
-    assert found["Service", "ExecStop"] == ["-/usr/lib/flotilla/container --stop web-%i 10"]
     assert found["X-Fleet", "RollingUpdate"] == ["1"]
     assert found["X-Flotilla", "Group"] == ["g"]
     assert ("X-Fleet", "Conflicts") not in found
@@ -109,13 +117,31 @@ def test_all_that_can_be_said() -> None:
     units = units_of(service, "g")
     assert [unit["name"] for unit in units] == ["web@.service", *(f"web@{i}.service" for i in (1, 2, 3))]
     found = options(units[1]["content"])
-    assert found["Service", "ExecStart"] == [
-        "/usr/lib/flotilla/container web-%i healthy --join=web --publish=80:8080 --publish=192.0.2.1:53:53/udp"
-        ' --publish=9000/tcp "--env=A=b c" --env=PAGE=%i --env-file=/etc/web.env --volume=data:/data --memory=256m'
-        ' --cpus=0.5 --pull=never "--health-cmd=wget -q http://127.0.0.1/" --health-interval=2s --health-timeout=5s'
-        " --health-retries=3 --label=flotilla.service=web --label=flotilla.unit=%n --read-only example/web:1"
-        ' sh -c "echo \\"$$HOME\\" 100%%"'
-    ]
+    config = ContainerConfig(
+        command=("sh", "-c", 'echo "$HOME" 100%%'),
+        ports=(Port(8080, 80), Port(53, 53, "192.0.2.1", "udp"), Port(9000)),
+        environment={"A": "b c", "PAGE": "%i"},
+        env_file=("/etc/web.env",),
+        volumes=(Mount("data", "/data"),),
+        mem_limit=256 << 20,
+        cpus=0.5,
+        health_test=("CMD-SHELL", "wget -q http://127.0.0.1/"),
+        health_interval=2,
+        health_timeout=5,
+        health_retries=3,
+        hostname="web-%i",
+        read_only=True,
+    )
+    assert build_spec(described(service)) == ReplicaSpec(
+        service="web",
+        name="web-%i",
+        image="example/web:1",
+        config=config,
+        pull="never",
+        stop_timeout=30,
+        ready_ports=[],
+        namespaces=[],
+    )
     fleet = {name: values for (section, name), values in found.items() if section == "X-Fleet"}
     assert fleet == {
         "MachineMetadata": ["az=1", "az=2"],
@@ -141,7 +167,7 @@ def test_a_global_service_is_one_unit() -> None:
     assert found["X-Fleet", "Global"] == ["true"]
     assert found["X-Fleet", "MachineMetadata"] == ["disk=ssd"]
     assert found["X-Fleet", "Conflicts"] == ["x"]
-    assert found["Service", "ExecStop"] == ["-/usr/lib/flotilla/container --stop web 10"]
+    assert build_spec(described(service)).name == "web"
     _unit_file.requirements("web.service", _unit_file.parse_unit(unit["content"]))
 
 
@@ -165,41 +191,43 @@ def test_one_that_had_to_be_killed_has_ended_well_and_one_without_memory_is_star
 @pytest.mark.parametrize(
     ("change", "way"),
     [
-        ({}, "beside"),
-        ({"announce": 80, "volumes": ["/etc/web:/etc/web:ro"]}, "beside"),
-        ({"ports": ["80:80"]}, "instead"),
-        ({"volumes": ["data:/data"]}, "instead"),
-        ({"arguments": ["--network=host"]}, "instead"),
-        ({"constraints": {"single": True}}, "instead"),
+        ({}, "by-ports"),
+        ({"replicas": 2}, "start-first"),
+        ({"announce": 80, "volumes": ["/etc/web:/etc/web:ro"]}, "start-first"),
+        ({"ports": ["80:80"]}, "stop-first"),
+        ({"volumes": ["data:/data"]}, "stop-first"),
+        ({"arguments": ["--network=host"]}, "stop-first"),
+        ({"constraints": {"single": True}}, "stop-first"),
     ],
 )
 def test_a_new_version_runs_beside_the_old_one_unless_it_needs_what_that_has(
     change: dict[str, t.Any], way: str
 ) -> None:
     found = options(units_of({**WEB, **change}, "g")[0]["content"])
-    assert found["Service", "ExecReload"] == [f"/usr/lib/flotilla/container --update {way} 10"]
+    spec = found["Service", "ExecStart"][0].split()[-1]
+    assert found["Service", "ExecReload"] == [f"/usr/lib/flotilla/replica update %n {spec} {way} 300"]
 
 
 def test_what_is_secret_is_in_no_unit() -> None:
     secret = {"path": "/run/secrets/db", "content": "correct horse"}
     decision = service_plan([{**WEB, "files": [secret]}], [], "g")
     assert decision.files == [{"name": "g/web.run.secrets.db", "content": "correct horse", "mode": "0444"}]
-    assert "horse" not in str(decision.units)
-    units, mount = decision.units, f"--volume=/run/fleet/files/g/web.run.secrets.db@{VERSION}:/run/secrets/db:ro"
-    assert mount in options(units[0]["content"])["Service", "ExecStart"][0]
+    assert "horse" not in decision.public_text
+    path = f"/run/fleet/files/g/web.run.secrets.db@{VERSION}"
+    assert decision.specs["web"].files == (PlacedFile("/run/secrets/db", (path,)),)
+    assert options(decision.units[0]["content"])["X-Flotilla", "File"] == [path]
 
 
-def test_secret_variables_are_in_a_file_that_docker_reads() -> None:
+def test_secret_variables_are_in_a_file_that_the_supervisor_reads() -> None:
     services = [{**WEB, "secret_environment": {"PASSWORD": "50% =horse ", "discovery.type": "one"}}]
     decision = service_plan(services, [], "g")
     assert decision.errors == []
     text = "PASSWORD=50% =horse \ndiscovery.type=one\n"
     assert decision.files == [{"name": "g/web-environment", "content": text, "mode": "0400"}]
-    assert "horse" not in str(decision.units)
-    units, path = decision.units, f"/run/fleet/files/g/web-environment@{VERSION}"
-    (command,) = options(units[0]["content"])["Service", "ExecStart"]
-    assert f" --env-file={path} " in command
-    assert "--volume" not in command
+    assert "horse" not in decision.public_text
+    spec, path = decision.specs["web"], f"/run/fleet/files/g/web-environment@{VERSION}"
+    assert (spec.config.env_file, spec.config.volumes, spec.files) == ((path,), (), ())
+    assert options(decision.units[0]["content"])["X-Flotilla", "File"] == [path]
 
 
 @pytest.mark.parametrize(
@@ -216,14 +244,14 @@ def test_what_is_wrong_with_files(files: list[dict[str, str]], sentence: str) ->
 
 
 def test_a_long_command_goes_on_in_further_lines() -> None:
-    environment = {f"VARIABLE_{number:02}": "a value of some length, as they are " + "x" * 40 for number in range(60)}
-    content = units_of({**WEB, "environment": environment}, "g")[0]["content"]
-    (command,) = options(content)["Service", "ExecStart"]
+    volumes = [f"/srv/a folder of some length {number:02}{'x' * 40}:/{number:02}" for number in range(60)]
+    plan = service_plan([{**WEB, "volumes": volumes, "backup": {"target": "/t", "password": "p"}}], [], "g")
+    assert plan.errors == []
+    content = plan.units[0]["content"]
+    (command,) = options(content)["Service", "ExecStartPre"]
     # what systemd makes of it
-    words = shlex.split(command.replace("\\\n", " "))
-    assert words[4:64] == [f"--env={key}={value}" for key, value in environment.items()]
+    assert shlex.split(command.replace("\\\n", " "))[5:] == volumes
     _unit_file.check_options(_unit_file.parse_unit(content))
-    assert service_plan([{**WEB, "environment": environment}], [], "g").errors == []
 
 
 def test_a_name_that_is_no_image_is_refused_at_once() -> None:
@@ -302,6 +330,7 @@ def test_words_of_a_command_line(text: str, shown: str) -> None:
     ("change", "sentence"),
     [
         ({"image": "Web Server"}, 'service web: image is "Web Server", which is not an image name'),
+        ({"image": "a" * 2100}, 'service web: it has the name or path "aaa'),
         ({"replicas": -1}, "service web: replicas is -1: give 0 to 1000"),
         ({"replicas": 2, "global": True}, "service web: global and replicas are mutually exclusive"),
         (
@@ -321,7 +350,8 @@ def test_words_of_a_command_line(text: str, shown: str) -> None:
         ({"environment": {"A": None}}, "service web: environment[A] is null, which is not a string: quote the value"),
         ({"environment": {"A": True}}, "service web: environment[A] is true, which is not a string: quote the value"),
         ({"command": ["sh", False]}, "service web: command holds false, which is not a string"),
-        ({"environment": {"A": "b" * 2100}}, 'service web: "--env=A=bbb'),
+        ({"environment": {"A": "b" * 300_000}}, "service web: its command and settings have 300"),
+        ({"environment": {"A": "%E"}}, 'service web: environment[A] is "%E": "%" begins a specifier'),
         ({"global": True, "constraints": {"sticky": True}}, "service web: global and constraints.sticky are mutually"),
         (
             {"replicas": 2, "ports": ["80:80"], "constraints": {"machine_id": "abc"}},
@@ -397,8 +427,8 @@ def test_no_value_of_any_key_raises(value: t.Any) -> None:
 
 
 def test_a_health_check_keeps_its_words() -> None:
-    arguments = run_arguments(described({**WEB, "health": {"command": ["/check", "a b", 80]}}))
-    assert '--health-cmd=["/check", "a b", "80"]' in arguments
+    spec = build_spec(described({**WEB, "health": {"command": ["/check", "a b", 80]}}))
+    assert spec.config.health_test == ("CMD", "/check", "a b", "80")
 
 
 def test_everything_wrong_is_named_at_once() -> None:
@@ -479,13 +509,14 @@ SHOP: dict[str, t.Any] = {**WEB, "name": "shop"}
         ({"volumes": ["/etc/x:/x:ro"]}, {"volumes": ["/etc/x:/x:ro"]}, False),
         ({"volumes": ["data:/data"]}, {"volumes": ["data:/var/lib/data"]}, True),
         ({"volumes": ["data:/data"]}, {"arguments": ["-v", "data:/data"]}, True),
-        ({"volumes": ["data:%E/data"]}, {"arguments": [f"--label=a={'x' * 1990}", "-v", "data:/data"]}, True),
+        ({"volumes": ["data:/%p/data"]}, {"arguments": [f"--label=a={'x' * 1990}", "-v", "data:/data"]}, True),
         ({"arguments": ["-vdata:/data"]}, {"arguments": ["--mount", "type=volume,src=data,dst=/data"]}, True),
         (
             {"arguments": ["-v", "data:/data:ro"]},
             {"arguments": ["--mount=type=volume,src=data,dst=/a,readonly"]},
             False,
         ),
+        ({"arguments": ["--name=front"]}, {"arguments": ["--name=front"]}, True),
         ({"arguments": ["-p", "80:80"]}, {"ports": ["80:8080"]}, True),
         ({"command": ["-verbose:8"]}, {"command": ["-verbose:8"]}, False),
         ({"arguments": ["--network=host"]}, {"arguments": ["--network=host"]}, True),
@@ -573,8 +604,7 @@ ANNOUNCED: dict[str, t.Any] = {**WEB, "replicas": 2, "ports": ["8080"], "announc
 def test_a_service_that_is_announced_has_no_further_unit_and_publishes_nothing() -> None:
     plan = service_plan([ANNOUNCED])
     assert turns(plan.units) == ["web@.service", "web@1.service", "web@2.service"]
-    assert "--publish" not in plan.units[1]["content"]
-    assert " --label=flotilla.announce=8080 " in plan.units[1]["content"]
+    assert (plan.specs["web"].config.ports, plan.specs["web"].ready_ports) == ((), (8080,))
     assert [service.announce for service in plan.network.services] == [(8080,)]
 
 
@@ -614,7 +644,8 @@ def test_a_job_has_a_timer_where_it_is() -> None:
     assert found["Service", "Type"] == ["oneshot"]
     assert found["Service", "Restart"] == ["no"]
     assert found["Service", "TimeoutStartSec"] == ["infinity"]
-    assert found["Service", "ExecStart"][0].startswith("/usr/lib/flotilla/container web started ")
+    spec = service_plan([{**WEB, "schedule": "daily", "ports": ["80"]}]).specs["web"]
+    assert (spec.name, spec.is_job, spec.ready_ports) == ("web", True, ())
     found = options(timer["content"])
     assert found["Timer", "OnCalendar"] == ["*-*-* 03:30:00"]
     assert found["X-Fleet", "MachineOf"] == ["web.service"]
@@ -753,26 +784,28 @@ def test_orders_that_cannot_be(services: list[dict[str, t.Any]], problem: str) -
     assert service_plan(services, [], "g").errors == [problem]
 
 
-def test_words_that_are_longer_than_a_line_are_continued_where_systemd_makes_a_blank_of_it() -> None:
-    script = "\n".join(f"echo {number} # {'x' * 40}" for number in range(200))
-    assert service_plan([{**WEB, "command": ["sh", "-c", script]}], [], "g").errors == []
-    lines = _command_line.command(["sh", "-c", script]).split("\\\n")
-    assert len(lines) > 4
-    assert max(map(len, lines)) < _unit_file.LINE_MAX
-    assert not any(line.startswith(("#", ";", " ")) for line in lines)
-    assert " ".join(lines) == f'sh -c  "{script}"'.replace("\n", "\\n")
+@pytest.mark.parametrize(
+    "text", ["canary\rExecStartPre=/bin/x", "canary\\", "canary # x\n" * 900, "canary" * 900], ids=len
+)
+def test_any_text_reaches_the_container_and_none_stands_in_a_unit(text: str) -> None:
+    keys = {"command": [text], "environment": {"A": text}, "health": {"command": text}, "arguments": [f"-la={text}"]}
+    plan = service_plan([{**WEB, **keys}])
+    config = plan.specs["web"].config
+    assert (config.command, config.environment, config.labels) == ((text,), {"A": text}, {"a": text})
+    assert config.health_test == ("CMD-SHELL", text)
+    assert "canary" not in str(plan.units)
 
 
 @pytest.mark.parametrize(
     ("more", "way"),
     [
-        ({"volumes": ["/srv/my data:/a"]}, "instead"),
-        ({"arguments": ["-v", "/srv/my data:/a"]}, "instead"),
-        ({"volumes": ["/srv/my data:/a:ro"]}, "beside"),
+        ({"volumes": ["/srv/my data:/a"]}, "stop-first"),
+        ({"arguments": ["-v", "/srv/my data:/a"]}, "stop-first"),
+        ({"volumes": ["/srv/my data:/a:ro"]}, "start-first"),
     ],
 )
 def test_a_folder_with_a_blank_has_one_writer(more, way):
-    assert f"--update {way}" in render(described({**WEB, **more}), "g")
+    assert f" {way} " in render(described({**ANNOUNCED, **more}), "g")
 
 
 def test_files_that_would_have_one_name_are_refused():

@@ -214,7 +214,7 @@ class ReleaseCluster:
     def fail(self, image: str) -> None:
         """Have containers of this image fail at their start."""
         for machine in self.machines:
-            machine.systemd.failing.add(f"flotilla.image={image} ")
+            machine.systemd.failing.add(f"\nImage={image}\n")
 
     def hold_updates(self, held: bool = True) -> None:
         """Have every update of a running replica wait, or go on."""

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -23,7 +24,9 @@ from support.wait import wait
 
 from flotilla.cli.flotilla.main import main
 from flotilla.common.unit.file import serialize
+from flotilla.common.unit.records import FILES
 from flotilla.fleetd.engine import notices
+from flotilla.spec.replica import ReplicaSpec
 
 WEB = ("shop-web@1.service", "shop-web@2.service")
 
@@ -85,6 +88,12 @@ class Shop:
 
     def content(self, unit: str = WEB[0]) -> str:
         return serialize(self.cluster.run(self.cluster.api.unit_view(unit)).unit.options)
+
+    def spec(self, unit: str = WEB[0]) -> ReplicaSpec:
+        """The spec that a unit names, as its machine has it."""
+        (name,) = re.findall(f"(?m)^ExecStart=.* {FILES}/(.*)", self.content(unit))
+        (machine,) = (one for one in self.cluster.machines if unit in one.systemd.active)
+        return ReplicaSpec.from_json((self.folder / machine.id[0] / "files" / name).read_text())
 
     def routes(self) -> list[tuple[int, str]]:
         """Port and service of each stored route."""

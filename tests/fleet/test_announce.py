@@ -378,15 +378,6 @@ def test_why_a_container_is_not_announced(container: dict[str, Any] | None, word
     assert words in found
 
 
-def test_a_container_whose_check_has_passed_before_the_engine_has_run_it() -> None:
-    starting = {**changed(State={"Health": {"Status": "starting"}}), "Id": "ab12"}
-    assert whereabouts(starting, 80, {"ab12"}) == Place("", 8085)
-    assert whereabouts(starting, 80, {"ab11"}) == "the container is starting"
-    assert isinstance(
-        whereabouts({**starting, **changed(State={"Health": {"Status": "unhealthy"}})}, 80, {"ab12"}), str
-    )
-
-
 class FakeEngine(socketserver.ThreadingMixIn, socketserver.UnixStreamServer):
     """As much of docker's API as the sidekick uses."""
 
@@ -452,8 +443,7 @@ def engine(tmp_path: Path) -> Iterator[FakeEngine]:
 def fleetctl(tmp_path: Path, *words: str) -> Iterator[subprocess.Popen[str]]:
     environment = {**os.environ, "PYTHONPATH": str(FLEET), "FLEETCTL_ENDPOINT": f"unix://{tmp_path}/fleet.sock"}
     log = (tmp_path / "log").open("w")
-    program = "from flotilla.cli.fleetctl import main; from flotilla.node import announce"
-    program += f"; announce.HEALTHY = '{tmp_path}/healthy-'"
+    program = "from flotilla.cli.fleetctl import main"
     process = subprocess.Popen(
         [sys.executable, "-c", f"{program}; raise SystemExit(main.main())", *words],
         stdout=log,
@@ -539,22 +529,6 @@ def test_a_container_that_takes_the_place_of_another_leaves_no_moment_without(
         time.sleep(0.2)
         changes = [change for change in etcd.history if change.revision > begun and "/announce/" in change.key]
         assert [change.kv is not None for change in changes] == [True]
-
-
-def test_a_container_stays_announced_when_its_successor_passes_the_check(
-    api: tuple[ApiServer, MemoryEtcd], etcd: Server, engine: FakeEngine, tmp_path: Path
-) -> None:
-    """For the engine both still start, until the first interval of their check has passed."""
-    engine.container = {**changed(State={"Health": {"Status": "starting"}}), "Id": "ab12"}
-    (tmp_path / "healthy-web-1").write_text("ab12")
-    with sidekick(tmp_path):
-        wait("an announcement and a stream of events", 10, lambda: bool(keys_in(etcd)) and bool(engine.streams), 0.01)
-        (tmp_path / "healthy-web-1").write_text("cd34")
-        engine.becomes(engine.container)
-        time.sleep(1)
-        assert keys_in(etcd) == ["web/web@1.service"]
-        engine.becomes({**engine.container, "Id": "ef56"})
-        wait("no announcement", 10, lambda: not keys_in(etcd), 0.01)
 
 
 def test_a_sidekick_announces_to_the_next_fleetd(etcd: Server, engine: FakeEngine, tmp_path: Path) -> None:

@@ -68,6 +68,7 @@ def test_from_up_to_down(shop: Shop) -> None:
 
 def test_a_version_that_does_not_come_up_is_rolled_back_with_its_last_lines(shop: Shop) -> None:
     shop.up(1)
+    (spec,) = shop.files()
     shop.cluster.fail("web:2")
     shop.write(2, "extra: {image: x}", "environment: {A: b}")
     said = shop.refused("up")
@@ -76,7 +77,7 @@ def test_a_version_that_does_not_come_up_is_rolled_back_with_its_last_lines(shop
     assert shop.runs(1)
     assert (sorted(shop.cluster.running()), shop.cluster.states()) == ([*WEB], ["deployed", "rolled-back"])
     assert shop.notices() == [], "the user has been told"
-    wait("the files of the failed release to go", SECONDS, lambda: not shop.files())
+    wait("the files of the failed release to go", SECONDS, lambda: shop.files() == [spec])
     assert "was rolled back itself" in shop.refused("rollback", "2")
 
 
@@ -260,14 +261,14 @@ def test_a_release_names_digests_and_a_rollback_returns_to_them(shop: Shop) -> N
     one, two = (Image(f"sha256:{number}", (f"web@sha256:{number * 64}",)) for number in "12")
     shop.cluster.images["web:stable"], shop.cluster.registry["web:stable"] = None, one
     assert "Pulling web:stable" in shop.up("stable")
-    assert f" {one.digests[0]}\n" in shop.content()
+    assert shop.spec().image == one.digests[0]
     shop.cluster.registry["web:stable"] = two
     assert "up to date" in shop.ok("up")
     assert "update  web  image" in shop.ok("up", "--pull=always")
-    assert f" {two.digests[0]}\n" in shop.content()
+    assert shop.spec().image == two.digests[0]
     del shop.cluster.registry["web:stable"]
     assert shop.ok("rollback").endswith("Release 3 of shop is up.\n")
-    assert f" {one.digests[0]}\n" in shop.content()
+    assert shop.spec().image == one.digests[0]
     assert "rollback to 1" in shop.ok("history")
 
 
@@ -277,8 +278,8 @@ def test_a_loaded_image_goes_to_all_machines_and_one_of_a_registry_to_two(shop: 
     loaded = Image.from_inspection({"Id": digest, "RepoDigests": [f"web@{digest}"]})
     cluster.images["web:loaded"], cluster.holders = loaded, "c"
     shop.up("loaded")
-    assert "--pull=never" in shop.content()
-    assert [name in shop.content() for names in cluster.built.values() for name in names] == [True] * 3
+    assert shop.spec().pull == "never"
+    assert [name == shop.spec().image for names in cluster.built.values() for name in names] == [True] * 3
 
     cluster.images["web:public"], cluster.registry["web:public"] = None, Image("sha256:2", ("web@sha256:22",))
     shop.up("public")
@@ -303,7 +304,7 @@ def test_ten_releases_are_kept_with_their_files(shop: Shop) -> None:
         shop.up(1, web=f"environment: {{NUMBER: '{number}'}}")
     assert [release.number for release in shop.cluster.history().releases] == list(range(3, 13))
     assert len(shop.cluster.run(shop.cluster.store.releases())) == 10
-    wait("the file of release 1 to go", SECONDS, lambda: len(shop.files()) <= 11)
+    wait("the variables and the spec of release 1 to go", SECONDS, lambda: len(shop.files()) <= 2 * 11)
     assert "is not among the kept releases" in shop.refused("rollback", "2")
     shop.ok("rollback", "3")
     texts = [path.read_text() for path in shop.folder.glob("?/files/shop/*")]

@@ -21,8 +21,7 @@ import pytest
 
 from flotilla.client.errors import CtlError
 from flotilla.common.machine_requests import Image, ImageDelivery, ImageFetch
-from flotilla.node import image_transfer, images
-from flotilla.node.container import arguments
+from flotilla.node import image_transfer, images, transfer_ports
 
 DOCKER = """#!/bin/sh
 cd "$(dirname "$0")"
@@ -43,10 +42,10 @@ LAYERS = ["1/layer.tar", "2/layer.tar", "3/layer.tar", "4/layer.tar"]
 def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The folder of the script. The image's last layer is its first one again, which docker saves as a link."""
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    monkeypatch.setattr(arguments, "STATE", str(tmp_path))
+    monkeypatch.setattr(transfer_ports, "STATE", str(tmp_path))
     monkeypatch.setattr(image_transfer, "STATE", str(tmp_path))
     monkeypatch.setattr(images, "NOTE_IMAGES", "true")
-    (tmp_path / "last-port").write_text(str(arguments.REPLICA_PORTS[os.getpid() % 800]))
+    (tmp_path / "last-port").write_text(str(transfer_ports.REPLICA_PORTS[os.getpid() % 800]))
     (tmp_path / "docker").write_text(DOCKER)
     (tmp_path / "docker").chmod(0o755)
     (tmp_path / "version").write_text("Docker version 20.10")

@@ -17,8 +17,8 @@ import pytest
 from flotilla.client.errors import CtlError
 from flotilla.common.machine_requests import VolumeTask
 from flotilla.node import pool, storage, volume_tasks
-from flotilla.node.container.subfolders import open_below
 from flotilla.node.storage import Marker, Storage
+from flotilla.node.subfolders import open_below
 
 
 @pytest.fixture

@@ -6,13 +6,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from flotilla.common import codec
 from flotilla.common.machine_requests import Image
 from flotilla.deploy.application import Sources
 from flotilla.deploy.compose.project import read_project
+from flotilla.spec.container import ContainerConfig
 from flotilla.spec.deployment import Build, read_descriptions
 from flotilla.spec.proxy import Proxy
 from support.planning import Planned, StillCluster, Unit, plan_sources
@@ -20,11 +22,12 @@ from support.planning import Planned, StillCluster, Unit, plan_sources
 Described = dict[str, dict[str, Any]]
 
 
-def without_defaults(service: Mapping[str, Any]) -> dict[str, Any]:
-    """A description without what all have: docker compose's labels, and networks."""
-    arguments = [word for word in service.get("arguments", ()) if not word.startswith("--label=com.docker.compose.")]
-    rest = {key: value for key, value in service.items() if key not in ("arguments", "networks")}
-    return {**rest, "arguments": arguments} if arguments else rest
+def without_defaults(service: Mapping[str, Any], configs: Mapping[str, ContainerConfig]) -> dict[str, Any]:
+    """A description with its ``config``, and without what all have: docker compose's labels, and networks."""
+    config = codec.decode(ContainerConfig, codec.encode(configs[service["name"]]))  # all lists are tuples then
+    labels = {key: value for key, value in config.labels.items() if not key.startswith("com.docker.compose.")}
+    rest = {**service, "config": replace(config, labels=labels)}
+    return {key: value for key, value in rest.items() if key != "networks" and value != ContainerConfig()}
 
 
 @dataclass
@@ -36,6 +39,13 @@ class Plan:
     services: list[dict[str, Any]] = field(default_factory=list)
     proxies: list[dict[str, Any]] = field(default_factory=list)
     builds: list[Build] = field(default_factory=list)
+    configs: dict[str, ContainerConfig] = field(default_factory=dict)
+
+    def describe(self, name: str) -> dict[str, Any]:
+        """Return a service, by its name in the files, :func:`without_defaults`."""
+        assert self.errors == []
+        (service,) = (one for one in self.services if one["name"] == f"{self.name}-{name}")
+        return without_defaults(service, self.configs)
 
     @property
     def errors(self) -> list[str]:
@@ -81,7 +91,7 @@ class Files:
         imported = project.translate(
             still.state(project.name), still.images, None, read_descriptions(Proxy, proxies, [])
         )
-        return Plan(planned, project.name, imported.services, imported.proxies, imported.builds)
+        return Plan(planned, project.name, imported.services, imported.proxies, imported.builds, imported.configs)
 
     def described(self, *texts: str, **more: Any) -> Described:
         """The services, by their names in the files."""

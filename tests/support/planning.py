@@ -21,6 +21,7 @@ from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.follow import Observer
 from flotilla.deploy.plan import Policy, ReleasePlan
 from flotilla.deploy.stored import options_of
+from flotilla.spec.replica import ReplicaSpec
 
 #: A real version is a hash with the cluster's key.
 VERSION = "0" * 16
@@ -142,7 +143,20 @@ class Planned(Observer):
 
     @property
     def files(self) -> list[dict[str, Any]]:
-        return [{key: value for key, value in vars(file).items() if value is not True} for file in self.cluster.files]
+        """Those that were stored, but for the specs."""
+        files = (file for file in self.cluster.files if file not in self.plan.specs)
+        return [{key: value for key, value in vars(file).items() if value is not True} for file in files]
+
+    @property
+    def specs(self) -> dict[str, ReplicaSpec]:
+        """By service, as a supervisor reads them."""
+        assert self.errors == []
+        return {spec.service: spec for spec in (ReplicaSpec.from_json(file.content) for file in self.plan.specs)}
+
+    @property
+    def public_text(self) -> str:
+        """All that must hold no secret: the release with its units and description, and the specs."""
+        return f"{self.plan.release} {self.specs}"
 
     @property
     def warnings(self) -> list[str]:

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The units and files that role service makes of each example and test application, as text.
+"""The units, specs and files that role service makes of each example and test application, as text.
 
 tests/recordings/ holds them, tests/tools/test_recordings.py compares them, and ``make recordings`` runs this file to
 rewrite them. Only ``_plan`` knows the planner's functions: when those move, it changes and the recordings do not.
@@ -94,10 +94,25 @@ def _filled(record: object) -> dict[str, object]:
     return {key: one for key, one in values.items() if one}
 
 
+def _format_spec(content: str) -> str:
+    """A line for each value of a spec, and for each entry of its mappings, mounts, ports and files."""
+
+    def list_lines(path: str, value: object) -> list[str]:
+        if isinstance(value, dict):
+            return [line for key, inner in value.items() for line in list_lines(f"{path}.{key}", inner)]
+        items = value if isinstance(value, list) and value and isinstance(value[0], dict) else [value]
+        return [f"{path[1:]}: {json.dumps(item)}\n" for item in items]
+
+    return "".join(list_lines("", json.loads(content)))
+
+
 def _text(plan: Planned) -> str:
-    """Units in the order in which they are submitted, files, and the network; a repeated text is only named."""
+    """Units in their order, each service's after its spec, files, and the network; a repeated text is only named."""
     parts, first_with = [], {}
+    specs = {file.name: file for file in plan.plan.specs}
     for unit in plan.units:
+        for file in [specs.pop(name) for name in list(specs) if name in unit["content"]]:
+            parts.append(("spec", {"name": file.name, "mode": file.mode}, _format_spec(file.content)))
         first = first_with.setdefault(unit["content"], unit["name"])
         parts.append(("unit", unit, unit["content"] if first == unit["name"] else f"(the same as {first})\n"))
     parts += [("file", file, file["content"]) for file in plan.files]

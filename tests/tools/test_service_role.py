@@ -177,6 +177,8 @@ def test_check_mode_shows_the_difference_and_a_second_run_changes_nothing(fleet:
     assert (code, fleet.cluster.states()) == (0, ["deployed"]), output
     assert "changed=1" in output
     assert "+Image=example/image:2" in output
+    for sign, version in ("-1", "+2"):
+        assert f'{sign}      "flotilla.image": "example/image:{version}"' in output, "of the spec"
     assert "canary" not in output
 
 

@@ -193,7 +193,7 @@ argument_specs:
         type: str
       environment:
         description: >-
-          Environment variables. Operators can read them in units; passwords belong in C(secret_environment). Write
+          Environment variables. Operators can read them in releases; passwords belong in C(secret_environment). Write
           V("true") and V("") in quotes, or YAML does not read them as strings.
         type: dict
       secret_environment:
@@ -391,6 +391,19 @@ argument_specs:
           How many replicas are updated at a time.
         type: int
         default: 1
+      update_order:
+        description: >-
+          Whether a replica's new container is up before the old one stops (V(start-first)), or starts after that
+          (V(stop-first)). By default it stops first if it writes to a volume, has a port of its machine, or is a single
+          replica that listens on no port.
+        type: str
+        choices: ["start-first", "stop-first"]
+      concurrent_volumes:
+        description: >-
+          Those of its volumes and folders that two containers may write to at once, such as one for uploads, and never
+          that of a database. V(start-first) requires this of all that it writes to.
+        type: list
+        elements: str
       pull:
         description: >-
           When the tag is looked up in its registry: V(missing) only while no machine has the image, V(always) at each
@@ -423,7 +436,7 @@ argument_specs:
         default: 10
       arguments:
         description: >-
-          Further options of C(docker run).
+          Further options of C(docker run). One that is unsupported is refused.
         type: list
         elements: str
       wait_for_ports:

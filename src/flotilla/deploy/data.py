@@ -162,7 +162,7 @@ def with_data(services: Sequence[Service]) -> list[Service]:
             )
             is_separate = is_alone and (service.replicas or 1) > 1 and any("%i" not in name for name in data)
             # replicas that may share their volumes do, as under docker compose
-            is_separate = is_separate and not {*data} <= {*service.concurrent_volumes}
+            is_separate = is_separate and not {*data} <= {*map(posixpath.normpath, service.concurrent_volumes)}
             if data:
                 found[service.name] = replace(
                     service, data=data, separate_data=is_separate, may_leave_data=may_leave, standby_seconds=seconds

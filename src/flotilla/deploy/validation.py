@@ -18,12 +18,13 @@ from ..common.unit.records import FILE_MAX
 from ..common.volumes import VOLUME_NAME
 from ..spec import namespaces
 from ..spec import order as _order
+from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.replica import SPECIFIERS
 from ..spec.run_options import parse_arguments, parse_volume
 from ..spec.service import PORT, Constraints, Health, Service
-from . import network, standby
+from . import claims, network, standby
 from . import ports as _ports
 from .data import machine_mounts, own_data, saved_mounts
 from .render import backup as _backup
@@ -35,6 +36,7 @@ from .render.replica import build_spec
 NAME = re.compile(r"[a-z0-9][a-z0-9_.-]{0,47}")
 # What is repeated begins with what it cannot end with: a name that does not fit would be tried in all ways otherwise.
 IMAGE = re.compile(r"[a-z0-9]+([._:/@-]+[A-Za-z0-9]+)*")
+CONTAINER = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 ENVIRONMENT = re.compile(r"[^\s=#][^\s=]*")
 METADATA = re.compile(r"[^=\s,]+=[^=\s,]+")
 SIZE = re.compile(r"[1-9][0-9]{0,19}[bkmgBKMG]?")
@@ -76,6 +78,9 @@ def _text_errors(service: Service) -> list[str]:
             errors.append(f"{option} has a null character, which a container cannot be given")
         elif SPECIFIER.search(text.replace("%%", "")):
             errors.append(f'{option} is "{text}": "%" begins a specifier such as %i; write %% for a percent sign')
+    of_compose = service.compose_config or ContainerConfig()
+    with_null = list_changes(of_compose, map_texts(of_compose, lambda text: text.replace("\0", "")))
+    errors += [f"{key} has a null character, which a container cannot be given" for key in with_null]
     try:
         parse_arguments(service.arguments)
     except ValueError as error:
@@ -227,12 +232,16 @@ def _find_config_errors(service: Service) -> list[str]:
         if not VOLUME_NAME.fullmatch(re.sub("%[A-Za-z]", "x", name)) or name.endswith("\\")
     ]
     spec = build_spec(service)
-    # these paths stand in the unit file
-    paths = [*spec.cluster_files, *(one.subfolder + one.target for one in saved_mounts(service) if service.backup)]
+    if (name := spec.config.container_name) and not CONTAINER.fullmatch(re.sub("%[A-Za-z]", "x", name)):
+        errors.append(f'its container name is {json.dumps(name)}: use letters, digits, ".", "_" and "-"')
+    # these stand in the unit file
+    mounts = saved_mounts(service) if service.backup else ()
+    texts = [*spec.cluster_files, *(f"{one.source}/{one.subfolder}".rstrip("/") + f":{one.target}" for one in mounts)]
+    texts += [value for _option, value in claims.to_options(claims.compute_claims(service))]
     errors += [
-        f"it has the path {json.dumps(path[:80])}: give one in one line, of at most 1000 characters"
-        for path in paths
-        if not path.isprintable() or path.endswith("\\") or len(path) > 1000
+        f"it has the name or path {json.dumps(text[:80])}: give one in one line, of at most 1000 bytes"
+        for text in dict.fromkeys(texts)
+        if not text.isprintable() or text.endswith("\\") or len(text.encode()) > 1000
     ]
     if (size := len(spec.to_json())) > FILE_MAX // 2:
         errors.append(f"its command and settings have {size} bytes, and {FILE_MAX // 2} are allowed: use files")

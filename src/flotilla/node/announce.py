@@ -17,7 +17,6 @@ import queue
 import signal
 import threading
 import time
-from collections.abc import Set
 from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
@@ -33,14 +32,10 @@ Json = dict[str, Any]
 
 RETRY = 0.2  # seconds between two attempts to reach fleetd, which may be restarting
 ENGINE_RETRY = 1.0  # seconds between two attempts to reach the container engine
-HEALTH_RETRY = 0.5  # seconds between two looks whether a container that starts is healthy
 EVENTS = ("start", "die", "stop", "destroy", "pause", "unpause", "rename", "health_status", "died", "remove")
 """What may change where a container answers. The last two are what podman calls "die" and "destroy"."""
 _ANY = ("", "0.0.0.0", "::")
-IS_STARTING = "the container is starting"
 IS_UNHEALTHY = "the container is unhealthy"
-HEALTHY = "/run/flotilla/healthy-"
-"""Before the name of a container, a file of the program that runs it, with the id of the one that is healthy."""
 
 
 class Place(NamedTuple):
@@ -50,11 +45,10 @@ class Place(NamedTuple):
     port: int
 
 
-def whereabouts(container: Json | None, port: int, healthy: Set[str] = frozenset()) -> Place | str:
+def whereabouts(container: Json | None, port: int) -> Place | str:
     """Return where other machines reach the container's port, or why nothing is to be announced.
 
-    ``container`` is what the engine's inspection gives, None when there is no such container; ``healthy`` the ids of
-    those whose health check has passed before the engine has run it.
+    ``container`` is what the engine's inspection gives, None when there is no such container.
     """
     if container is None:
         return "there is no container"
@@ -62,8 +56,8 @@ def whereabouts(container: Json | None, port: int, healthy: Set[str] = frozenset
     if not state.get("Running") or state.get("Paused"):
         return f"the container is {state.get('Status') or 'not running'}"
     health = (state.get("Health") or {}).get("Status", "none")
-    if health == "starting" and container.get("Id") not in healthy:
-        return IS_STARTING
+    if health == "starting":
+        return "the container is starting"
     if health == "unhealthy":
         return IS_UNHEALTHY
     if ((container.get("HostConfig") or {}).get("NetworkMode")) == "host":
@@ -95,7 +89,6 @@ class Engine:
         self._path = path
         self._container = container
         self._id = ""
-        self._healthy: set[str] = set()
 
     def _connection(self, timeout: float | None) -> Connection:
         return Connection(lambda: unix_socket(self._path, timeout), "localhost")
@@ -115,15 +108,6 @@ class Engine:
         if not isinstance(container, dict):
             raise WireError("it answered with something that is not a container")
         return container
-
-    def healthy(self) -> Set[str]:
-        """Return the ids of containers whose check has passed before the engine has run it.
-
-        At an update the file names the new container while the old one still serves, so earlier ids count, too.
-        """
-        with contextlib.suppress(OSError):
-            self._healthy.add(Path(HEALTHY + self._container).read_text())
-        return self._healthy
 
     def _current(self) -> Json | None:
         """At an update the old container gives up its name before the new one gets it, and counts until then."""
@@ -158,18 +142,17 @@ class Sidekick:
         self._place: Place | None = None
         self._stream: Stream | None = None
         self._said = ""
-        self._starting: Json | None = None
 
     def run(self) -> int:
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, lambda *_args: self._events.put(("end", None)))
         threading.Thread(target=self._listen, daemon=True).start()
         while True:
-            rest = HEALTH_RETRY if self._starting else RETRY if self._place and not self._stream else None
+            rest = RETRY if self._place and not self._stream else None
             try:
                 what, value = taken(self._events, rest)
             except queue.Empty:
-                what, value = ("container", self._starting) if self._starting else ("again", None)
+                what, value = "again", None
             if what == "end":
                 self._note(unhealthy=False)
                 announced = self._stream is not None
@@ -177,8 +160,7 @@ class Sidekick:
                 time.sleep(self._linger if announced else 0)
                 return 0
             if what == "container":
-                place_or_reason = whereabouts(value, self._port, self._engine.healthy())
-                self._starting = value if place_or_reason == IS_STARTING else None
+                place_or_reason = whereabouts(value, self._port)
                 self._note(unhealthy=place_or_reason == IS_UNHEALTHY)
                 self._follow(place_or_reason)
             elif what == "lost" and value is self._stream:

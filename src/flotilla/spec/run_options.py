@@ -44,7 +44,7 @@ _KEYS = {
     "--stop-timeout": "stop_timeout",
 }
 _SECONDS = {"h": 3600, "m": 60, "s": 1, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
-_DURATION = r"([0-9]+(?:\.[0-9]+)?)(h|ms|m|us|µs|ns|s)"
+_DURATION = r"([0-9]{1,19}(?:\.[0-9]+)?)(h|ms|m|us|µs|ns|s)"
 _RANGE = r"([0-9]+)(?:-([0-9]+))?"
 _PORT = re.compile(rf"(?:(?:(\[[0-9a-fA-F:.]+\]|[0-9.]*):)?(?:{_RANGE})?:)?{_RANGE}(?:/(tcp|udp|sctp))?")
 _MOUNT_ALIASES = {"src": "source", "dst": "target", "destination": "target", "ro": "readonly"}
@@ -118,12 +118,25 @@ def _split_fields(text: str, known: Sequence[str]) -> list[tuple[str, str]]:
     return fields
 
 
+def _check_mount(fields: Mapping[str, str]) -> None:
+    """Refuse the fields of a mount that would have no effect, or another one than they say."""
+    kind, source = fields["type"], fields.get("source", "")
+    for key in fields:
+        if ("-" in key and not key.startswith(kind)) or (kind, key) == ("tmpfs", "source"):
+            raise ValueError(f"{key} does not go with the type {kind}, so remove it")
+    if source.startswith("/") != (kind == "bind"):
+        raise ValueError("give an absolute path as the source with type=bind, and a name for a volume")
+    if kind == "volume" and not source and (more := fields.keys() - {"type", "source", "target"}):
+        raise ValueError(f"give a source, as {min(more)} needs a volume with a name")
+
+
 def _parse_mount(text: str) -> ContainerConfig:
     pairs = _split_fields(text, _MOUNT_KEYS)
     fields = {"type": "volume", **dict(pairs)}
     target, read_only = fields.get("target", "").rstrip("/"), _parse_switch(fields.get("readonly", "0"))
     if not target or fields["type"] not in ("volume", "bind", "tmpfs"):
         raise ValueError("give a target, and the type volume, bind or tmpfs")
+    _check_mount(fields)
     if fields["type"] == "tmpfs":
         options = [f"{key.removeprefix('tmpfs-')}={value}" for key, value in pairs if key.startswith("tmpfs-")]
         return ContainerConfig(tmpfs={target: ",".join(["ro"] * read_only + options)})
@@ -244,4 +257,6 @@ def parse_arguments(words: Iterable[str]) -> ContainerConfig:
             configs.append(parse_option(option, text))
         except ValueError as error:
             raise ValueError(f'{option} with "{text}": {error}') from None
+    if len({config.network_mode for config in configs} - {None}) > 1:
+        raise ValueError("--network twice: keep one, or use the key networks")
     return merge_configs(*configs)

@@ -23,8 +23,8 @@ from flotilla.common.machine_requests import Image, Listener
 from flotilla.common.volumes import Volume
 from flotilla.deploy.compose import install
 from flotilla.deploy.compose.keys import KEYS, above
-from flotilla.deploy.stored import command_of
 from flotilla.fleetd.files import check as check_file
+from flotilla.spec.container import ContainerConfig, Mount, Port, Ulimit
 
 
 def test_dollar_signs_are_what_they_are_in_the_file(files: Files) -> None:
@@ -81,11 +81,9 @@ def test_what_docker_compose_runs_is_not_refused(files: Files) -> None:
     volumes = f"['./empty:/e:ro', './missing:/m:ro', './key.bin:/{target}:ro']"
     plan = files.read(f"services: {{{'a' * 60}: {{image: x, environment: [NOT_SET], volumes: {volumes}}}}}")
     assert plan.errors == []
-    assert without_defaults(plan.services[0])["arguments"] == [
-        "--tmpfs=/e:ro,mode=755",
-        "--tmpfs=/m:ro,mode=755",
-        "--env=NOT_SET",
-    ]
+    assert without_defaults(plan.services[0], plan.configs)["config"] == ContainerConfig(
+        tmpfs={"/e": "ro,mode=755", "/m": "ro,mode=755"}, environment={"NOT_SET": None}
+    )
     (file,) = plan.planned.files
     assert file["content"].encode("utf-8", "surrogateescape") == b"\xff\x00\x80"
     check_file(file["name"], file["mode"], 3)
@@ -93,7 +91,7 @@ def test_what_docker_compose_runs_is_not_refused(files: Files) -> None:
 
 def test_a_check_called_none_is_no_check(files: Files) -> None:
     plan = files.read("services: {a: {image: x, healthcheck: {test: NONE}}}")
-    assert without_defaults(plan.services[0])["arguments"] == ["--no-healthcheck"]
+    assert plan.describe("a")["config"] == ContainerConfig(health_test=("NONE",))
     assert "services.a.healthcheck.test: docker compose would run a program called NONE" in plan.warnings[0]
     assert files.read("services: {a: {image: x, healthcheck: {test: [NONE]}}}").warnings == []
 
@@ -133,7 +131,7 @@ services:
 """
     plan = files.read(text)
     assert plan.services[0]["ports"] == ["443/tcp", "127.0.0.1:90:90/udp", "71:70"]
-    assert without_defaults(plan.services[0])["arguments"] == ["--publish=8080-8082:80"]
+    assert plan.describe("a")["config"] == ContainerConfig(ports=(Port(80, 8080, last_choice=8082),))
     assert plan.services[0]["announce"] == [3000, 3001]
     listen = [
         {"service": "shop-a", "mode": "tcp", "port": 3000},
@@ -188,7 +186,7 @@ services:
             ["services: {a: {image: x, volumes: ['./data:/a', 'data:/b']}}\nvolumes: {data: }"],
             "services.a.volumes: .*/shop/data and the volume of that name would both be the volume shop_data: rename",
         ),
-        (["services: {a: {image: x, expose: [http]}}"], 'services.a.expose: "http" is not a port: use a number'),
+        (["services: {a: {image: x, expose: [http]}}"], 'services.a.expose: "http" is invalid: give a port'),
         (["services: {a: {image: x, ports: [{target: 1, published: b}]}}"], 'services.a.ports: "b" is not a port'),
         (["services: {a: {image: x, healthcheck: {test: [CMD-SHELL]}}}"], "test: CMD-SHELL has no command: add"),
         (["services: {a: {image: x, volumes: [{type: bind, target: /a}]}}"], "volumes: /a has no source: specify"),
@@ -278,12 +276,13 @@ def test_a_large_file_is_stored_in_parts_that_may_split_a_character(files: Files
     content = ("x" + "é" * 600_000).encode()
     (files.folder / "large").write_bytes(content)
     planned = files.read("services: {a: {image: x, volumes: ['./large:/large:ro']}}").planned
-    parts = [file.content.encode("utf-8", "surrogateescape") for file in planned.cluster.files]
+    parts = [file["content"].encode("utf-8", "surrogateescape") for file in planned.files]
     assert (b"".join(parts), len(parts)) == (content, 3)
-    for file, part in zip(planned.cluster.files, parts, strict=True):
-        check_file(file.name, file.mode, len(part))
-    (option,) = (word for word in planned.units[-1]["content"].split() if word.startswith("--joined-file="))
-    assert [name.split("@")[0][-6:] for name in option.split(":")[1:]] == ["part-1", "part-2", "part-3"]
+    for file, part in zip(planned.files, parts, strict=True):
+        check_file(file["name"], file["mode"], len(part))
+    (placed,) = planned.specs["shop-a"].files
+    assert re.findall("(?m)^File=(.*)", planned.units[-1]["content"]) == list(placed.parts)
+    assert [name.split("@")[0][-6:] for name in placed.parts] == ["part-1", "part-2", "part-3"]
 
 
 def test_a_service_in_the_network_of_another_runs_beside_it_with_its_names(files: Files) -> None:
@@ -299,9 +298,9 @@ def test_a_service_in_the_network_of_another_runs_beside_it_with_its_names(files
     assert {"Wants=shop-web@1.service", "Data=shop_data"} <= {*vpn.splitlines()}
     assert "UpdateBy" not in vpn
     # the port is that of the one that starts last
-    assert [command_of(text)[0].split()[2] for text in (vpn, web)] == ["up", "up:80"]
-    assert [command_of(text)[0].split()[3] for text in (vpn, web)] == ["--join=shop-vpn", "--join=shop-web:none"]
-    assert "--network=container:shop-vpn-1" in web.split()
+    owner, guest = (plan.planned.specs[f"shop-{name}"] for name in ("vpn", "web"))
+    assert [(one.ready_ports, one.network_mode) for one in (owner, guest)] == [((), "bridge"), ((80,), "none")]
+    assert (guest.namespaces, guest.namespace_unit) == (("network",), "shop-vpn@1.service")
 
 
 @pytest.mark.parametrize(
@@ -359,8 +358,8 @@ def test_a_folder_with_what_is_added_for_this_place(files: Files) -> None:
     (files.folder / "compose.yaml").write_text("services: {a: {image: x}}")
     (files.folder / "compose.override.yaml").write_text("services: {a: {user: '7'}}")
     plan = files.plan("shop")
-    (service,) = map(without_defaults, plan.services)
-    assert service == {"name": "shop-a", "image": "x", "arguments": ["--user=7"], "restart": "on-failure"}
+    (service,) = (without_defaults(one, plan.configs) for one in plan.services)
+    assert service == {"name": "shop-a", "image": "x", "config": ContainerConfig(user="7"), "restart": "on-failure"}
 
 
 def test_a_file_that_is_no_yaml_is_named_with_its_line(files: Files) -> None:
@@ -432,7 +431,9 @@ services:
         "shop-db@.service",
         "shop-db@1.service",
     }
-    assert without_defaults(described["web"])["arguments"] == ["--volume=/app/node_modules", "--volume=/tmp"]
+    assert plan.describe("web")["config"] == ContainerConfig(
+        volumes=(Mount("", "/app/node_modules"), Mount("", "/tmp"))
+    )
     (lost,) = plan.warnings
     assert "services.many.volumes: data in /data is lost when a container is replaced" in lost
 
@@ -441,10 +442,10 @@ def test_the_volume_of_an_image_is_kept_as_an_anonymous_one_is(files: Files) -> 
     text, said = "services: {db: {image: pg}}", {"pg": Image("", volumes=("/data", "/tmp"))}
     implied, written = (files.read(text, more, images=said) for more in ("{}", "services: {db: {volumes: [/data]}}"))
     assert implied.planned.units == written.planned.units
-    assert "--volume=shop_db_data:/data " in implied.planned.units[1]["content"]
+    assert implied.planned.specs["shop-db"].config.volumes == (Mount("shop_db_data", "/data"),)
     assert "Data=" not in str(files.read(text, "services: {db: {tmpfs: ['/data:size=1m']}}", images=said).planned.units)
     (lost,) = files.read(text, "services: {db: {scale: 2}}", images=said).warnings
-    assert lost.startswith("service shop-db loses what it writes to /data at each start")
+    assert lost.startswith("service shop-db loses what it writes to /data at each update or move")
 
 
 def test_one_folder_is_one_folder(files: Files) -> None:
@@ -456,12 +457,12 @@ services:
 """
     plan = files.read(text)
     units = {unit["name"]: unit["content"] for unit in plan.planned.units}
-    assert "--volume=shop_site:/www:ro " in units["shop-reader@1.service"]
-    assert "--subfolder=shop_site:a/b:/b " in units["shop-inner@1.service"]
+    assert plan.planned.specs["shop-reader"].config.volumes == (Mount("shop_site", "/www", read_only=True),)
+    assert plan.planned.specs["shop-inner"].config.volumes == (Mount("shop_site", "/b", subfolder="a/b"),)
     assert all(content.count("\nData=") == content.count("\nData=shop_site\n") == 1 for content in units.values())
     # the inner one has data of its own already
     own = files.read(text, volumes=[Volume("shop_site-a-b", "core-01", "shop", used=True)])
-    assert "--volume=shop_site-a-b:/b " in str(own.planned.units)
+    assert own.planned.specs["shop-inner"].config.volumes == (Mount("shop_site-a-b", "/b"),)
 
 
 def test_a_folder_with_a_database_is_not_left_behind_in_silence(files: Files) -> None:
@@ -505,7 +506,7 @@ def test_absolute_paths_beside_the_compose_file(files: Files) -> None:
 
 def test_replicas_with_a_volume_are_told_of(files: Files) -> None:
     text = "services: {a: {image: x, deploy: {replicas: 3}, volumes: ['up:/up']}}\nvolumes: {up: }"
-    assert "services.a.volumes: its 3 replicas have separate data in shop_up on each" in files.read(text).warnings[0]
+    assert "service shop-a: its 3 replicas have separate data in shop_up on each" in files.read(text).warnings[0]
     assert files.read(text, "volumes: {up: {driver_opts: {type: nfs}}}").warnings == []
 
 
@@ -532,12 +533,12 @@ def test_nobody_waits_for_an_optional_service_that_is_left_out(files: Files) -> 
 
 
 def test_limits_of_zero(files: Files) -> None:
-    service = files.described("services: {a: {image: x, ulimits: {nofile: {soft: 0, hard: 10}, core: 0}}}")["a"]
-    assert without_defaults(service)["arguments"] == ["--ulimit=core=0:0", "--ulimit=nofile=0:10"]
+    service = files.read("services: {a: {image: x, ulimits: {nofile: {soft: 0, hard: 10}, core: 0}}}").describe("a")
+    assert service["config"] == ContainerConfig(ulimits=(Ulimit("core", 0, 0), Ulimit("nofile", 0, 10)))
 
 
 def test_a_port_for_udp_does_not_stand_in_for_the_same_one_for_tcp(files: Files) -> None:
     """As Caddy has them, for HTTP/3."""
     planned = files.read("services: {a: {image: x, ports: ['443:443', '443:443/udp']}}").planned
-    assert re.findall(r"--publish=\S+", planned.units[1]["content"]) == ["--publish=443:443/udp"]
+    assert planned.specs["shop-a"].config.ports == (Port(443, 443, protocol="udp"),)
     assert [(route.port, route.service, route.target) for route in planned.network.routes] == [(443, "shop-a", 443)]

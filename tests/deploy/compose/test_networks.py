@@ -81,13 +81,13 @@ networks: {front: , back: {internal: true}}
         ("", 8080, "shop-app"),
         ("127.0.0.1", 8081, "shop-admin"),
     }
-    assert "--publish" not in str(plan.planned.units)
+    assert {spec.config.ports for spec in plan.planned.specs.values()} == {()}
 
 
 def test_an_internal_service_publishes_no_port(files: Files) -> None:
     ports = "['80:80', '53:53/udp', '127.0.0.1::81']"
     plan = files.read(f"services: {{a: {{image: x, ports: {ports}}}}}\nnetworks: {{default: {{internal: true}}}}")
-    assert (plan.planned.network.routes, "--publish" in content(plan, "shop-a")) == ((), False)
+    assert (plan.planned.network.routes, plan.planned.specs["shop-a"].config.ports) == ((), ())
     assert plan.warnings[0].startswith("shop/0.yaml: services.a.ports: not published")
 
 
@@ -101,10 +101,10 @@ def test_an_external_network_connects_applications_and_the_own_name_wins(files: 
     assert names("shop-db", shop, blog) == {"db": ["shop-db"]}
 
 
-@pytest.mark.parametrize(("mode", "join"), [("host", ":host"), ("none", ":none"), ("bridge", "")])
-def test_a_network_mode_takes_a_service_out_of_the_networks(files: Files, mode: str, join: str) -> None:
+@pytest.mark.parametrize("mode", ["host", "none", "bridge"])
+def test_a_network_mode_takes_a_service_out_of_the_networks(files: Files, mode: str) -> None:
     plan = files.read(f"services: {{a: {{image: x, network_mode: {mode}}}, b: {{image: x}}}}")
-    assert f" --join=shop-a{join} " in content(plan, "shop-a")
+    assert plan.planned.specs["shop-a"].network_mode == mode
     assert (names("shop-a", plan), names("shop-b", plan)) == ({}, {"b": ["shop-b"]})
 
 
@@ -125,9 +125,9 @@ def test_what_a_network_cannot_be_is_told(files: Files, network: str, key: str, 
 @pytest.mark.parametrize(("mode", "number"), [("replicated", "%i"), ("global", "1"), ("replicated-job", "1")])
 def test_containers_have_the_labels_of_docker_compose(files: Files, mode: str, number: str) -> None:
     plan = files.read(f"services: {{a: {{image: x, labels: {{own: 1%}}, deploy: {{mode: {mode}}}}}}}")
-    labels = dict(re.findall(r"--label=com.docker.compose.(\S+)=(\S+)", content(plan, "shop-a")))
-    assert labels == {"project": "shop", "service": "a", "oneoff": "False", "container-number": number}
-    assert " --label=own=1%% " in content(plan, "shop-a")
+    labels = {"project": "shop", "service": "a", "oneoff": "False", "container-number": number}
+    of_compose = {f"com.docker.compose.{key}": value for key, value in labels.items()}
+    assert plan.planned.specs["shop-a"].config.labels == {**of_compose, "own": "1%%"}
 
 
 def sites(files: Files, service: str, ours: str) -> Plan:

@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 from support.compose_files import Files, Plan
 
+from flotilla.supervisor.create_request import build_request
+
 SOCKET = "/var/run/docker.sock:/var/run/docker.sock"
 SUBNET = {"default": {"ipam": {"config": [{"subnet": "192.0.2.0/24"}]}}}
 
@@ -34,10 +36,12 @@ def test_a_script_with_a_health_check_is_not_run_again_and_again(files: Files) -
 
 @pytest.mark.parametrize(
     ("ports", "ready"),
-    [(["127.0.0.1:81:81"], "up"), (["127.0.0.1:81:81", "82:82"], "up:81,82"), (["81:81"], "up:81")],
+    [(["127.0.0.1:81:81"], ()), (["127.0.0.1:81:81", "82:82"], (81, 82)), (["81:81"], (81,))],
 )
-def test_a_start_does_not_wait_for_ports_that_are_all_at_loopback(files: Files, ports: list[str], ready: str) -> None:
-    assert f"/container shop-a-%i {ready} " in files.read(text(a={"ports": ports})).planned.units[0]["content"]
+def test_a_start_does_not_wait_for_ports_that_are_all_at_loopback(
+    files: Files, ports: list[str], ready: tuple[int, ...]
+) -> None:
+    assert files.read(text(a={"ports": ports})).planned.specs["shop-a"].ready_ports == ready
 
 
 def test_a_service_gets_the_image_that_another_one_builds(files: Files) -> None:
@@ -63,11 +67,12 @@ def test_a_fixed_address_that_a_service_is_told_is_refused(files: Files, told: d
     assert "b would not reach it" in error
 
 
-@pytest.mark.parametrize(("value", "count"), [("front", 1), ("http://front/", 0), ("front:80", 0), ("frontend", 0)])
-def test_a_reader_of_the_socket_is_told_what_containers_are_called(files: Files, value: str, count: int) -> None:
-    reader = {"volumes": [SOCKET], "environment": {"WATCH": value}}
-    said = warnings(files.read(text(logs=reader, web={"container_name": "front"})))
-    assert [warning.endswith("write shop-web-1 for front") for warning in said] == [True] * count
+def test_a_reader_of_the_socket_finds_container_names_and_exposed_ports(files: Files) -> None:
+    reader = {"volumes": [SOCKET], "environment": {"WATCH": "front"}}
+    plan = files.read(text(logs=reader, web={"container_name": "front", "expose": [80, "53-54/udp"]}))
+    config = plan.planned.specs["shop-web"].config
+    assert (warnings(plan), config.container_name, config.ports) == ([], "front", ())
+    assert build_request(config, "x", "", False)["ExposedPorts"].keys() == {"80/tcp", "53/udp", "54/udp"}
 
 
 @pytest.mark.parametrize(("port", "words"), [("53/udp", "only on the machine"), ("25/tcp", "may then relay")])

@@ -1,25 +1,23 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What variables fill into a compose file is in no unit, and reaches the engine as it is."""
+"""What variables fill into a compose file is in no unit or spec, and reaches the engine as it is."""
 
 from __future__ import annotations
 
-import dataclasses
-import json
+import asyncio
 from pathlib import Path
 from unittest import mock
 
 import pytest
 from ansible_collections.flotilla.cluster.plugins.plugin_utils import _build
-from support.compose_files import Files, without_defaults
-from support.planning import service_plan
+from support.compose_files import Files
+from support.planning import VERSION, Planned
 
-from flotilla.deploy.render.files import files_of
-from flotilla.deploy.render.replica import run_arguments
-from flotilla.node.container.arguments import make_missing_folders, with_labels, with_secrets
-from flotilla.spec.deployment import Deployment, read_descriptions
-from flotilla.spec.service import Service
+from flotilla.common.unit.records import FILES
+from flotilla.spec.container import ContainerConfig, Mount
+from flotilla.spec.replica import ReplicaSpec
+from flotilla.supervisor import host, resolve
 
 PASSWORD = 'canary %i "q" \\1 $x ü'
 FILE = """
@@ -42,37 +40,43 @@ volumes: {dd: {driver_opts: {type: "${TYPE:-cifs}", o: "user=u,password=${PIN}",
 """
 
 
-def engine_gets(keys: dict[str, object], folder: Path) -> list[str]:
-    """The arguments of "docker run" for a service, after the program "container" has filled in its secrets."""
-    (service,) = read_descriptions(Service, [keys], [])
-    (stored,) = files_of(Deployment("shop", [service]))
-    (folder / "variables").write_text(stored.content)
-    return with_secrets(run_arguments(dataclasses.replace(service, environment_files=[f"{folder}/variables"])))
+@pytest.fixture
+def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The root of a machine, as its supervisor sees it."""
+    monkeypatch.setattr(host, "ROOT", str(tmp_path))
+    return tmp_path
 
 
-def test_values_of_variables_are_in_no_unit_and_reach_the_engine(files: Files, tmp_path: Path) -> None:
-    (files.folder / ".env").write_text("WORDS='canary1 canary2'\nPIN=4711\nTAG=1.2\n")
+def engine_gets(planned: Planned, service: str, root: Path) -> ContainerConfig:
+    """The configuration of a service's container, after the supervisor has filled in its secrets."""
+    for file in planned.files:
+        path = Path(f"{root}{FILES}/{file['name']}@{VERSION}")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(file["content"])
+    return resolve.resolve_texts(planned.specs[service], f"{service}@1.service", "machine").config
+
+
+def test_values_of_variables_are_in_no_release_and_reach_the_engine(files: Files, root: Path) -> None:
+    (files.folder / ".env").write_text("WORDS='canary1 canary2'\nPIN=47114711\nTAG=1.2\n")
     plan = files.read(FILE, variables={"PW": PASSWORD})
     assert (plan.errors, plan.warnings) == ([], [])
-    decision = service_plan(plan.services, [], plan.name, plan.proxies)
-    assert decision.errors == []
-    text = "".join(unit["content"] for unit in decision.units)
-    assert [secret for secret in ("canary", "4711") if secret in text] == []
-    assert [plain for plain in ("x:1.2", "--plain", "HOME", "note=plain", "type=cifs") if plain not in text] == []
+    text = plan.planned.public_text
+    assert [secret for secret in ("canary", "47114711") if secret in text] == []
+    assert [plain for plain in ("x:1.2", "--plain", "HOME", "'note': 'plain'", "type=cifs") if plain not in text] == []
 
-    a, b = (engine_gets(service, tmp_path) for service in plan.services)
-    assert a[-8:] == ["x:1.2", f"--first={PASSWORD}", "serve", "--plain", "$HOME", "--words", "canary1", "canary2"]
-    options = ("--entrypoint=", "--label=auth=", "--label=other=u:", "--annotation=auth=", "--log-opt=splunk-token=")
-    assert {*(option + PASSWORD for option in options), "--env=KEY=canary\nof two lines"} <= set(a)
-    assert f"--health-cmd={json.dumps(['check', f'-p{PASSWORD}'], ensure_ascii=False)}" in a
-    assert any('"volume-opt=o=user=u,password=4711"' in word for word in a)
-    assert "--health-cmd=test -n 4711" in b
-    assert "--secret-arguments" not in a + b
+    a, b = (engine_gets(plan.planned, service, root) for service in ("shop-a", "shop-b"))
+    assert a.entrypoint == (PASSWORD, f"--first={PASSWORD}")
+    assert a.command == ("serve", "--plain", "$HOME", "--words", "canary1", "canary2")
+    assert (a.labels["auth"], a.labels["other"]) == (PASSWORD, f"u:{PASSWORD}")
+    assert (a.annotations, a.log_options) == ({"auth": PASSWORD}, {"splunk-token": PASSWORD})
+    assert (a.environment, b.environment) == ({"KEY": "canary\nof two lines"}, {})
+    assert (a.health_test, b.health_test) == (("CMD", "check", f"-p{PASSWORD}"), ("CMD-SHELL", "test -n 47114711"))
+    assert "o=user=u,password=47114711" in a.volumes[0].options
 
 
-def test_a_service_without_variables_keeps_its_unit(files: Files) -> None:
-    service = without_defaults(files.described("services: {a: {image: x, command: [sh, -c, 'echo $$HOME']}}")["a"])
-    assert (service["command"], service.keys() & {"arguments", "secret_environment"}) == (
+def test_a_service_without_variables_has_no_secrets(files: Files) -> None:
+    service = files.read("services: {a: {image: x, command: [sh, -c, 'echo $$HOME']}}").describe("a")
+    assert (service["command"], service.keys() & {"config", "secret_environment"}) == (
         ["sh", "-c", "echo $HOME"],
         set(),
     )
@@ -90,13 +94,24 @@ def test_a_failed_build_does_not_show_its_arguments() -> None:
         _build.run_on_host(action, "The build", "docker build '--build-arg=TOKEN=a canary' - </tmp/context")
 
 
-def test_under_selinux_only_our_own_mounts_are_relabelled() -> None:
-    mounts = ["--volume=/run/fleet/files/a:/run/secrets/a:ro", "--volume=/run/flotilla/b:/b", "--volume=/etc:/etc"]
-    assert with_labels(mounts, enforce="/nowhere") == mounts
-    assert with_labels(mounts, enforce=__file__) == [f"{mounts[0]},z", f"{mounts[1]}:z", mounts[2]]
+@pytest.mark.parametrize(("enforce", "flags"), [("/nowhere", ()), (__file__, ("z",))], ids=["off", "on"])
+def test_under_selinux_only_our_own_mounts_are_relabelled(
+    monkeypatch: pytest.MonkeyPatch, enforce: str, flags: tuple[str, ...]
+) -> None:
+    monkeypatch.setattr(resolve, "SELINUX", enforce)
+    for source, expected in {"/run/fleet/files/a": flags, "/run/flotilla/b": flags, "/etc": ()}.items():
+        assert resolve.relabel(Mount(source, "/a", True)) == Mount(source, "/a", True, flags=expected)
 
 
-def test_a_missing_folder_is_made_for_podman_and_a_missing_secret_is_not(tmp_path: Path) -> None:
-    secret = f"/run/{tmp_path.name}"
-    make_missing_folders([f"--volume={tmp_path}/a/b:/b:ro", f"--volume={tmp_path}/anonymous", f"--volume={secret}:/s"])
-    assert ([one.name for one in tmp_path.rglob("*")], Path(secret).exists()) == (["a", "b"], False)
+@pytest.mark.usefixtures("root")
+async def test_a_missing_folder_is_left_to_podman_and_a_missing_secret_is_not(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def provide(*mounts: Mount) -> list[Mount]:
+        spec = ReplicaSpec(service="a", name="a", image="x", config=ContainerConfig(volumes=mounts))
+        return await resolve.provide_mounts(spec, mock.Mock(), asyncio.Lock())
+
+    monkeypatch.setattr(resolve, "is_podman", lambda: True)
+    harmless = [Mount("/a/b", "/b", read_only=True), Mount("", "/anonymous")]
+    assert await provide(*harmless) == harmless
+    for mount in (Mount("/run/secret", "/s"), Mount("/a/b", "/b", must_exist=True)):
+        with pytest.raises(OSError, match=f"this machine has no {mount.source}, "):
+            await provide(mount)

@@ -18,6 +18,8 @@ from flotilla.common.machine_requests import Image
 from flotilla.deploy.compose import jobs, services
 from flotilla.deploy.compose.report import Project
 from flotilla.deploy.compose.source import Source
+from flotilla.spec.container import ContainerConfig, Gpus, Mount
+from flotilla.spec.run_options import parse_arguments
 
 Service = dict[str, t.Any]
 DEFAULT = {"default": None}
@@ -39,13 +41,17 @@ def one(service: Service, folder: str = "/none", **top: t.Any) -> Service:
     """The description of a service, without its name and image."""
     imported = read({"a": service}, folder, **top)
     assert imported.errors == []
-    return {key: value for key, value in without_defaults(imported.services[0]).items() if key not in ("name", "image")}
+    return {
+        key: value
+        for key, value in without_defaults(imported.services[0], imported.configs).items()
+        if key not in ("name", "image")
+    }
 
 
 @pytest.mark.parametrize(
     ("service", "arguments"),
     [
-        ({"cap_add": ["NET_ADMIN"], "init": True, "tty": False}, ["--cap-add=NET_ADMIN", "--init"]),
+        ({"cap_add": ["NET_ADMIN"], "init": True, "tty": False}, ["--cap-add=NET_ADMIN", "--init", "--tty=false"]),
         ({"sysctls": {"a.b": "1"}, "labels": {"k": "v w"}}, ["--sysctl=a.b=1", "--label=k=v w"]),
         ({"ulimits": {"nproc": 3, "nofile": {"soft": 1, "hard": 2}}}, ["--ulimit=nproc=3", "--ulimit=nofile=1:2"]),
         (
@@ -53,16 +59,7 @@ def one(service: Service, folder: str = "/none", **top: t.Any) -> Service:
             ["--device=/dev/a:/dev/b:r", "--device=x.com/y=z"],
         ),
         ({"gpus": [{"count": -1}]}, ["--gpus=all"]),
-        (
-            {
-                "deploy": {
-                    "resources": {"reservations": {"devices": [{"device_ids": ["0", "1"], "capabilities": ["gpu"]}]}}
-                }
-            },
-            ['--gpus="device=0,1",capabilities=gpu'],
-        ),
         ({"extra_hosts": ["a=192.0.2.1", "b=::1"]}, ["--add-host=a:192.0.2.1", "--add-host=b:::1"]),
-        ({"entrypoint": ["sh", "-c"], "command": ["x"]}, ["--entrypoint=sh"]),
         ({"entrypoint": []}, ["--entrypoint="]),
         ({"blkio_config": {"device_read_bps": [{"Path": "/dev/sda", "Rate": "9"}]}}, ["--device-read-bps=/dev/sda:9"]),
         ({"network_mode": "host", "networks": None}, ["--network=host"]),
@@ -80,19 +77,34 @@ def one(service: Service, folder: str = "/none", **top: t.Any) -> Service:
     ],
 )
 def test_keys_that_are_options_of_docker_run(service: Service, arguments: list[str]) -> None:
-    assert one(service)["arguments"] == arguments
+    assert one(service)["config"] == parse_arguments(arguments)
 
 
 @pytest.mark.parametrize(
     ("service", "described"),
     [
+        (
+            {"entrypoint": ["sh", "-c"], "command": ["x"]},
+            {"command": ["x"], "config": ContainerConfig(entrypoint=("sh", "-c"))},
+        ),
+        (
+            {
+                "deploy": {
+                    "resources": {"reservations": {"devices": [{"device_ids": ["0", "1"], "capabilities": ["gpu"]}]}}
+                }
+            },
+            {"config": ContainerConfig(gpus=(Gpus(device_ids=("0", "1"), capabilities=("gpu",)),))},
+        ),
         ({"scale": 0}, {"replicas": 0}),
         ({"deploy": {"mode": "global"}}, {"global": True}),
         ({"deploy": {"mode": "replicated-job", "replicas": 1}}, {"once": True, "restart": "no"}),
         ({"deploy": {"replicas": 4, "update_config": {"parallelism": 0}}}, {"replicas": 4, "parallel": 4}),
         (
             {"deploy": {"resources": {"limits": {"memory": "9"}, "reservations": {"memory": "5", "cpus": 0.5}}}},
-            {"resources": {"memory": "5", "cpus": 0.5}, "arguments": ["--memory=9", "--cpus=0"]},
+            {
+                "resources": {"memory": "5", "cpus": 0.5},
+                "config": ContainerConfig(mem_limit=9, mem_reservation=5, cpus=0),
+            },
         ),
         (
             {
@@ -127,7 +139,7 @@ def test_keys_that_are_options_of_docker_run(service: Service, arguments: list[s
             {
                 "secret_environment": {"A": "100%", "FLOTILLA_ARGUMENT_1": '"1%\\n2"'},
                 "environment": {"C": "@FLOTILLA_ARGUMENT_1@"},
-                "arguments": ["--env=B", "--secret-arguments"],
+                "config": ContainerConfig(environment={"B": None}),
             },
         ),
     ],
@@ -161,10 +173,9 @@ def test_a_volume_of_another_machine_keeps_nobody() -> None:
     )
     assert described == {
         "restart": "on-failure",
-        "arguments": [
-            "--mount=type=volume,source=shop_data,target=/d,volume-opt=type=nfs,"
-            '"volume-opt=o=addr=192.0.2.1,rw",volume-opt=device=:/a'
-        ],
+        "config": ContainerConfig(
+            volumes=(Mount("shop_data", "/d", options=("type=nfs", "o=addr=192.0.2.1,rw", "device=:/a")),)
+        ),
     }
 
 
@@ -280,8 +291,8 @@ def test_only_published_ports_are_announced_whatever_the_image_exposes() -> None
     said = {"db": Image("", ports=("5432/tcp", "53/udp"), volumes=("/data",))}
     again = read(group, known=services.Known(said))
     assert again.services[1]["announce"] == [80]
-    unit = service_plan(again.services).units[3]["content"]
-    assert "container shop-db-%i up:80 " in unit, "a port that the image exposes may never be used"
+    spec = service_plan(again.services).specs["shop-db"]
+    assert spec.ready_ports == (80,), "a port that the image exposes may never be used"
     assert again.services[1]["restart"] == "always"
 
 
@@ -306,7 +317,7 @@ def test_a_port_that_somebody_has_already_is_refused() -> None:
 def test_the_file_has_words_of_this_collection() -> None:
     ours = {"a": {"schedule": "daily", "constraints": {"metadata": ["disk=ssd"]}, "uses": ["mail"]}}
     imported = read({"a": {"deploy": {"placement": {"max_replicas_per_node": 1}}}}, **{services.OURS: ours})
-    assert without_defaults(imported.services[0]) == {
+    assert without_defaults(imported.services[0], imported.configs) == {
         "name": "shop-a",
         "image": "a",
         "restart": "on-failure",

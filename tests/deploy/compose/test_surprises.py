@@ -11,8 +11,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.compose_files import Files, Plan, without_defaults
-from support.planning import report, service_plan
+from support.compose_files import Files, Plan
+from support.planning import report
+
+from flotilla.spec.container import ContainerConfig, Port
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -24,8 +26,8 @@ def told(plan: Plan) -> list[str]:
 
 
 def stored(plan: Plan) -> list[dict[str, Any]]:
-    units = service_plan(plan.services, [], plan.name, plan.proxies).units
-    return [{**unit, "state": unit["state"]} for unit in units]
+    assert plan.errors == []
+    return plan.planned.units
 
 
 # -- what docker compose changes in silence
@@ -128,9 +130,8 @@ def test_hooks_are_refused_by_each_version(files: Files) -> None:
 
 def test_a_port_of_dockers_choice_keeps_its_address(files: Files) -> None:
     plan = files.read("services: {a: {image: x, ports: ['127.0.0.1::5432', '[::1]::53/udp']}}")
-    arguments = ["--publish=127.0.0.1::5432", "--publish=[::1]::53/udp"]
-    (service,) = map(without_defaults, plan.services)
-    assert service == {"name": "shop-a", "image": "x", "arguments": arguments, "restart": "always"}
+    config = ContainerConfig(ports=(Port(5432, address="127.0.0.1"), Port(53, address="::1", protocol="udp")))
+    assert plan.describe("a") == {"name": "shop-a", "image": "x", "config": config, "restart": "always"}
     assert plan.warnings == []
 
 
@@ -185,9 +186,9 @@ def test_the_check_of_an_image_counts_for_who_waits_for_health(files: Files, con
 
 
 def test_no_time_to_stop_is_kept(files: Files) -> None:
-    assert (
-        "--stop shop-a-%i 0\n" in stored(files.read("services: {a: {image: x, stop_grace_period: 0s}}"))[1]["content"]
-    )
+    planned = files.read("services: {a: {image: x, stop_grace_period: 0s}}").planned
+    assert planned.specs["shop-a"].stop_timeout == 0
+    assert "/replica stop %n 0\n" in planned.units[1]["content"]
 
 
 def test_a_limit_of_restarts_is_told(files: Files) -> None:
@@ -237,6 +238,22 @@ def test_a_blank_in_the_name_of_a_file(files: Files) -> None:
 
 
 # -- Swarm
+
+
+@pytest.mark.parametrize(
+    ("keys", "said"),
+    [
+        ("hostname: 'a-{{.Task.Slot}}'", "hostname: Swarm's template {{.Task.Slot}} is not filled in"),
+        ("environment: {A: '{{ .Node.Hostname }}'}", "environment: Swarm's template {{ .Node.Hostname }}"),
+        ("volumes: ['slot:/d']", "volumes: Swarm's template {{.Service.Name}}"),
+        ("volumes: ['/srv/{{.Task.Slot}}:/d']", "volumes: Swarm's template {{.Task.Slot}}"),
+        ("deploy: {endpoint_mode: dnsrr}", "deploy.endpoint_mode: dnsrr is unsupported"),
+        ("deploy: {endpoint_mode: vip}, environment: {FORMAT: '{{.Name}}'}", ""),
+    ],
+)
+def test_templates_and_dns_round_robin_are_refused(files: Files, keys: str, said: str) -> None:
+    plan = files.read(f"services: {{a: {{image: x, {keys}}}}}", "volumes: {slot: {name: '{{.Service.Name}}'}}")
+    assert [error.startswith(f"shop/0.yaml: services.a.{said}") for error in plan.errors] == [True] * bool(said)
 
 
 def test_the_stack_file_of_the_page_for_swarm(files: Files) -> None:

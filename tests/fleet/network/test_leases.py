@@ -15,7 +15,8 @@ from network_views import SETTINGS
 
 from flotilla.common.network import JOINING, READY, STARTING, STOPPING, UNHEALTHY
 from flotilla.supervisor import containers
-from flotilla.supervisor.engine import LEASE_LABEL, Engine
+from flotilla.supervisor.engine import Engine
+from flotilla.supervisor.inspection import LEASE_LABEL, Inspection, parse_inspection
 from flotilla.supervisor.network import leases
 from flotilla.supervisor.network.leases import Lease
 from flotilla.supervisor.network.rules import BridgePort
@@ -53,19 +54,27 @@ def test_the_address_that_was_handed_out_first_goes_to_another_replica_last_of_a
     ("had", "known", "state"),
     [
         ({"pending": True}, inspected(Status="created"), JOINING),
-        ({"pending": True}, inspected(Status="exited"), ""),
+        ({"pending": True}, inspected(Status="exited"), JOINING),  # a kept container, before its next start
         ({"pending": True}, inspected(Running=True, Pid=7), STARTING),
-        ({"up": True}, inspected(Running=True, Pid=7), READY),
-        ({"up": True}, inspected(Running=True, Pid=7, Health={"Status": "unhealthy"}), UNHEALTHY),
-        ({"up": True}, inspected(Paused=True, Pid=7), UNHEALTHY),
-        ({"up": True, "leaving": True}, inspected(Running=True, Pid=7), STOPPING),
-        ({"up": True, "leaving": True}, inspected("other", Running=True, Pid=7), STARTING),
+        ({"up": True, "pid": 7}, inspected(Running=True, Pid=7), READY),
+        ({"up": True, "pid": 7}, inspected(Running=True, Pid=7, Health={"Status": "unhealthy"}), UNHEALTHY),
+        ({"up": True, "pid": 7}, inspected(Paused=True, Pid=7), UNHEALTHY),
+        ({"up": True, "pid": 7, "leaving": True}, inspected(Running=True, Pid=7), STOPPING),
+        ({"up": True, "pid": 7, "leaving": True}, inspected("other", Running=True, Pid=7), STARTING),
+        ({"up": True, "pid": 7}, inspected(Running=True, Pid=8), STARTING),
         ({"up": True, "pid": 7}, inspected(Pid=7, Status="exited"), ""),
     ],
 )
 def test_states(had: dict[str, Any], known: dict[str, Any], state: str) -> None:
-    seen = leases.observed(lease(2, container="id", **had), known)
+    seen = containers.observe(lease(2, container="id", **had), parse_inspection(known))
     assert (seen.state, seen.names) == (state, ("web-1", "web"))
+
+
+def test_a_container_that_has_not_started_is_joining_no_more(tmp_path: Path) -> None:
+    known = containers.Containers(SETTINGS, cast("Engine", None), tmp_path, lambda: None, lambda: None)
+    known.leases["10.68.0.2"] = lease(2, container="id", pending=True)
+    known.end_joining("id")
+    assert known.leases["10.68.0.2"].state == ""
 
 
 def test_endpoints_are_those_that_can_have_connections() -> None:
@@ -87,12 +96,14 @@ def test_endpoints_are_those_that_can_have_connections() -> None:
 )
 async def test_labels_that_an_image_has_brought(tmp_path: Path, key: str, unit: str, is_taken: bool) -> None:
     class OneContainer:
-        async def inspect(self, _container: str) -> dict[str, Any]:
+        async def inspect(self, _container: str) -> Inspection:
             attached = {"NetworkSettings": {"Networks": {"flotilla": {"IPAddress": "10.68.0.2"}}}}
-            return inspected(labels={LEASE_LABEL: key, "flotilla.unit": unit}, Running=True) | attached
+            return parse_inspection(
+                inspected(labels={LEASE_LABEL: key, "flotilla.unit": unit}, Running=True, Pid=7) | attached
+            )
 
     known = containers.Containers(SETTINGS, cast("Engine", OneContainer()), tmp_path, lambda: None, lambda: None)
-    await known.look("id")
+    await known.refresh("id")
     assert list(known.leases) == ([key] if is_taken else [])
 
 

@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import itertools
-import json
 import re
 import typing as t
 from dataclasses import replace
@@ -152,7 +151,7 @@ def _read_plain_keys(name: str, services: Model, report: Report) -> t.Iterator[C
             try:
                 yield options.read_config(option, place.value)
             except ValueError as error:
-                report.refuse(place.path, f"{json.dumps(place.value)} is invalid: {error}")
+                report.refuse(place.path, str(error))
 
 
 def _ports(

@@ -41,11 +41,18 @@ def _read_limits(value: t.Any) -> tuple[int, int]:
     return (int(value.get("soft", 0)), int(value.get("hard", 0))) if isinstance(value, dict) else (int(value),) * 2
 
 
+def _read_text(option: str, text: str) -> ContainerConfig:
+    try:
+        return parse_option(option, text)
+    except ValueError as error:
+        raise ValueError(f'"{text}" is invalid: {error}') from None
+
+
 def read_config(option: str, value: t.Any) -> ContainerConfig:
     """Return what a key sets that stands for this option of ``docker run``. Raises ValueError."""
     items, field = value if isinstance(value, list) else [value], FIELDS[option]
     if not any(isinstance(item, dict) for item in items):
-        return merge_configs(*(parse_option(option, str(item)) for item in items))
+        return merge_configs(*(_read_text(option, str(item)) for item in items))
     typed: t.Any
     if field == "ulimits":
         typed = tuple(Ulimit(name, *_read_limits(limits)) for name, limits in value.items())

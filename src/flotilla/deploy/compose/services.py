@@ -250,7 +250,7 @@ def _wait_for_guests(services: Model, drafts: Model) -> None:
 
 def _name_concurrent_volumes(service: Model, draft: Description, mounted: mounts.Mounts) -> None:
     """Replace each entry of ``concurrent_volumes`` that is a source as the file has it by its name on machines."""
-    by_target = {mount.target: mount.source for mount in mounted.config.volumes}
+    by_target = {mount.target: mount.source.replace("%", "%%") for mount in mounted.config.volumes}
     names = {
         os.path.normpath(one["source"]): by_target.get(one["target"].rstrip("/"))
         for one in service.get("volumes") or ()
