@@ -76,8 +76,8 @@ def test_a_global_service_saves_on_each_machine() -> None:
 def test_the_password_is_in_no_unit_and_another_one_restarts_nothing() -> None:
     path = "/run/fleet/files/shop/db-backup@0000000000000000"
     plan = service_plan([DB], [], "shop")
-    assert "horse" not in str(plan.units)
-    assert "battery" not in str(plan.units)
+    assert "horse" not in plan.public_text
+    assert "battery" not in plan.public_text
     (file,) = plan.files
     assert (file["name"], file["mode"]) == ("shop/db-backup", "0400")
     assert json.loads(file["content"])["environment"] == {"RESTIC_PASSWORD": "correct horse", "TOKEN": "battery"}

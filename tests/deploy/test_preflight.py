@@ -107,12 +107,13 @@ def test_dockers_socket_is_no_data_that_would_keep_two_versions_apart() -> None:
 
 
 def test_a_replica_is_up_by_its_check_or_else_by_its_ports() -> None:
-    def readiness(**keys: t.Any) -> str:
-        return planned([{**WEB, **keys}]).units[1]["content"].partition("container web-%i ")[2].split()[0]
+    def readiness(**keys: t.Any) -> tuple[bool, t.Sequence[int]]:
+        spec = planned([{**WEB, **keys}]).specs["web"]
+        return spec.needs_health_check, spec.ready_ports
 
-    assert readiness(health={"from_image": True}) == "image-healthy"
-    assert readiness(ports=["8443:443", "53:53/udp"]) == "up:80,443"
-    assert readiness(wait_for_ports=[]) == "up"
+    assert readiness(health={"from_image": True}) == (True, ())
+    assert readiness(ports=["8443:443", "53:53/udp"]) == (False, (80, 443))
+    assert readiness(wait_for_ports=[]) == (False, ())
     assert "health needs either command" in planned([{**WEB, "health": {"interval": 3}}]).errors[0]
 
 

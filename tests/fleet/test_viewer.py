@@ -76,7 +76,7 @@ WITHOUT_SECRET = {
     *("name", "image", "after", "namespaces", "external_volumes", "listen.service", "metadata", "constraints.metadata"),
     *("constraints.machine_id", "constraints.machine_of", "ports", "schedule", "standby", "pull", "restart"),
     *("files.mode", "backup.times", "resources.memory", "listen.allow", "listen.address", "listen.mode", "listen.tls"),
-    *("trusted_proxies", "floating.address", "acme.lego_sha256", "backup.keep"),
+    *("trusted_proxies", "floating.address", "acme.lego_sha256", "backup.keep", "update_order", "concurrent_volumes"),
 }
 STREAMS = ("/events", "/records")
 

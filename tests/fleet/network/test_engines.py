@@ -103,9 +103,9 @@ async def test_a_container_that_is_removed_during_a_read_is_gone_and_no_error() 
 
 async def test_an_error_that_lasts_is_raised_and_no_change_is_repeated() -> None:
     async with play_answers([(500, "damaged")] * 3 + [(500, "busy"), (200, {})]) as client:
-        with pytest.raises(OSError, match=r"refuses GET /containers/a5f4/json: .*damaged"):
+        with pytest.raises(OSError, match=r"^the container engine refuses: .damaged.$"):
             await client.inspect("a5f4")
-        with pytest.raises(OSError, match=r"refuses DELETE .*busy"):
+        with pytest.raises(OSError, match=r"^the container engine refuses: .busy.$"):
             await client.remove_network()
 
 

@@ -156,7 +156,9 @@ def test_the_documents_of_a_first_boot_have_it():
     (asked,) = (one["flotilla.cluster.cluster_plan"] for one in tasks if "flotilla.cluster.cluster_plan" in one)
     member = plans.plan_cluster(three(), DISK, asked["roles"], options=Options(first_boot=True)).hosts["core-01"]
     document = cloud_config.of_services(member.services)
-    assert {SETTINGS_FILE, "/usr/lib/flotilla/network"} <= {one["path"] for one in document["write_files"]}
+    assert {SETTINGS_FILE, "/usr/lib/flotilla/supervisor", "/usr/lib/flotilla/replica"} <= {
+        one["path"] for one in document["write_files"]
+    }
     started = [one["name"] for one in document["coreos"]["units"] if one.get("command") == "start"]
     assert started[:2] == [network.SOCKET, network.UNIT]
     assert "wireguard-tools" in member.packages
