@@ -27,6 +27,7 @@ sys.path.append(str(ROOT / "src"))
 from flotilla.cli.fleetctl.commands import COMMANDS, GLOBAL_FLAGS  # noqa: E402
 from flotilla.cli.fleetctl.help import usage, value_of  # noqa: E402
 from flotilla.client.flags import Flag  # noqa: E402
+from flotilla.deploy.compose import extension  # noqa: E402
 from flotilla.deploy.compose.keys import KEYS  # noqa: E402
 from flotilla.spec.keys import keys_of  # noqa: E402
 from flotilla.spec.proxy import Proxy  # noqa: E402
@@ -184,6 +185,47 @@ def options_of(kind: Any) -> dict[str, Any]:
     return options
 
 
+def list_extension_options() -> dict[str, Any]:
+    """Return the keys that x-flotilla takes for a service, as options of an argument specification."""
+    known = options_of(Service) | options_of(Proxy)
+    options = {name: known[name] for name in extension.KEYS}
+    for name in (path.removeprefix("constraints.") for path in extension.IN_COMPOSE if "." in path):
+        del options["constraints"]["options"][name]
+    del options["listen"]["options"]["service"]
+    target = {"type": "int", "description": "The container's port. The default is the service's only one."}
+    options["listen"]["options"]["target"] = target
+    for name, text in extension.DESCRIPTIONS.items():
+        options[name]["description"] = text
+    return options
+
+
+def build_schema(option: Spec) -> dict[str, Any]:
+    """Return the JSON Schema of an option. What comes from a variable of compose is a string, whatever it means."""
+    kind = option.get("elements", option["type"])
+    types = {"bool": ["boolean", "string"], "int": ["integer", "string"], "str": ["string", "number"], "dict": "object"}
+    schema: dict[str, Any] = {"type": types[kind]} if kind in types else {}
+    if inner := option.get("options"):
+        schema["properties"] = {name: build_schema(one) for name, one in inner.items()}
+        schema |= {"required": [name for name in inner if inner[name].get("required")], "additionalProperties": False}
+    if option.get("choices"):
+        schema["anyOf"] = [{"enum": option["choices"]}, {"pattern": r"\$"}]
+    if option["type"] == "list":  # a single dictionary or number may stand without one
+        listed = {"type": "array", "items": schema}
+        schema = listed if kind == "str" else {"anyOf": [listed, schema]}
+    return {"description": " ".join(paragraphs(option["description"])), **schema}
+
+
+def format_extension_schema() -> str:
+    """Return the JSON Schema of a compose file that checks its section x-flotilla, and allows all else."""
+    service = {"type": "dict", "description": "A service of this file.", "options": list_extension_options()}
+    schema = {
+        "$schema": "http://json-schema.org/draft-07/schema#",
+        "$comment": "Written by make docs.",
+        "properties": {extension.OURS: {"type": "object", "additionalProperties": build_schema(service)}},
+    }
+    return json.dumps(schema, indent=1) + "\n"
+
+
 def _yaml_lines(value: Spec, indent: str) -> Iterator[str]:
     """A mapping as the project's yamllint wants it, which PyYAML's own styles are not."""
     for name, inner in value.items():
@@ -248,6 +290,9 @@ def pages() -> Iterator[tuple[Path, str]]:
     yield from with_pki_directory()
     parts = [(ROOT / "docs/fleetctl.md", "commands", reference())]
     parts.append((ROOT / "docs/from-compose.md", "keys", keys_table(KEYS)))
+    of_extension = tables(list_extension_options(), (extension.OURS, "SERVICE"))
+    parts.append((ROOT / "docs/x-flotilla.md", "keys", "\n\n".join(map("\n".join, of_extension)) + "\n"))
+    yield ROOT / "docs/x-flotilla.schema.json", format_extension_schema()
     texts = {SERVICE_SPECS: with_service_keys(SERVICE_SPECS.read_text())}
     yield from texts.items()
     for specs in sorted(ROOT.glob("roles/*/meta/argument_specs.yml")):

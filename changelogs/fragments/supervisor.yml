@@ -6,9 +6,10 @@ major_changes:
 minor_changes:
   - >-
     ``deploy.update_config.order`` (``update_order``) is obeyed, and ``concurrent_volumes`` lets two containers share a volume for an
-    update. ``container_name`` and ``expose`` reach the engine.
+    update. ``container_name`` and ``expose`` reach the engine, and Swarm's templates are filled in.
 breaking_changes:
   - A single replica that listens on no port stops before its new version starts.
-  - An option in a service's ``arguments`` that is unsupported is refused, as are Swarm's templates and ``dnsrr``.
+  - An option in a service's ``arguments`` that is unsupported is refused, as is ``dnsrr``.
+  - The section ``x-flotilla`` refuses what compose can say itself, and names the compose key. It has a JSON Schema.
   - The texts of a service know only the specifiers ``%i``, ``%n``, ``%N``, ``%p``, ``%H``, ``%l`` and ``%m``, and numbers none.
   - "``flotilla-network.service`` is now ``flotilla-supervisor.service``, and the program ``/usr/lib/flotilla/container`` is gone."

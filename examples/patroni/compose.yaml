@@ -15,6 +15,8 @@ services:
         export PATRONI_POSTGRESQL_BIN_DIR=$$(echo /usr/lib/postgresql/*/bin)
         exec setpriv --reuid=postgres --regid=postgres --init-groups patroni /etc/patroni.yml
     environment:
+      # a member is known by its machine, which has its data
+      PATRONI_NAME: "{{.Node.Hostname}}"
       PATRONI_SUPERUSER_PASSWORD: ${PG_PASSWORD:?}
       PATRONI_REPLICATION_PASSWORD: ${PG_REPLICATION_PASSWORD:?}
     configs: [{source: patroni, target: /etc/patroni.yml}]
@@ -23,7 +25,7 @@ services:
     healthcheck: {test: [CMD, pg_isready, --host=127.0.0.1], interval: 2s, start_period: 60s}
     # A primary that is stopped, as by a drain or an update, hands over to the synchronous replica.
     stop_grace_period: 60s
-    deploy: {replicas: 3}
+    deploy: {replicas: 3, placement: {max_replicas_per_node: 1}}
 
   db:
     build: .
@@ -36,9 +38,6 @@ services:
 x-flotilla:
   postgres:
     etcd: true
-    # a member is known by its machine, which has its data
-    environment: {PATRONI_NAME: "%H"}
-    constraints: {max_per_machine: 1}
 
 networks:
   members: {internal: true}

@@ -15,6 +15,7 @@ import yaml
 from support.compose_files import Files
 from support.planning import StillCluster, service_plan
 
+from flotilla.deploy.compose.extension import IN_COMPOSE
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.git_compose import deploy_compose
 from flotilla.spec.keys import keys_of
@@ -52,6 +53,8 @@ def test_empty_guards_of_a_route_are_refused_in_a_compose_file(files: Files, emp
 @pytest.mark.parametrize("paths", [["listen", *OF_SERVICES], OF_SECTIONS])
 def test_empty_protection_of_a_service_is_refused_in_a_compose_file(files: Files, paths: list[str], empty: str) -> None:
     ours: dict[str, Any] = {}
+    # the others are refused with any value: see compose/test_extension.py
+    paths = [path for path in paths if IN_COMPOSE.keys().isdisjoint({path, path.partition(".")[0]})]
     for path in paths:
         ((first, value),) = nested(path, "EMPTY").items()
         ours[first] = {**ours[first], **value} if first in ours else value
@@ -99,14 +102,14 @@ def test_no_null_stands_for_a_default() -> None:
 
 
 def test_an_empty_list_in_a_compose_file_is_one(files: Files) -> None:
-    ours = {"web": {"wait_for_ports": [], "volumes": [], "uses": [], "environment": None, "announce": [80]}}
+    ours = {"web": {"wait_for_ports": [], "uses": [], "environment_files": None, "announce": [80]}}
     web = files.described(f"{WEB}x-flotilla: {json.dumps(ours)}")["web"]
-    assert (web["wait_for_ports"], web["volumes"]) == ([], ["shop_data:/data"])
+    assert (web["wait_for_ports"], web["announce"]) == ([], [80])
 
 
 def test_keys_that_docker_compose_drops_are_refused(files: Files) -> None:
     standby = "x-flotilla: {web: {standby: 1m}}"
-    (error,) = files.read(WEB + standby, "x-flotilla: {web: {stop_timeout: 5}}").errors
+    (error,) = files.read(WEB + standby, "x-flotilla: {web: {start_timeout: 5}}").errors
     assert "0.yaml: x-flotilla.web.standby: " in error
     (files.folder / "part.yaml").write_text(WEB + standby)
     (error,) = files.read("include: [part.yaml]").errors

@@ -20,6 +20,7 @@ from flotilla.cli.fleetctl.main import main as fleetctl
 from flotilla.common.backups import BackupState
 from flotilla.common.releases import FAILED, Application, ReleaseStatus, ServiceProgress
 from flotilla.common.volumes import StoredSnapshot, Volume
+from flotilla.deploy.compose.extension import IN_COMPOSE
 from flotilla.etcd import op_put
 from flotilla.fleetd.api import app, connections, viewer
 from flotilla.fleetd.api.access import Client, Role
@@ -53,6 +54,18 @@ DB = {
     "networks": {SECRET: [SECRET]},
     "uses": [f"{SECRET}=shop-web"],
     "constraints": {"conflicts": [f"{SECRET}*"], "spread_by": SECRET},
+}
+#: Those keys of DB that a compose file says in its own words.
+DB_IN_COMPOSE = {
+    "image": "db:1",
+    "command": DB["command"],
+    "environment": {"A": f"{SECRET}\n", "B": SECRET},
+    "configs": [SECRET],
+    "volumes": DB["volumes"],
+    "healthcheck": {"test": f"ping {SECRET}"},
+    "labels": {"a": SECRET},
+    "networks": {"default": {}, SECRET: {"aliases": [SECRET]}},
+    "deploy": {"placement": {"preferences": [{"spread": f"node.labels.{SECRET}"}]}},
 }
 SITES = {
     "listen": [
@@ -140,9 +153,11 @@ def plant_messages(shop: Shop) -> None:
 
 
 def test_a_viewer_reads_no_password_and_still_sees_what_runs(shop: Shop) -> None:
-    shop.write(1, "db: {image: 'db:1'}", f"command: [{SECRET}], labels: {{a: {SECRET}}}")
+    shop.write(1, f"db: {json.dumps(DB_IN_COMPOSE)}", f"command: [{SECRET}], labels: {{a: {SECRET}}}")
     with (shop.folder / "compose.yaml").open("a") as file:
-        file.write(f"\nx-flotilla: {json.dumps({'db': DB, 'web': SITES})}")
+        ours = {key: DB[key] for key in DB if key not in IN_COMPOSE} | {"constraints": {"conflicts": [f"{SECRET}*"]}}
+        file.write(f"\nx-flotilla: {json.dumps({'db': ours, 'web': SITES})}\nvolumes: {{data: , copy: }}")
+        file.write(f"\nnetworks: {{{SECRET}: }}\nconfigs: {{{SECRET}: {{content: {SECRET}}}}}")
     shop.ok("up")
     stored = shop.cluster.run(shop.cluster.store.state("shop")).release.description
     assert [key for key in ("target", "before") if str(BACKUP[key]) in stored] == []

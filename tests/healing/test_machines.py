@@ -15,8 +15,6 @@ from support.peers import Application
 from support.sick_machines import app, fault, faults, get, requesting
 from support.wait import wait
 
-MACHINE = {"environment": {"MACHINE": "%H"}}
-
 
 def serving(lab: Lab, host: str, port: int = 8080) -> str:
     """The host of the replica that answers through a host's proxy, or ""."""
@@ -31,7 +29,7 @@ def serving(lab: Lab, host: str, port: int = 8080) -> str:
 )
 def test_replicas_leave_a_sick_machine_and_none_arrives(shop: Application, lab: Lab, kind: str, state: str) -> None:
     services = {"web": app("web", ports=["8080:8000"]), "one": app("one", ports=["8081:8000"])}
-    shop.deploy(services, ours={"web": MACHINE, "one": {**MACHINE, "constraints": {"single": True}}})
+    shop.deploy(services, ours={"one": {"constraints": {"single": True}}})
     sick = shop.host("web")
     assert shop.host("one") == sick
     well, begun = lab.others(sick)[0], time.monotonic()
@@ -45,7 +43,7 @@ def test_replicas_leave_a_sick_machine_and_none_arrives(shop: Application, lab: 
         wait("a notice", 30, lambda: f"machine {sick}/" in lab.fleetctl("notices", check=False), pause=1)
         metrics = lab.on(sick, "curl -s --unix-socket /run/fleet.sock http://fleet/metrics")
         assert f'fleet_machine_fault{{kind="{state}"}} 1' in metrics
-        shop.deploy({**services, "more": app("more", deploy={"replicas": 3})}, ours={"web": MACHINE})
+        shop.deploy({**services, "more": app("more", deploy={"replicas": 3})})
         assert sick not in {shop.host("more", number) for number in (1, 2, 3)}
         if kind == "hung":
             assert f"{sick} has a docker that does not answer" in words(lab.play("status.yml", fails=True))
@@ -54,7 +52,7 @@ def test_replicas_leave_a_sick_machine_and_none_arrives(shop: Application, lab: 
 
 
 def test_nothing_moves_when_most_machines_have_the_fault(shop: Application, lab: Lab) -> None:
-    shop.deploy({"web": app("web", ports=["8080:8000"])}, ours={"web": MACHINE})
+    shop.deploy({"web": app("web", ports=["8080:8000"])})
     first = shop.host("web")
     second, third = lab.others(first)
     with fault(lab, second, "hung"):
@@ -92,7 +90,7 @@ def test_a_replica_that_keeps_failing_is_tried_on_other_machines_and_then_stays(
 
 def test_an_application_with_a_standby_leaves_a_full_disk(shop: Application, lab: Lab) -> None:
     db = app("db", ports=["8080:8000"], volumes=["data:/data"])
-    shop.deploy({"db": db}, ours={"db": {**MACHINE, "standby": "10s"}}, volumes={"data": {}})
+    shop.deploy({"db": db}, ours={"db": {"standby": "10s"}}, volumes={"data": {}})
     sick = shop.host("db")
     well = lab.others(sick)[0]
     get(lab.address(well), "/rows/1", 8080)
@@ -107,7 +105,7 @@ def test_an_application_with_a_standby_leaves_a_full_disk(shop: Application, lab
 @pytest.mark.parametrize("kind", ["broken", "hung"])
 def test_a_machine_without_its_engine_gives_a_last_copy(shop: Application, lab: Lab, kind: str) -> None:
     db = app("db", ports=["8080:8000"], volumes=["data:/data"])
-    shop.deploy({"db": db}, ours={"db": {**MACHINE, "standby": "1h"}}, volumes={"data": {}})
+    shop.deploy({"db": db}, ours={"db": {"standby": "1h"}}, volumes={"data": {}})
     well = lab.others(sick := shop.host("db"))[0]
     get(lab.address(well), "/rows/1", 8080)
     with fault(lab, sick, kind):
@@ -120,7 +118,7 @@ def test_a_machine_without_its_engine_gives_a_last_copy(shop: Application, lab: 
 
 def test_a_disk_that_was_full_for_a_moment_leaves_no_database_read_only(shop: Application, lab: Lab) -> None:
     db = app("db", ports=["8080:8000"], volumes=["data:/data"])
-    shop.deploy({"db": db}, ours={"db": {**MACHINE, "standby": "10s"}}, volumes={"data": {}})
+    shop.deploy({"db": db}, ours={"db": {"standby": "10s"}}, volumes={"data": {}})
     well = lab.address(lab.others(sick := shop.host("db"))[0])
     get(well, "/rows/1", 8080)
     with fault(lab, sick, "full"):

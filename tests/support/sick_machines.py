@@ -72,7 +72,9 @@ def faults(lab: Lab) -> dict[str, str]:
 
 def app(name: str, **more: Any) -> dict[str, Any]:
     """A compose service of tests/healing/app.py."""
-    return {**peers.peer(name, **more), "command": ["python3", "-IS", APP], "expose": ["8000"]}
+    service = peers.peer(name, **more)
+    service["environment"] = {**service["environment"], "MACHINE": "{{.Node.Hostname}}"}
+    return {**service, "command": ["python3", "-IS", APP], "expose": ["8000"]}
 
 
 def free_address(lab: Lab) -> str:

@@ -16,6 +16,7 @@ from ..common.machine_requests import MachineReport
 from ..common.network import ApplicationNetwork, Route
 from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
 from ..common.unit.file import runs_once
+from ..common.unit.name import expand
 from ..common.volumes import Volume
 from ..spec.container import ContainerConfig, list_changes
 from ..spec.deployment import Deployment
@@ -294,7 +295,9 @@ def _own_volumes(deployment: Deployment) -> set[str]:
         held = compute_claims(service)
         numbers = range(1, (service.replicas or 1) + 1)
         names_of_volumes |= {
-            name.replace("%i", str(number)) for name in (*held.volumes, *held.read_volumes) for number in numbers
+            expand(name, service.unit(str(number)))
+            for name in (*held.volumes, *held.read_volumes)
+            for number in numbers
         }
     return {name for name in names_of_volumes if "/" not in name} - deployment.external
 

@@ -46,7 +46,7 @@ def test_a_command_that_is_cut_is_told(files: Files) -> None:
 
 def test_what_is_built_runs_only_on_machines_that_have_it(files: Files) -> None:
     (files.folder / "Dockerfile").write_text("FROM x")
-    text = "services: {web: {build: .}, other: {image: x}}\nx-flotilla: {web: {constraints: {metadata: [az=a]}}}"
+    text = "services: {web: {build: ., deploy: {placement: {constraints: [node.labels.az==a]}}}, other: {image: x}}"
     plan = files.read(text, reports=[report("a"), report("b", unreachable="no answer")])
     constraints = {name: service.get("constraints") for name, service in files.described(text).items()}
     assert constraints == {"web": {"metadata": ["az=a", f"{plan.builds[0].key}=yes"]}, "other": None}
@@ -524,7 +524,8 @@ def test_a_file_that_is_no_text(files: Files) -> None:
 
 
 def test_a_number_of_ours_may_come_from_a_variable(files: Files) -> None:
-    assert files.described("services: {a: {image: x}}\nx-flotilla: {a: {replicas: '${N:-2}'}}")["a"]["replicas"] == 2
+    plan = files.read("services: {a: {image: x}}\nx-flotilla: {a: {start_timeout: '${N:-900}'}}")
+    assert plan.planned.plan.release.timeout == 900
 
 
 def test_nobody_waits_for_an_optional_service_that_is_left_out(files: Files) -> None:

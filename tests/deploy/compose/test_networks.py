@@ -218,10 +218,6 @@ def test_sites_do_not_take_the_port_of_another_service(files: Files) -> None:
     assert "services.vpn.ports: port 80 is taken by listen of service web" in plan.errors[0]
 
 
-def test_a_service_that_x_flotilla_makes_internal_publishes_no_port(files: Files) -> None:
-    assert sites(files, "ports: ['8080:80']", "internal: true").planned.network.routes == ()
-
-
 @pytest.mark.parametrize(
     ("service", "warning"),
     [

@@ -74,6 +74,16 @@ def test_values_of_variables_are_in_no_release_and_reach_the_engine(files: Files
     assert "o=user=u,password=47114711" in a.volumes[0].options
 
 
+def test_swarms_templates_are_filled_in_beside_a_secret(files: Files, root: Path) -> None:
+    keys = "hostname: 'a{{.Task.Slot}}', environment: {A: '${PW} %i {{ .Node.ID }}'}, volumes: ['slot:/d']"
+    volumes = "volumes: {slot: {name: '{{.Service.Name}}-{{.Task.Slot}}'}}"
+    plan = files.read(f"services: {{a: {{image: x, scale: 2, {keys}}}}}", volumes, variables={"PW": "canary"})
+    assert (plan.errors, plan.warnings, "canary" in plan.planned.public_text) == ([], [], False)
+    a = engine_gets(plan.planned, "shop-a", root)
+    assert (a.hostname, a.environment, a.volumes[0].source) == ("a1", {"A": "canary %i machine"}, "shop-a-1")
+    assert plan.planned.plan.release.volumes == ("shop-a-1", "shop-a-2")
+
+
 def test_a_service_without_variables_has_no_secrets(files: Files) -> None:
     service = files.read("services: {a: {image: x, command: [sh, -c, 'echo $$HOME']}}").describe("a")
     assert (service["command"], service.keys() & {"config", "secret_environment"}) == (
@@ -83,9 +93,9 @@ def test_a_service_without_variables_has_no_secrets(files: Files) -> None:
 
 
 def test_a_variable_in_our_own_keys_for_the_unit_is_told(files: Files) -> None:
-    text = "services: {a: {image: x}}\nx-flotilla: {a: {health: {command: 'x ${PW}'}, replicas: '${COUNT}'}}"
+    text = "services: {a: {image: x}}\nx-flotilla: {a: {before_move: 'x ${PW}', start_timeout: '${COUNT}'}}"
     (warning,) = files.read(text, variables={"PW": "canary", "COUNT": "2"}).warnings
-    assert "x-flotilla.a.health.command: its variables are visible" in warning
+    assert "x-flotilla.a.before_move: its variables are visible" in warning
 
 
 def test_a_failed_build_does_not_show_its_arguments() -> None:

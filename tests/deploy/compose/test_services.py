@@ -315,14 +315,14 @@ def test_a_port_that_somebody_has_already_is_refused() -> None:
 
 
 def test_the_file_has_words_of_this_collection() -> None:
-    ours = {"a": {"schedule": "daily", "constraints": {"metadata": ["disk=ssd"]}, "uses": ["mail"]}}
+    ours = {"a": {"schedule": "daily", "constraints": {"single": True}, "uses": ["mail"]}}
     imported = read({"a": {"deploy": {"placement": {"max_replicas_per_node": 1}}}}, **{services.OURS: ours})
     assert without_defaults(imported.services[0], imported.configs) == {
         "name": "shop-a",
         "image": "a",
         "restart": "on-failure",
         "schedule": "daily",
-        "constraints": {"metadata": ["disk=ssd"], "max_per_machine": 1},
+        "constraints": {"single": True, "max_per_machine": 1},
         "uses": ["mail"],
     }
     assert "x-flotilla.b: must be the name of a service" in read({"a": {}}, **{services.OURS: {"b": {}}}).errors[0]

@@ -243,16 +243,16 @@ def test_a_blank_in_the_name_of_a_file(files: Files) -> None:
 @pytest.mark.parametrize(
     ("keys", "said"),
     [
-        ("hostname: 'a-{{.Task.Slot}}'", "hostname: Swarm's template {{.Task.Slot}} is not filled in"),
-        ("environment: {A: '{{ .Node.Hostname }}'}", "environment: Swarm's template {{ .Node.Hostname }}"),
-        ("volumes: ['slot:/d']", "volumes: Swarm's template {{.Service.Name}}"),
-        ("volumes: ['/srv/{{.Task.Slot}}:/d']", "volumes: Swarm's template {{.Task.Slot}}"),
+        ("hostname: 'a-{{.Task.ID}}'", "hostname: Swarm's template .Task.ID is unsupported"),
+        ("environment: {A: '{{ .Node.Platform.OS }}'}", "environment: Swarm's template .Node.Platform.OS"),
+        ("volumes: ['slot:/d']", "volumes: Swarm's template .Node.ID"),
+        ("volumes: ['/srv/{{.Task.Name}}:/d']", "volumes: Swarm's template .Task.Name"),
         ("deploy: {endpoint_mode: dnsrr}", "deploy.endpoint_mode: dnsrr is unsupported"),
         ("deploy: {endpoint_mode: vip}, environment: {FORMAT: '{{.Name}}'}", ""),
     ],
 )
-def test_templates_and_dns_round_robin_are_refused(files: Files, keys: str, said: str) -> None:
-    plan = files.read(f"services: {{a: {{image: x, {keys}}}}}", "volumes: {slot: {name: '{{.Service.Name}}'}}")
+def test_unsupported_templates_and_dns_round_robin_are_refused(files: Files, keys: str, said: str) -> None:
+    plan = files.read(f"services: {{a: {{image: x, {keys}}}}}", "volumes: {slot: {name: '{{.Node.ID}}'}}")
     assert [error.startswith(f"shop/0.yaml: services.a.{said}") for error in plan.errors] == [True] * bool(said)
 
 

@@ -10,6 +10,7 @@ import itertools
 import re
 import typing as t
 from dataclasses import replace
+from functools import partial
 
 from ...spec.container import ContainerConfig, Port, map_texts, merge_configs
 from ...spec.run_options import parse_size
@@ -18,6 +19,7 @@ from ..render.files import is_line
 from . import jobs, keys, options
 from .mounts import Mounts
 from .report import Model, Project, Report
+from .templates import TEMPLATE, fill_templates
 
 Description = dict[str, t.Any]
 
@@ -80,7 +82,11 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
     labels["container-number"] = "1" if once or mode.startswith("global") or service.get(jobs.SCHEDULE) else "%i"
     texts = map_texts(texts, lambda text: text.replace("%", "%%"))  # a compose file has no specifiers
     of_compose = ContainerConfig(labels={f"com.docker.compose.{key}": value for key, value in labels.items()})
-    texts["config"] = merge_configs(texts["config"], of_compose)
+    config, fill = merge_configs(texts["config"], of_compose), partial(fill_templates, service=project.named(name))
+    texts |= map_texts({key: texts[key] for key in ("environment", "volumes")}, fill)
+    texts["config"] = replace(
+        config, hostname=map_texts(config.hostname, fill), volumes=map_texts(config.volumes, fill)
+    )
     return {
         "name": project.named(name),
         "image": service.get("image"),
@@ -122,9 +128,9 @@ def _has_to_be_healthy(name: str, project: Project) -> bool:
 
 
 def _environment(service: Model) -> tuple[Description, Description]:
-    """Variables that docker cannot read from a file, which become secret arguments, and all others."""
+    """Return the variables with several lines or a template, which become secret arguments, and all others."""
     variables = {key: str(value) for key, value in (service.get("environment") or {}).items() if value is not None}
-    multiline = {key: value for key, value in variables.items() if not is_line(value)}
+    multiline = {key: value for key, value in variables.items() if not is_line(value) or TEMPLATE.search(value)}
     return multiline, {key: value for key, value in variables.items() if key not in multiline}
 
 

@@ -12,11 +12,11 @@ from collections.abc import Iterator, Mapping
 from . import networks
 from .mounts import Mounts
 from .report import Model, Project, Report
+from .templates import IN_VOLUMES, SUPPORTED, TEMPLATE
 
 #: Keys of a service whose values its program, or a reader of the engine's socket, gets to see.
 _SETTINGS = ("command", "dns", "entrypoint", "environment", "extra_hosts", "healthcheck", "labels")
 _SMTP = 25
-_TEMPLATE = re.compile(r"\{\{\s*\.(Node|Service|Task)\.[\w.]+\s*\}\}")
 
 
 def _texts(value: object) -> Iterator[str]:
@@ -53,15 +53,14 @@ def _fixed_addresses(name: str, project: Project, settings: Mapping[str, str], r
 
 
 def _judge_swarm_keys(name: str, model: Model, report: Report) -> None:
-    """Refuse Swarm's templates, with which all replicas would have one identity, and its DNS round robin."""
+    """Refuse those of Swarm's templates that are not filled in, and its DNS round robin."""
     service = model["services"][name]
     volumes = [(model.get("volumes") or {}).get(one.get("source"), one) for one in service.get("volumes") or ()]
     for key, value in {**{key: service.get(key) for key in ("hostname", "environment")}, "volumes": volumes}.items():
-        if template := _TEMPLATE.search("\n".join(_texts(value))):
-            hint = "each replica has a lasting host name of its own, which ends with its number"
-            report.refuse(
-                f"services.{name}.{key}", f"Swarm's template {template[0]} is not filled in: remove it; {hint}"
-            )
+        known = IN_VOLUMES if key == "volumes" else SUPPORTED
+        for template in sorted({*TEMPLATE.findall("\n".join(_texts(value)))} - {*known}):
+            hint = f"use one of .{', .'.join(known)}"
+            report.refuse(f"services.{name}.{key}", f"Swarm's template .{template} is unsupported: {hint}")
     if (service.get("deploy") or {}).get("endpoint_mode") == "dnsrr":
         hint = f"remove it, and look up tasks.{name} for the addresses of all replicas"
         report.refuse(

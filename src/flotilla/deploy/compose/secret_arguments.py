@@ -21,9 +21,6 @@ from .container import Description
 from .report import Project, Report
 from .source import Source, inner
 
-# Keys of x-flotilla that go into the release as they are, with their specifiers.
-_UNIT_KEYS = ("arguments", "before_move", "command", "environment", "health.command")
-
 
 def _strings(value: t.Any) -> list[str]:
     """The texts of a value, of a list, or of a mapping's values."""
@@ -78,7 +75,11 @@ def hide(name: str, draft: Description, project: Project, source: Source) -> Non
     if check := draft["health"].get("command"):
         hidden = words(check if isinstance(check, list) else [check], changed("healthcheck.test"))
         draft["health"]["command"] = hidden if isinstance(check, list) else hidden[0]
-    draft["environment"] = {key: placeholder(value) for key, value in draft["environment"].items()}
+    # all of a value but its specifiers
+    draft["environment"] = {
+        key: re.sub("((?:[^%]+|%%)+)|%.", lambda part: placeholder(part[1]) if part[1] else part[0], value)
+        for key, value in draft["environment"].items()
+    }
     config: ContainerConfig = draft["config"]
     draft["config"] = replace(
         config,
@@ -91,12 +92,9 @@ def hide(name: str, draft: Description, project: Project, source: Source) -> Non
     draft["secret_environment"] = {**draft["secret_environment"], **secrets}
 
 
-def warn_of_unit_keys(section: str, names: t.Iterable[str], report: Report) -> None:
-    """Warn of variables in those keys of the section x-flotilla whose values stand in releases."""
+def warn_of_visible_variables(section: str, names: t.Iterable[str], report: Report) -> None:
+    """Warn of variables in the one command of the section x-flotilla that stands in releases as it is."""
     for name in names:
-        for key in _UNIT_KEYS:
-            if _has_variable(report.source, section, name, *key.split(".")):
-                hint = "if one is a password, use the service's own key, or secret_environment"
-                report.warn(
-                    f"{section}.{name}.{key}", f"its variables are visible to anyone who can read releases: {hint}"
-                )
+        if _has_variable(report.source, section, name, "before_move"):
+            hint = "if one is a password, put it into the service's environment, and write $$NAME here"
+            report.warn(f"{section}.{name}.before_move", f"its variables are visible to all operators: {hint}")

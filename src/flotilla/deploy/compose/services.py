@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 import dataclasses
-import difflib
 import os
 import re
 import typing as t
@@ -16,18 +15,12 @@ from ...common.machine_requests import Image
 from ...spec import order as _service_order
 from ...spec.container import ContainerConfig
 from ...spec.deployment import Build
-from ...spec.keys import empty_errors, keys_of
-from ...spec.proxy import Proxy
-from ...spec.service import Service
-from . import builds, container, differences, jobs, keys, mounts, networks, published, secret_arguments
+from . import builds, container, differences, extension, jobs, keys, mounts, networks, published, secret_arguments
 from .container import Description
+from .extension import OURS
 from .report import Model, Project, Report
 from .source import Source
 
-#: Key of a compose file for what it cannot say: keys of ``service_list``, by the names of services.
-OURS = "x-flotilla"
-# its keys for numbers, which are texts when they come from variables
-_NUMBERS = ("replicas", "parallel", "start_timeout", "stop_timeout", "monitor")
 #: A port or a span of them, and its protocol.
 _PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/(\w+))?")
 
@@ -105,7 +98,7 @@ def read(project: Project, source: Source, known: Known) -> Imported:
             known_as = build.name if services[name].get("image") else build.name.rpartition(":")[2]
             drafts[name]["image"] = built.setdefault(known_as, build).name
     _share_built(services, drafts)
-    ours = _ours(project.model, report)
+    ours = extension.read_section(project.model, report)
     sites = {name: published.take_sites(more) for name, more in ours.items()}
     for name, draft in drafts.items():
         _connect(name, project, draft, known, ours.get(name, {}), sites.get(name), report)
@@ -117,10 +110,9 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         secret_arguments.hide(name, draft, project, source)
         if draft["health"] or ({*draft["announce"]} <= {*draft["wait_for_ports"]} and not draft["namespaces"]):
             del draft["wait_for_ports"]  # the default does no harm
-    secret_arguments.warn_of_unit_keys(OURS, ours, report)
-    of_file = {name: draft.pop("config") for name, draft in drafts.items()}
-    _add_ours(ours, drafts)
-    configs = {str(drafts[name]["name"]): config for name, config in of_file.items()}
+    secret_arguments.warn_of_visible_variables(OURS, ours, report)
+    configs = {draft["name"]: draft.pop("config") for draft in drafts.values()}
+    extension.merge_section(ours, drafts)
     for name, draft in drafts.items():
         _name_concurrent_volumes(services[name], draft, mounted[name])
     _keep_to_images(drafts, {build.name: build.key for build in built.values()})
@@ -128,10 +120,10 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         {
             key: value
             for key, value in draft.items()
-            if (value not in (None, "", [], {}) and value is not False) or key in kept
+            if (value not in (None, "", [], {}) and value is not False)
+            or key in ("wait_for_ports", "restart_unhealthy")
         }
-        for name, draft in drafts.items()
-        for kept in [_kept_if_empty(ours.get(name, {}))]
+        for draft in drafts.values()
     ]
     external = sorted(mounts.external(project.model, used).values())
     uncopied = {volume: error for mount in mounted.values() for volume, error in mount.uncopied.items()}
@@ -214,7 +206,7 @@ def _connect(
     """Fill in a draft's networks, the ports at which proxies reach it, and ``restart``."""
     service, image = project.model["services"][name], known.images.get(draft["image"]) or Image("")
     draft.update(networks.describe(name, project))
-    if ours.get("internal", draft.get("internal")) and service.get("ports"):
+    if draft.get("internal") and service.get("ports"):
         sentence = "not published, as with docker compose: all its networks are internal, so add one that is not"
         report.warn(f"services.{name}.ports", sentence)
         draft["config"] = dataclasses.replace(draft["config"], ports=())
@@ -309,94 +301,11 @@ def _keep_together(drafts: Model, mounted: t.Mapping[str, mounts.Mounts], known:
             report.warn(f"services.{name}.volumes", f"containers write to the journal, and to no files there: {hint}")
 
 
-def _kept_if_empty(ours: Model) -> set[str]:
-    """Return the keys that count even with a false or empty value. A misspelt one has to be refused."""
-    return {"wait_for_ports", "restart_unhealthy", *(ours.keys() - keys_of(Service).keys())}
-
-
-def _ours(model: Model, report: Report) -> Model:
-    """What the compose file says in this collection's own words, by the names of services."""
-    ours = model.get(OURS) or {}
-    for name in (name for name in model["services"] if report.source.values("services", name, OURS)):
-        report.refuse(
-            f"services.{name}.{OURS}", f"has no effect here: write it at the top of the file, as {OURS}.{name}"
-        )
-    _refuse_misspelt(report)
-    if not isinstance(ours, dict):
-        report.refuse(OURS, "must map service names to service_list keys, such as web: {replicas: 2}")
-        return {}
-    invalid = [name for name, more in ours.items() if name not in model["services"] or not isinstance(more, dict)]
-    for name in invalid:
-        report.refuse(f"{OURS}.{name}", "must be the name of a service, with service_list keys under it")
-    _refuse_dropped(ours, report)
-    return {name: _without_empty(name, more, report) for name, more in ours.items() if name not in invalid}
-
-
-def _refuse_misspelt(report: Report) -> None:
-    """Refuse keys that look like x-flotilla: docker compose accepts any that begins with x-, and guards would be lost.
-
-    One such as x-flotilla-defaults may hold an anchor.
-    """
-    places = [("", content) for content in report.source.contents()]
-    for services in filter(lambda one: isinstance(one, dict), report.source.values("services")):
-        places += [(f"services.{name}.", service) for name, service in services.items()]
-    for place, content in places:
-        for key in map(str, content) if isinstance(content, dict) else ():
-            if not re.fullmatch(f"{OURS}([-_.].+)?", key) and difflib.get_close_matches(key.lower(), [OURS], 1, 0.85):
-                report.refuse(f"{place}{key}", f"would be ignored: write {OURS}, at the top of the file")
-
-
-def _refuse_dropped(ours: Model, report: Report) -> None:
-    """Refuse keys that a file has under x-flotilla, and that docker compose has not passed on.
-
-    It ignores the section in included files, and lets that of a later file replace all of an earlier one.
-    """
-    for section in report.source.values(OURS):
-        for name, more in section.items() if isinstance(section, dict) else ():
-            arrived = ours.get(name)
-            for key in more if isinstance(more, dict) else ():
-                if not isinstance(arrived, dict) or key not in arrived:
-                    hint = f"write all of {OURS} in one file, which is not an included one"
-                    report.refuse(f"{OURS}.{name}.{key}", f"docker compose drops this key: {hint}")
-
-
-def _without_empty(name: str, more: Model, report: Report) -> Description:
-    """Return a service's keys of x-flotilla without those that cannot be empty and are, which are refused.
-
-    Once they are merged with what the service says itself, an empty value looks like none.
-    """
-    of_proxy = {key: value for key, value in more.items() if key in published.OF_PROXY}
-    empty = dict([*empty_errors(Service, more), *empty_errors(Proxy, of_proxy)])
-    for path, error in empty.items():
-        report.refuse(f"{OURS}.{name}.{path}", error)
-    return {key: value for key, value in more.items() if key not in empty}
-
-
-def _add_ours(ours: Model, drafts: Model) -> None:
-    """Merge the keys of x-flotilla into the drafts: lists and dictionaries are extended, other values replaced."""
-    for name, more in ours.items():
-        for key, value in more.items():
-            current = drafts[name].get(key)
-            if key in _NUMBERS and str(value).isdecimal():
-                drafts[name][key] = int(value)
-            elif key == "wait_for_ports":
-                drafts[name][key] = [] if value is None else value
-            elif value is None:  # docker compose's word for an empty list, which adds nothing
-                drafts[name].setdefault(key, value)
-            elif isinstance(current, dict) and isinstance(value, dict):
-                drafts[name][key] = {**current, **value}
-            else:
-                drafts[name][key] = (
-                    [*current, *value] if isinstance(current, list) and isinstance(value, list) else value
-                )
-
-
 def _keep_to_images(drafts: Model, key_of: t.Mapping[str, str]) -> None:
     """What is built runs only on machines to which it was brought: no other could pull it."""
     for draft in drafts.values():
         constraints = draft["constraints"] = draft["constraints"] or {}
         # what has another type is refused later
-        if str(draft["image"]) in key_of and isinstance(constraints, dict):
+        if draft["image"] in key_of and isinstance(constraints, dict):
             metadata = constraints.get("metadata") or []
-            metadata = metadata if isinstance(metadata, list) else [metadata]
             constraints["metadata"] = [*metadata, f"{key_of[draft['image']]}=yes"]
