@@ -46,7 +46,7 @@ DB = {
     "secret_environment": {"B": SECRET},
     "environment_files": [f"/etc/{SECRET}"],
     "files": [{"path": f"/{SECRET}", "content": SECRET}],
-    "volumes": ["data:/data", "copy:/copy", f"/{SECRET}:/{SECRET}:ro"],
+    "volumes": ["data:/data", "/srv/copy:/copy", f"/{SECRET}:/{SECRET}:ro"],
     "backup": BACKUP,
     "before_move": f"flush {SECRET}",
     "health": {"command": f"ping {SECRET}"},
@@ -156,7 +156,7 @@ def test_a_viewer_reads_no_password_and_still_sees_what_runs(shop: Shop) -> None
     shop.write(1, f"db: {json.dumps(DB_IN_COMPOSE)}", f"command: [{SECRET}], labels: {{a: {SECRET}}}")
     with (shop.folder / "compose.yaml").open("a") as file:
         ours = {key: DB[key] for key in DB if key not in IN_COMPOSE} | {"constraints": {"conflicts": [f"{SECRET}*"]}}
-        file.write(f"\nx-flotilla: {json.dumps({'db': ours, 'web': SITES})}\nvolumes: {{data: , copy: }}")
+        file.write(f"\nx-flotilla: {json.dumps({'db': ours, 'web': SITES})}")
         file.write(f"\nnetworks: {{{SECRET}: }}\nconfigs: {{{SECRET}: {{content: {SECRET}}}}}")
     shop.ok("up")
     stored = shop.cluster.run(shop.cluster.store.state("shop")).release.description

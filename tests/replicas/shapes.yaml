@@ -13,7 +13,7 @@ services:
     <<: *idle
     container_name: front
     hostname: shop-front
-    expose: [8080, 53/udp]
+    expose: [8080/tcp, 53/udp]
     labels: {rule: "Host(`a`) && Path(`/%20`)", token: "${TOKEN}"}
     environment: {EMPTY: "", LINES: "one\ntwo", QUOTED: "'a b'", TOKEN: "${TOKEN}"}
     extra_hosts: ["old.example:192.0.2.7"]
@@ -33,7 +33,7 @@ services:
     cap_add: [NET_BIND_SERVICE]
     security_opt: ["no-new-privileges:true"]
     sysctls: {net.ipv4.tcp_keepalive_time: 99}
-    ulimits: {nofile: {soft: 200, hard: 300}, core: 0}
+    ulimits: {nofile: {soft: 200, hard: 300}, nproc: 500, core: 0}
     shm_size: 3m
     oom_score_adj: 200
     devices: ["/dev/zero:/dev/nothing"]
@@ -54,4 +54,4 @@ volumes:
   data:
   empty:
   memory:
-    driver_opts: {type: tmpfs, device: tmpfs, o: size=2m}
+    driver_opts: {type: tmpfs, device: tmpfs, o: "nr_blocks=512"}

@@ -30,7 +30,7 @@ from .network.leases import derive_mac
 #: Seconds for which one request to create or start keeps others waiting.
 TURN_SECONDS = 3.0
 #: What podman's API accepts and ignores.
-NOT_IN_PODMAN = ("domainname", "gpus", "runtime")
+NOT_IN_PODMAN = ("cgroup", "cpu_rt_period", "cpu_rt_runtime", "domainname", "gpus", "runtime")
 
 
 class Network(Protocol):
@@ -76,8 +76,10 @@ def read_spec(path: str) -> ReplicaSpec:
         raise OSError(f"cannot use the spec {path}: {error}") from None
 
 
-def _judge_health_check(spec: ReplicaSpec, created: Inspection) -> str:
-    """Return an error if a container lacks the health check that it is to have, else ""."""
+def _judge_created(spec: ReplicaSpec, created: Inspection) -> str:
+    """Return an error if a container lacks the annotations or the health check that it is to have, else ""."""
+    if spec.config.annotations and not created.has_annotations:
+        return "this version of the container engine ignores annotations: remove the key, or upgrade the engine"
     kind, *words = spec.config.health_test or [""]
     if kind == "CMD" and created.health_command != tuple(words):
         return "the container engine has changed the words of its health check: give it as one text (CMD-SHELL)"
@@ -173,7 +175,7 @@ class Factory:
             body = await self._build_body(replace(spec, config=config), image, wanted.unit)
             body["Healthcheck"]["Test"] = [json.dumps(words)]
             created = await self._create(name + suffix, body, config.platform)
-        if problem := _judge_health_check(spec, created):
+        if problem := _judge_created(spec, created):
             await self.remove(created)
             raise OSError(problem)
         return created

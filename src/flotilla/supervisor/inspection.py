@@ -59,6 +59,7 @@ class Inspection:
     address: str = ""
     user: str = ""
     has_terminal: bool = False
+    has_annotations: bool = False
     log_driver: str = ""
     stop_signal: int = signal.SIGTERM
     stop_timeout: int = 10
@@ -126,6 +127,7 @@ def _parse(known: Mapping[str, Any]) -> Inspection:
         address=attached.get("IPAddress") or "",
         user=str(config.get("User") or ""),
         has_terminal=bool(config.get("Tty")),
+        has_annotations=bool((known.get("HostConfig") or {}).get("Annotations")),
         log_driver=((known.get("HostConfig") or {}).get("LogConfig") or {}).get("Type") or "",
         stop_signal=_parse_signal(config.get("StopSignal")),
         stop_timeout=10 if config.get("StopTimeout") is None else int(config["StopTimeout"]),

@@ -78,7 +78,8 @@ def test_swarms_templates_are_filled_in_beside_a_secret(files: Files, root: Path
     keys = "hostname: 'a{{.Task.Slot}}', environment: {A: '${PW} %i {{ .Node.ID }}'}, volumes: ['slot:/d']"
     volumes = "volumes: {slot: {name: '{{.Service.Name}}-{{.Task.Slot}}'}}"
     plan = files.read(f"services: {{a: {{image: x, scale: 2, {keys}}}}}", volumes, variables={"PW": "canary"})
-    assert (plan.errors, plan.warnings, "canary" in plan.planned.public_text) == ([], [], False)
+    assert (plan.errors, plan.warnings) == ([], [])
+    assert "canary" not in plan.planned.public_text
     a = engine_gets(plan.planned, "shop-a", root)
     assert (a.hostname, a.environment, a.volumes[0].source) == ("a1", {"A": "canary %i machine"}, "shop-a-1")
     assert plan.planned.plan.release.volumes == ("shop-a-1", "shop-a-2")

@@ -9,6 +9,7 @@ from collections.abc import Collection
 
 from .container import Description
 from .report import Model, Project, Report
+from .templates import TEMPLATE
 
 #: Drivers that put containers into the machine's own network segment.
 _OF_A_SEGMENT = ("macvlan", "ipvlan", "host")
@@ -33,8 +34,9 @@ def describe(name: str, project: Project) -> Description:
     if service.get("network_mode"):
         return {}
     joined: Model = service.get("networks") or {"default": None}
-    # each container has a localhost of its own
+    # each container has a localhost of its own, and a host name with a template is that of one replica
     own = [one for one in (name, service.get("container_name"), service.get("hostname")) if one and one != "localhost"]
+    own = [one for one in own if not TEMPLATE.search(one)]
     return {
         "networks": {
             cluster_name(project, key): list(dict.fromkeys([*own, *((given or {}).get("aliases") or ())]))
