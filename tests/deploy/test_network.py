@@ -11,6 +11,7 @@ import pytest
 from support.create_body import create_body
 from support.planning import Planned, after, report, service_plan
 
+from flotilla.common.machine_calls import ProbeFirewall
 from flotilla.common.network import (
     SERVICE_NUMBERS,
     ApplicationNetwork,
@@ -119,9 +120,9 @@ def test_nothing_is_deployed_without_the_network() -> None:
 
 def test_the_first_release_of_an_application_tries_the_way_to_the_resolver() -> None:
     first = service_plan([WEB])
-    assert first.inspection.probe_image == "flotilla/busybox:1"
+    assert first.inspection.find(ProbeFirewall) == ProbeFirewall("flotilla/busybox:1")
     assert service_plan([WEB], **after(first)).inspection is None
-    assert service_plan([WEB, DB], **after(first)).inspection.probe_image == ""
+    assert service_plan([WEB, DB], **after(first)).inspection.find(ProbeFirewall) is None
 
 
 @pytest.mark.parametrize("port", [61953, 61979, 62100, 62999])

@@ -9,6 +9,7 @@ import typing as t
 
 from support.planning import VERSION, Planned, after, report, service_plan
 
+from flotilla.common.machine_calls import CheckBackups, FindUnknownHosts
 from flotilla.common.machine_requests import ForeignContainer, Listener
 from flotilla.common.releases import Release
 from flotilla.common.volumes import Volume
@@ -42,9 +43,13 @@ def test_machines_are_asked_only_for_what_comes_for_the_first_time() -> None:
 def test_only_new_settings_of_backups_are_checked_and_no_password_travels() -> None:
     db = {**DB, "replicas": 2, "backup": {"target": "rest:http://192.0.2.1/", "password": "correct horse"}}
     first = planned([db], reports=[report("one"), report("two"), SILENT])
-    everywhere, here = (request for request in first.cluster.requests if request.backups)
-    assert [(one.unit, one.container) for one in here.backups] == [("db@1.service", "db-1"), ("db@2.service", "db-2")]
-    assert [(one.machines, one.all_backups) for one in (everywhere, here)] == [(("one",), True), (("two",), False)]
+    everywhere, here = (request for request in first.cluster.requests if request.find(CheckBackups))
+    checks = here.find(CheckBackups).backups
+    assert [(one.unit, one.container) for one in checks] == [("db@1.service", "db-1"), ("db@2.service", "db-2")]
+    assert [(one.machines, one.find(CheckBackups).elsewhere) for one in (everywhere, here)] == [
+        (("one",), True),
+        (("two",), False),
+    ]
     assert "horse" not in str(first.cluster.requests) + first.plan.release.description
     again = planned(
         [db],
@@ -67,7 +72,7 @@ def test_containers_of_others_are_in_the_way_by_name_or_volume() -> None:
 def test_a_site_that_no_machine_finds_is_refused_but_not_one_that_is_served() -> None:
     unknown = report("a", unknown_hosts=("shop.example",))
     first = planned([WEB], [FRONT])
-    assert (first.inspection.hosts, first.errors) == (("shop.example",), [])
+    assert (first.inspection.find(FindUnknownHosts).hosts, first.errors) == (("shop.example",), [])
     (problem,) = planned([WEB], [FRONT], reports=[unknown, SILENT]).errors
     assert problem.startswith("shop.example has no address in DNS")
     assert planned([WEB], [FRONT], reports=[unknown, report("b")]).errors == []

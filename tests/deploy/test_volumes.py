@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from support.planning import Planned, StillCluster, plan_sources, report, service_plan
 
+from flotilla.common.machine_calls import ListResources, RemoveContainers, StopContainers
 from flotilla.common.machine_requests import ForeignContainer, Listener
 from flotilla.common.volumes import Volume
 from flotilla.deploy.application import Sources
@@ -51,7 +52,7 @@ def test_machines_are_asked_for_folders_too() -> None:
     service = {**NOTES, "volumes": ["/srv/notes/:/data", "/srv/media:/media:ro", "/etc/app:/app"]}
     plan = service_plan([service], reports=[report("one"), report("two", volumes=("/srv/notes",))])
     assert plan.inspection is not None
-    assert (plan.inspection.folders, [one.key for one in plan.plan.volumes]) == (
+    assert (plan.inspection.find(ListResources).folders, [one.key for one in plan.plan.volumes]) == (
         ("/srv/notes",),
         [("two", "/srv/notes")],
     )
@@ -207,11 +208,10 @@ def test_a_takeover_stops_copies_and_only_then_removes() -> None:
     plan = adoption(adopt=True)
     assert (plan.errors, {one.machine for one in plan.plan.volumes}) == ([], {"two"})
     first, last = (one for one in plan.cluster.requests if one.machines == ("two",))
-    assert (first.stop_containers, [(one.source, one.name) for one in first.volume_tasks]) == (
-        ("shop-db-1",),
-        [("/opt/rows", "shop_rows")],
-    )
-    assert (first.remove_containers, last.remove_containers) == ((), ("shop-db-1",))
+    stop, copy = first.calls
+    assert stop == StopContainers(("shop-db-1",))
+    assert [(one.source, one.name) for one in copy.tasks] == [("/opt/rows", "shop_rows")]
+    assert last.calls == (RemoveContainers(("shop-db-1",)),)
 
 
 def test_a_takeover_uses_no_copy_of_an_earlier_try_and_is_not_skipped_in_silence() -> None:

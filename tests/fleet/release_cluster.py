@@ -22,6 +22,17 @@ from support.wait import wait
 from flotilla import __version__
 from flotilla.common import codec
 from flotilla.common.image_names import is_kept_name, kept_name
+from flotilla.common.machine_calls import (
+    FetchImages,
+    InspectImages,
+    ListResources,
+    ListUnhealthyUnits,
+    PullImages,
+    RemoveVolume,
+    ReportNetwork,
+    Resources,
+    RunVolumeTasks,
+)
 from flotilla.common.machine_requests import (
     CHECK,
     DISCARD,
@@ -36,7 +47,7 @@ from flotilla.common.machine_requests import (
     VolumeReport,
     VolumeTask,
 )
-from flotilla.common.network import NO_REPORT, ApplicationNetwork, NetworkReport, Peer
+from flotilla.common.network import ApplicationNetwork, NetworkReport, Peer
 from flotilla.common.releases import Application
 from flotilla.etcd import op_put
 from flotilla.fleetd.api.app import make_app, make_runner
@@ -82,6 +93,7 @@ class ReleaseCluster:
         self.lacks_room = False
         """Whether a machine that receives a volume removes its old copies."""
         self.held: set[Task] = set()
+        self.health_errors: tuple[str, ...] = ()
         self.unhealthy: tuple[str, ...] = ()
         self.built: dict[str, set[str]] = {letter: set() for letter in "abc"}
         self.network = {
@@ -140,29 +152,37 @@ class ReleaseCluster:
             task.cancel()
         await asyncio.gather(*others, return_exceptions=True)
 
-    def _report(self, letter: str, request: MachineRequest) -> MachineReport:
-        self.images |= {name: self.registry[name] for name in request.pull if name in self.registry}
-        self.volumes[letter] -= {*request.remove_volumes}
-        self.pulls += [(letter, name) for name in request.pull]
-        made = {name: Image(f"sha256:{name.encode().hex()}", content=name.encode().hex()) for name in request.images}
+    def _inspect_images(self, letter: str, names: Sequence[str]) -> dict[str, Image]:
+        made = {name: Image(f"sha256:{name.encode().hex()}", content=name.encode().hex()) for name in names}
         found = {name: self.images.get(name, image) for name, image in made.items()}
-        self.built[letter] |= {
-            kept_name(one.name) for one in request.fetch if letter in self.holders and not one.sources
-        }
-        self.built[letter] |= {
-            kept_name(one.name)
-            for one in request.fetch
-            if any(kept_name(one.name) in self.built[at[0]] for at in one.sources)
-        }
         ours = (name for name in found if name.startswith("shop-") or is_kept_name(name))
         found |= {name: None for name in ours if name not in self.built[letter]}
-        return MachineReport(
-            unhealthy=self.unhealthy if request.health else (),
-            errors=tuple(f"cannot pull {name}: no such image" for name in request.pull if name not in self.registry),
-            images={name: image for name, image in found.items() if image},
-            network=self.network[letter] if request.network else NO_REPORT,
-            volumes=tuple(sorted(self.volumes[letter])),
-        )
+        return {name: image for name, image in found.items() if image}
+
+    def _answer(self, letter: str, call: object, report: MachineReport) -> MachineReport:
+        """Return the report with what one more call adds to it."""
+        match call:
+            case PullImages(names):
+                self.images |= {name: self.registry[name] for name in names if name in self.registry}
+                self.pulls += [(letter, name) for name in names]
+                errors = tuple(f"cannot pull {name}: no such image" for name in names if name not in self.registry)
+                return replace(report, errors=errors)
+            case FetchImages(fetches):
+                for one in fetches:
+                    is_at_source = any(kept_name(one.name) in self.built[at[0]] for at in one.sources)
+                    if is_at_source or (letter in self.holders and not one.sources):
+                        self.built[letter].add(kept_name(one.name))
+            case RemoveVolume(name):
+                self.volumes[letter].discard(name)
+            case InspectImages(names):
+                return report.with_result(InspectImages, self._inspect_images(letter, names))
+            case ListUnhealthyUnits():
+                return replace(report, errors=self.health_errors).with_result(ListUnhealthyUnits, self.unhealthy)
+            case ReportNetwork():
+                return report.with_result(ReportNetwork, self.network[letter])
+            case ListResources():
+                return report.with_result(ListResources, Resources(volumes=tuple(sorted(self.volumes[letter]))))
+        return report
 
     async def _ask(self, machine: str, request: MachineRequest) -> MachineReport:
         return await ask_machine(self.execute, machine, request)
@@ -189,7 +209,7 @@ class ReleaseCluster:
             elif task.action == DISCARD and task.generation:
                 here.discard(task.name)
             reports.append(VolumeReport(task.name, task.name in here, task.name not in here, 2**20))
-        return MachineReport(volume_reports=tuple(reports))
+        return MachineReport().with_result(RunVolumeTasks, tuple(reports))
 
     def _with_snapshots(self, letter: str, task: VolumeTask) -> VolumeReport:
         here = self.volumes[letter]
@@ -205,8 +225,10 @@ class ReleaseCluster:
         """What the machines answer."""
         if request.what == "machine":
             asked, letter = machine_request(request), machine[0]
-            tasks = asked.volume_tasks
-            report = await self._work_on(letter, tasks) if tasks else self._report(letter, asked)
+            work = asked.find(RunVolumeTasks)
+            report = await self._work_on(letter, work.tasks) if work else MachineReport()
+            for call in asked.calls:
+                report = self._answer(letter, call, report)
             yield Answer(json.dumps(codec.encode(report)), 0)
         else:
             yield Answer(self.journal if request.what == "journal" else "", 0)

@@ -101,6 +101,14 @@ def test_a_version_that_is_unhealthy_at_the_end_of_the_watch_is_rolled_back(shop
     assert set(shop.cluster.running().values()) == {"web:1"}
 
 
+def test_a_version_whose_health_is_not_known_is_rolled_back(shop: Shop) -> None:
+    shop.up(1)
+    shop.cluster.health_errors = ("has a silent supervisor",)
+    shop.write(2, monitor=1)
+    assert "has a silent supervisor" in shop.refused("up", "--wait")
+    assert set(shop.cluster.running().values()) == {"web:1"}
+
+
 def test_a_built_image_reaches_all_machines_and_one_that_lacks_it_later(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:

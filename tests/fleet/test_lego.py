@@ -8,10 +8,12 @@ from __future__ import annotations
 import hashlib
 import tarfile
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from flotilla.client.errors import CtlError
+from flotilla.common.machine_calls import CheckLego
 from flotilla.common.machine_requests import MachineRequest
 from flotilla.node import lego, machine_request
 
@@ -39,8 +41,8 @@ def test_lego_5_is_refused_with_a_version_that_works(
     for source in (("", ""), archive, archive):  # the second time it has been downloaded
         with pytest.raises(CtlError, match=r"not supported.*v4\.35\.2"):
             lego.program(*source)
-    for request in (MachineRequest(hosts=("a.example",)), MachineRequest(dns_providers=("exec",))):
-        assert [name for name, why in machine_request._refusals(request) if why] == ["lego"]
+    for call in (CheckLego(), CheckLego(("exec",))):
+        assert [*machine_request.answer(Mock(), MachineRequest.of(call), {}).get(CheckLego)] == ["lego"]
 
 
 @pytest.mark.parametrize("version", ["4.35.2", "dev"])

@@ -14,7 +14,23 @@ from typing import Any, cast
 import pytest
 
 from flotilla.client.errors import CtlError
-from flotilla.common.machine_requests import ForeignContainer, Listener, MachineReport, MachineRequest
+from flotilla.common.machine_calls import (
+    CALLS,
+    InspectImages,
+    ListResources,
+    RemoveVolume,
+    RunVolumeTasks,
+    StopContainers,
+)
+from flotilla.common.machine_requests import (
+    COPY,
+    Call,
+    ForeignContainer,
+    Listener,
+    MachineReport,
+    MachineRequest,
+    VolumeTask,
+)
 from flotilla.node import machine_request
 
 Play = Callable[[str, str], None]
@@ -37,26 +53,27 @@ def play(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Play:
     return program
 
 
-def answer(**request: Any) -> MachineReport:
-    return machine_request.answer(cast(Any, None), MachineRequest(**request), {})
+def answer(*calls: Call[Any]) -> MachineReport:
+    return machine_request.answer(cast(Any, None), MachineRequest(calls), {})
 
 
 def test_a_missing_image_does_not_shift_the_others(play: Play) -> None:
     play("docker", INSPECT)
-    found = answer(images=("a", "none", "b")).images
+    found = answer(InspectImages(("a", "none", "b"))).get(InspectImages)
     assert {name: image.id for name, image in found.items()} == {"a": "sha256:a", "b": "sha256:b"}
 
 
-@pytest.mark.parametrize("wanted", [{"images": ("a",)}, {"resources": True}])
-def test_an_engine_that_does_not_answer_is_not_taken_for_an_empty_one(play: Play, wanted: dict[str, Any]) -> None:
+@pytest.mark.parametrize("wanted", [InspectImages(("a",)), ListResources()])
+def test_an_engine_that_does_not_answer_is_not_taken_for_an_empty_one(play: Play, wanted: Call[Any]) -> None:
     play("docker", "echo Cannot connect to the Docker daemon >&2; exit 1")
     with pytest.raises(CtlError, match="Cannot connect"):
-        answer(**wanted)
+        answer(wanted)
 
 
 def test_a_volume_that_stays_is_an_error_and_one_that_is_gone_is_none(play: Play) -> None:
     play("docker", 'case $4 in used) echo volume is in use ;; *) echo "$4: no such volume" ;; esac >&2; exit 1')
-    (error,) = answer(remove_volumes=("gone", "used")).errors
+    assert not answer(RemoveVolume("gone")).failure
+    (error,) = answer(RemoveVolume("used")).errors
     assert error.startswith("cannot remove the volume used: ")
     assert error.endswith("volume is in use")
 
@@ -78,10 +95,22 @@ def test_ports_and_volumes_that_others_hold_are_reported(play: Play) -> None:
     known = json.dumps([container("theirs", 8080), container("ours", 8081, flotilla="")])
     play("docker", f"case $1 in ps) echo 1 2 ;; inspect) echo '{known}' ;; volume) echo data ;; esac")
     play("ss", """echo 'LISTEN 0 511 [::]:80 [::]:* users:(("nginx",pid=7,fd=6))'""")
-    report = answer(resources=True)
+    report = answer(ListResources()).get(ListResources)
     assert report.volumes == ("data",)
     assert report.containers == (
         ForeignContainer("theirs", ("data",), running=True, mounts={"/a": "data", "/b": "read", "/c": "/srv"}),
     )
     held = (Listener(80, "nginx"), Listener(8080, container="theirs"), Listener(8081, container="ours"))
     assert report.listeners == held
+
+
+def test_every_call_is_answered_by_this_program_or_by_fleetd() -> None:
+    assert {*machine_request.HANDLERS} == {kind for kind in CALLS.values() if not kind.by_fleetd}
+
+
+def test_no_volume_is_copied_from_a_container_that_does_not_stop(play: Play, tmp_path: Path) -> None:
+    known = json.dumps([{"Name": "/db", "State": {"Running": True}, "Config": {}, "Mounts": []}])
+    play("docker", f"echo $1 >>{tmp_path}/calls; [ $1 = inspect ] || exit 1; echo '{known}'")
+    with pytest.raises(CtlError):
+        answer(StopContainers(("db",)), RunVolumeTasks((VolumeTask(COPY, "new", source="old"),)))
+    assert (tmp_path / "calls").read_text().split() == ["inspect", "stop"]

@@ -66,7 +66,7 @@ async def test_the_error_stream_spoils_no_report(
     (tmp_path / "systemd-run").write_text(f"#!/bin/sh\ncat >/dev/null; echo {{}}; echo broken pipe >&2; exit {status}")
     (tmp_path / "systemd-run").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    assert (await remote_exec.ask_this_machine(MachineRequest())).failure == failure
+    assert (await remote_exec.ask_this_machine(MachineRequest.of())).failure == failure
 
 
 async def test_journal_lines(etcd: tuple[Etcd, Keys]) -> None:

@@ -21,7 +21,7 @@ from support.wait import wait
 
 from flotilla.client.errors import VersionError
 from flotilla.common import codec, protocol
-from flotilla.common.machine_requests import MachineReport, MachineRequest
+from flotilla.common.machine_requests import MachineReport
 from flotilla.common.network import ApplicationNetwork
 from flotilla.common.protocol import OURS, PROTOCOL, Version
 from flotilla.common.releases import ClusterState, Release
@@ -125,7 +125,6 @@ def test_a_machine_that_tells_no_protocol_has_none() -> None:
         (ApplicationNetwork, ROUTES),
         (Release, {"network": ROUTES}),
         (ClusterState, {"application": {"name": "shop"}, "release": {"only_from_mars": True}}),
-        (MachineRequest, {"only_from_mars": True}),
     ],
 )
 def test_no_key_is_dropped_from_what_a_user_wants(kind: type, data: object) -> None:

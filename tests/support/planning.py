@@ -11,6 +11,14 @@ from typing import Any
 
 from flotilla.client.applications import Cluster, FileContent, StoredFile
 from flotilla.common import releases
+from flotilla.common.machine_calls import (
+    CheckLego,
+    FindUnknownHosts,
+    InspectImages,
+    ListResources,
+    ReportNetwork,
+    Resources,
+)
 from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
 from flotilla.common.network import ApplicationNetwork
 from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit, Submission
@@ -27,11 +35,24 @@ from flotilla.spec.replica import ReplicaSpec
 VERSION = "0" * 16
 SUBNET = "198.18.1.0/24"
 Unit = Mapping[str, Any]
+_CALLS = {
+    "images": InspectImages.name,
+    "network": ReportNetwork.name,
+    "unknown_hosts": FindUnknownHosts.name,
+    "refusals": CheckLego.name,
+}
 
 
 def report(name: str, **fields: Any) -> MachineReport:
-    """What the machine of this name says; its id is its name."""
-    return MachineReport(**{"machine": name, "name": name, **fields})
+    """Return what the machine of this name says; its id is its name.
+
+    :param fields: those of a report or of ``Resources``, or keys of ``_CALLS``
+    """
+    resources = Resources(**{key: fields.pop(key) for key in vars(Resources()) if key in fields})
+    results = {call: fields.pop(key) for key, call in _CALLS.items() if key in fields}
+    return MachineReport(
+        **{"machine": name, "name": name, **fields}, results={ListResources.name: resources, **results}
+    )
 
 
 def stored_unit(unit: Unit) -> StoredUnit:
@@ -88,9 +109,12 @@ class StillCluster(Cluster):
         self, application: str, files: Sequence[FileContent], request: MachineRequest
     ) -> tuple[ClusterState, Sequence[MachineReport], dict[str, StoredFile]]:
         stored = {one.name: StoredFile(f"{one.name}@{VERSION}" if one.versioned else one.name, True) for one in files}
-        images = {name: self.images.get(name, Image("")) for name in request.images}
+        call = request.find(InspectImages)
+        assert call
+        images = {name: self.images.get(name, Image("")) for name in call.images}
         reports = [
-            one if one.unreachable else dataclasses.replace(one, images=one.images or images) for one in self.reports
+            one if one.unreachable else one.with_result(InspectImages, one.get(InspectImages) or images)
+            for one in self.reports
         ]
         return self.state(application), reports, stored
 
@@ -165,7 +189,7 @@ class Planned(Observer):
     @property
     def inspection(self) -> MachineRequest | None:
         """What machines were asked about their resources."""
-        return next((request for request in self.cluster.requests if request.resources), None)
+        return next((request for request in self.cluster.requests if request.find(ListResources)), None)
 
 
 def as_dict(unit: releases.ReleaseUnit) -> dict[str, Any]:

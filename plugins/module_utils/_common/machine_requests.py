@@ -1,23 +1,27 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a deployment asks of machines before it changes anything, and what they report (with :mod:`.codec`).
+"""Requests to machines, their reports, and the records that several calls share.
 
-fleetd passes a request on to each machine, where ``node machine-request`` answers it.
+A request carries named calls, which :mod:`.machine_calls` lists. fleetd passes it on to each machine, and one process
+there answers all of its calls.
 """
 
 from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any, ClassVar, Generic, TypeVar, cast
 
-from . import codec
-from .network import NO_REPORT, NetworkReport
+from .unit.faults import ENGINE
+
+R = TypeVar("R")
+R_co = TypeVar("R_co", covariant=True)
 
 QUICK_SECONDS = 8
+LOOK_SECONDS = 60
 SLOW_SECONDS = 1800
 COPY_SECONDS = 2 * 86400
 _SETTINGS = (
@@ -139,78 +143,6 @@ class VolumeReport:
     text: str = ""
 
 
-@codec.exact
-@dataclass(frozen=True)
-class MachineRequest:
-    """What machines are to do and report.
-
-    :ivar machines: ids of those to ask; empty for all that are present
-    :ivar images: names of images to describe
-    :ivar pull: names of images to pull first
-    :ivar fetch: images to copy from other machines first
-    :ivar provide: names of images to get first from wherever they are: another machine, or else their registry
-    :ivar deliver: images to send to other machines
-    :ivar network: whether to apply what etcd holds of the network, and report on it; it is asked alone
-    :ivar health: whether to list the units whose containers are unhealthy
-    :ivar resources: whether to list programs, volumes, containers and listening ports
-    :ivar hosts: host names to resolve
-    :ivar addresses: IPv4 addresses of which to tell whether they could be the machine's floating address
-    :ivar dns_providers: names of which to tell whether the machine's lego knows them
-    :ivar probe_image: an image with ``nc``, with which to test that containers reach the resolver; "" for no test
-    :ivar environment_of: an application whose replicas with outdated environment files are to be listed
-    :ivar all_backups: whether to check the backups of replicas that are on other machines, too
-    :ivar folders: paths of which to tell whether they hold anything
-    :ivar stop_containers: names of containers to stop before ``volume_tasks``, and to rename, as a replica may
-        need the name; no unit may have made them
-    :ivar restore_containers: those that get their names back, each with whether to start it
-    :ivar remove_containers: those to remove, without their volumes
-    :ivar volume_tasks: done in their order, up to the first that fails
-    """
-
-    machines: tuple[str, ...] = ()
-    images: tuple[str, ...] = ()
-    pull: tuple[str, ...] = ()
-    fetch: tuple[ImageFetch, ...] = ()
-    provide: tuple[str, ...] = ()
-    deliver: tuple[ImageDelivery, ...] = ()
-    network: bool = False
-    health: bool = False
-    resources: bool = False
-    hosts: tuple[str, ...] = ()
-    probe_image: str = ""
-    environment_of: str = ""
-    backups: tuple[BackupCheck, ...] = ()
-    all_backups: bool = False
-    remove_volumes: tuple[str, ...] = ()
-    folders: tuple[str, ...] = ()
-    stop_containers: tuple[str, ...] = ()
-    restore_containers: Mapping[str, bool] = field(default_factory=dict)
-    remove_containers: tuple[str, ...] = ()
-    volume_tasks: tuple[VolumeTask, ...] = ()
-    addresses: tuple[str, ...] = ()
-    dns_providers: tuple[str, ...] = ()
-
-    @property
-    def needs_engine(self) -> bool:
-        """Whether docker or podman has to answer. Volumes that have snapshots are sent without it."""
-        sends = [
-            one.action == SEND_SNAPSHOT or (one.action == ENTER_POOL and not one.final) for one in self.volume_tasks
-        ]
-        return not (self.network or (sends and all(sends)))
-
-    @property
-    def seconds(self) -> int:
-        """How long a machine may take to answer."""
-        actions = {task.action for task in self.volume_tasks}
-        if actions & {RECEIVE, COPY, ENTER_POOL, SEND_SNAPSHOT, RECEIVE_SNAPSHOT}:
-            return COPY_SECONDS
-        containers = self.stop_containers or self.restore_containers or self.remove_containers
-        slow = (self.pull, self.fetch, self.provide, self.deliver, self.backups, self.remove_volumes, containers)
-        if any(slow) or actions - {INSPECT, MARK, CHECK}:
-            return SLOW_SECONDS
-        return 60 if any((self.resources, self.network, self.hosts, self.probe_image, actions)) else QUICK_SECONDS
-
-
 @dataclass(frozen=True)
 class Image:
     """An image on a machine.
@@ -280,38 +212,76 @@ class ForeignContainer:
     mounts: Mapping[str, str] = field(default_factory=dict)
 
 
+class Call(Generic[R_co]):
+    """One thing that a machine does or tells. Its fields are its arguments, and ``Call[R]`` returns an ``R``.
+
+    :cvar name: what it is called in JSON
+    :cvar empty: stands for the result of a machine that has given none
+    :cvar by_fleetd: whether fleetd answers it without starting a process; such a call travels alone
+    """
+
+    name: ClassVar[str]
+    empty: ClassVar[object] = None
+    by_fleetd: ClassVar[bool] = False
+
+    @property
+    def seconds(self) -> int:
+        """How long a machine may take."""
+        raise NotImplementedError
+
+    @property
+    def blocking_faults(self) -> tuple[str, ...]:
+        """The kinds of faults with which a machine refuses at once, as the call would hang or fail."""
+        return (ENGINE,)
+
+
+@dataclass(frozen=True)
+class MachineRequest:
+    """Calls that travel together, at most one of each name. A machine answers them in their order.
+
+    :ivar machines: ids of those to ask; empty for all that are present
+    """
+
+    calls: tuple[Call[Any], ...]
+    machines: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, *calls: Call[Any], machines: Iterable[str] = ()) -> MachineRequest:
+        """Return the request with these calls."""
+        return cls(calls, tuple(machines))
+
+    def find(self, kind: type[R]) -> R | None:
+        """Return its call of this class, if it has one."""
+        return next((call for call in self.calls if isinstance(call, kind)), None)
+
+    @property
+    def seconds(self) -> int:
+        """How long a machine may take to answer: the time-out of the slowest call."""
+        return max((call.seconds for call in self.calls), default=QUICK_SECONDS)
+
+
 @dataclass(frozen=True)
 class MachineReport:
     """One machine's answer to a :class:`MachineRequest`.
 
-    :ivar unreachable: why there is no answer; all that follows is empty then
+    :ivar unreachable: why there is no answer; there are no results then
     :ivar errors: what it could not do, a sentence each
-    :ivar images: those that it has, by the names asked for
-    :ivar fetched_bytes: how many it has received for the images that it was to fetch
-    :ivar unhealthy: units whose containers fail their health checks
-    :ivar volumes: names of all that it has, and those of the folders asked for that hold anything
-    :ivar blocks_containers: whether a firewall drops what containers send to the machine
-    :ivar refusals: for each of the addresses and DNS providers that will not do, and for its "lego", why not
-    :ivar outdated: units that were started before one of their environment files changed
+    :ivar results: by the names of the calls
     """
 
     machine: str = ""
     name: str = ""
     unreachable: str = ""
     errors: tuple[str, ...] = ()
-    images: Mapping[str, Image] = field(default_factory=dict)
-    fetched_bytes: int = 0
-    unhealthy: tuple[str, ...] = ()
-    missing_programs: tuple[str, ...] = ()
-    volumes: tuple[str, ...] = ()
-    listeners: tuple[Listener, ...] = ()
-    containers: tuple[ForeignContainer, ...] = ()
-    unknown_hosts: tuple[str, ...] = ()
-    blocks_containers: bool = False
-    outdated: tuple[str, ...] = ()
-    network: NetworkReport = NO_REPORT
-    volume_reports: tuple[VolumeReport, ...] = ()
-    refusals: Mapping[str, str] = field(default_factory=dict)
+    results: Mapping[str, object] = field(default_factory=dict)
+
+    def get(self, kind: type[Call[R]]) -> R:
+        """Return the result of a call; an empty one if it was not made, or if ``failure`` says why there is none."""
+        return cast("R", self.results.get(kind.name, kind.empty))
+
+    def with_result(self, kind: type[Call[R]], result: R) -> MachineReport:
+        """Return a copy that has this result for a call."""
+        return replace(self, results={**self.results, kind.name: result})
 
     @property
     def failure(self) -> str:

@@ -12,7 +12,8 @@ from contextlib import closing
 from urllib.parse import urlencode
 
 from .._common import codec, volume_moves
-from .._common.machine_requests import COPY, MachineReports, MachineRequest, VolumeTask
+from .._common.machine_calls import RunVolumeTasks, decode_reports, encode_request
+from .._common.machine_requests import COPY, MachineRequest, VolumeTask
 from .._common.unit.api import error_message
 from .._common.unit.events import Events
 from .._common.unit.progress import DONE, ENDED, Goal, Patience, progress
@@ -27,15 +28,23 @@ Params = t.Mapping[str, t.Any]
 
 
 def _send(client: FleetClient, method: str, path: str, record: object = None) -> dict[str, t.Any]:
-    status, body = client.exchange(method, path, record and codec.encode(record))
+    return _exchange(client, method, path, record and codec.encode(record))
+
+
+def _exchange(client: FleetClient, method: str, path: str, data: object) -> dict[str, t.Any]:
+    status, body = client.exchange(method, path, data)
     if status >= 300:
         raise ClusterError(printable(error_message(body), 1000) or f"fleetd answered {status} without a reason")
     return body
 
 
 def _decoded(kind: type[T], body: object) -> T:
+    return _decode_with(lambda data: codec.decode(kind, data), body)
+
+
+def _decode_with(decode: t.Callable[[object], T], body: object) -> T:
     try:
-        return codec.decode(kind, body)
+        return decode(body)
     except ValueError as error:
         raise ClusterError(f"what answers is not fleet's API ({error}); check endpoint") from None
 
@@ -86,11 +95,11 @@ def _await_units(client: FleetClient, names: t.Collection[str], pause: t.Callabl
 def _copy(params: Params, volume: Volume) -> None:
     task = VolumeTask(COPY, volume.name, volume.generation, source=params["copy_of"])
     with closing(fleet_client({**params, "request_timeout": params["timeout"]})) as client:
-        answer = _send(client, "POST", "/machine-requests", MachineRequest((volume.machine,), volume_tasks=(task,)))
-        reports = _decoded(MachineReports, answer).reports
+        request = MachineRequest.of(RunVolumeTasks((task,)), machines=[volume.machine])
+        reports = _decode_with(decode_reports, _exchange(client, "POST", "/machine-requests", encode_request(request)))
         if why := reports[0].failure if reports else "it is not present":
             raise ClusterError(printable(f"{params['machine']} cannot copy {task.source}: {why}", 1000))
-        size = reports[0].volume_reports[0].size
+        size = reports[0].get(RunVolumeTasks)[0].size
         _send(client, "PUT", "/volumes", Volume(volume.name, volume.machine, used=True, size=size))
 
 

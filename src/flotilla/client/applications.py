@@ -11,7 +11,8 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from urllib.parse import urlencode
 
 from ..common import codec, protocol
-from ..common.machine_requests import SLOW_SECONDS, MachineReport, MachineReports, MachineRequest
+from ..common.machine_calls import ReportNetwork, decode_reports, encode_request
+from ..common.machine_requests import SLOW_SECONDS, MachineReport, MachineRequest
 from ..common.releases import (
     Application,
     ApplicationList,
@@ -81,7 +82,7 @@ def _file_requests(application: str, files: Sequence[FileContent], dry_run: bool
 
 
 def _machine_request(request: MachineRequest) -> Request:
-    return Request("POST", "/machine-requests", codec.encode(request), (request.seconds + 10) * _ASKED_AT_ONCE)
+    return Request("POST", "/machine-requests", encode_request(request), (request.seconds + 10) * _ASKED_AT_ONCE)
 
 
 def _decoded(kind: type[T], answer: Json) -> T:
@@ -89,6 +90,13 @@ def _decoded(kind: type[T], answer: Json) -> T:
         return codec.decode(kind, answer)
     except codec.UnknownKeyError as error:
         raise VersionError(protocol.explain_stored_key(error.key)) from None
+    except ValueError as error:
+        raise CtlError(f"what answers is not fleet's API: {error}") from None
+
+
+def _read_reports(answer: Json) -> Sequence[MachineReport]:
+    try:
+        return decode_reports(answer)
     except ValueError as error:
         raise CtlError(f"what answers is not fleet's API: {error}") from None
 
@@ -125,18 +133,18 @@ class Cluster:
         state, reports, *stored = self._send(*first, *_file_requests(application, files, dry_run=True))
         answers = [StoredFile(one["name"], one["changed"]) for batch in stored for one in batch["files"]]
         by_name = {file.name: answer for file, answer in zip(files, answers, strict=True)}
-        return _decoded(ClusterState, state), _decoded(MachineReports, reports).reports, by_name
+        return _decoded(ClusterState, state), _read_reports(reports), by_name
 
     def network(self, application: str) -> tuple[ClusterState, Sequence[MachineReport]]:
         """Return the state, and each machine's report on the network once it has applied what etcd holds."""
-        requests = Request("GET", f"/applications/{application}"), _machine_request(MachineRequest(network=True))
+        requests = Request("GET", f"/applications/{application}"), _machine_request(MachineRequest.of(ReportNetwork()))
         state, reports = self._send(*requests)
-        return _decoded(ClusterState, state), _decoded(MachineReports, reports).reports
+        return _decoded(ClusterState, state), _read_reports(reports)
 
     def ask(self, *requests: MachineRequest) -> list[MachineReport]:
         """Have machines answer requests, one request after the other."""
         answers = self._send(*map(_machine_request, requests))
-        return [report for answer in answers for report in _decoded(MachineReports, answer).reports]
+        return [report for answer in answers for report in _read_reports(answer)]
 
     def store_files(self, application: str, files: Sequence[FileContent]) -> None:
         self._send(*_file_requests(application, files, dry_run=False))

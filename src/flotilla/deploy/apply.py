@@ -17,6 +17,7 @@ from ..client.applications import Cluster
 from ..client.errors import CtlError
 from ..common import releases
 from ..common.image_names import is_kept_name, kept_name
+from ..common.machine_calls import CheckBackups, FetchImages, InspectImages, ListOutdatedUnits, PullImages
 from ..common.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
 from ..common.releases import DEPLOYING, ClusterState, ImagePin, ReleaseStatus
 from ..spec.deployment import Build, Deployment
@@ -94,11 +95,12 @@ class _Run:
         self._draft, _warnings = application.deployment(ClusterState(releases.Application(self._name)), {})
         self._files = files.files_of(self._draft)
         self._reads_environment = any(service.environment_files for service in self._draft.services)
-        self._image_request = MachineRequest(images=tuple(sorted({one.image for one in self._draft.services})))
-        request = replace(self._image_request, environment_of=self._name if self._reads_environment else "")
+        inspect = InspectImages(tuple(sorted({one.image for one in self._draft.services})))
+        self._image_request = MachineRequest.of(inspect)
+        request = MachineRequest.of(inspect, *([ListOutdatedUnits(self._name)] if self._reads_environment else []))
         self._state, reports, self._stored_files = cluster.read(self._name, self._files, request)
         self._reports: Sequence[MachineReport] = reports
-        self._outdated = [(unit, report.machine) for report in reports for unit in report.outdated]
+        self._outdated = [(unit, report.machine) for report in reports for unit in report.get(ListOutdatedUnits)]
         self._warnings: list[str] = []
         self._other_changes: list[str] = []
         self._takeover: Takeover | None = None
@@ -174,7 +176,8 @@ class _Run:
         """
         reports: list[MachineReport] = []
         while now := self._lacking(having)[: COPIES_PER_SOURCE * len(having)]:
-            reports += self._cluster.ask(MachineRequest(tuple(now), fetch=(ImageFetch(image, tuple(having)),)))
+            fetch = FetchImages((ImageFetch(image, tuple(having)),))
+            reports += self._cluster.ask(MachineRequest.of(fetch, machines=now))
             errors = [f"{one.name} {error}" for one in reports for error in one.errors]
             errors += [f"{one.name} did not fetch {image}: {one.unreachable}" for one in reports if one.unreachable]
             if errors:
@@ -183,7 +186,7 @@ class _Run:
         self._note_copies(label or image, reports)
 
     def _note_copies(self, image: str, reports: Iterable[MachineReport]) -> None:
-        if sizes := [one.fetched_bytes for one in reports if one.fetched_bytes]:
+        if sizes := [one.get(FetchImages) for one in reports if one.get(FetchImages)]:
             machines = f"{len(sizes)} machine{'s' * (len(sizes) > 1)}"
             self._observer.note(f"Copied {image} to {machines}, {sum(sizes) / 1e6:.2f} MB in all")
 
@@ -197,9 +200,9 @@ class _Run:
         if not new or not (answering := tuple(self._lacking(()))):
             return
         names, fetches = tuple(kept_name(pin.pinned) for pin in new), tuple(ImageFetch(pin.pinned) for pin in new)
-        reports = self._cluster.ask(MachineRequest(answering, images=names, fetch=fetches))
+        reports = self._cluster.ask(MachineRequest.of(FetchImages(fetches), InspectImages(names), machines=answering))
         for pin, name in zip(new, names, strict=True):
-            if not (having := [one.machine for one in reports if name in one.images]):
+            if not (having := [one.machine for one in reports if name in one.get(InspectImages)]):
                 yield f"no machine could keep {pin.reference}: {'; '.join(one.failure for one in reports)}"
                 continue
             try:
@@ -216,7 +219,8 @@ class _Run:
         service = next(one for one in self._draft.services if one.image == pin.reference)
         ranked, errors = images.rank_machines(service, self._state.machines, self._reports), []
         for machine in [one for one in ranked if one not in having][:COPIES_PER_SOURCE]:
-            reports = self._cluster.ask(MachineRequest((machine,), fetch=(ImageFetch(pin.pinned, tuple(having)),)))
+            fetch = FetchImages((ImageFetch(pin.pinned, tuple(having)),))
+            reports = self._cluster.ask(MachineRequest.of(fetch, machines=[machine]))
             if not (failures := [f"{one.name} {one.failure}" for one in reports if one.failure]):
                 self._note_copies(pin.reference, reports)
                 return
@@ -225,7 +229,7 @@ class _Run:
             raise RefusedError(errors)
 
     def _having(self, image: str) -> list[str]:
-        return [report.machine for report in self._reports if image in report.images]
+        return [report.machine for report in self._reports if image in report.get(InspectImages)]
 
     def _pull(self, previous: dict[str, ImagePin]) -> dict[str, Image]:
         """Pull the images that are to be looked up in their registries, on two machines each; returns them by name."""
@@ -240,7 +244,9 @@ class _Run:
                     [f"no machine has the image {service.image}, and pull is never: load it with image_load"]
                 )
             machines = images.rank_machines(service, self._state.machines, self._reports)[: images.REGISTRY_COPIES]
-            requests[service.image] = MachineRequest(tuple(machines), images=(service.image,), pull=(service.image,))
+            requests[service.image] = MachineRequest.of(
+                PullImages((service.image,)), InspectImages((service.image,)), machines=machines
+            )
         if requests and self._options.dry_run:
             self._warnings += [f"{name} would be pulled, which may change more than is shown" for name in requests]
             return {}
@@ -258,7 +264,7 @@ class _Run:
         errors += [f"{one.name} did not pull an image: {one.unreachable}" for one in reports if one.unreachable]
         if errors:
             raise RefusedError(errors)
-        return {name: image for report in reports for name, image in report.images.items()}
+        return {name: image for report in reports for name, image in report.get(InspectImages).items()}
 
     def _resolve_images(self) -> tuple[dict[str, ImagePin], dict[str, Image]]:
         """Return the pin of each image, and what is known of it, by its name."""
@@ -364,8 +370,8 @@ class _Run:
         self._observer.note("Checking the settings of backups")
         self._cluster.store_files(self._name, [file for file in new_files if file in settings.values()])
         # each machine checks the replicas that it runs, and the first one all others too
-        requests = [MachineRequest(machines[:1], backups=checks, all_backups=True)]
-        requests += [MachineRequest(machines[1:], backups=checks)] if machines[1:] else []
+        requests = [MachineRequest.of(CheckBackups(checks, elsewhere=True), machines=machines[:1])]
+        requests += [MachineRequest.of(CheckBackups(checks), machines=machines[1:])] if machines[1:] else []
         first, *others = self._cluster.ask(*requests)
         silent = (
             [f"{first.name} did not check the settings of backups: {first.unreachable}"] if first.unreachable else []
@@ -376,8 +382,8 @@ class _Run:
     def _restart_outdated(self, plan: ReleasePlan, has_released: bool) -> None:
         """A container reads its environment files when it starts; a change would take effect at some later restart."""
         if self._outdated and has_released:
-            reports = self._cluster.ask(MachineRequest(environment_of=self._name))
-            self._outdated = [(unit, report.machine) for report in reports for unit in report.outdated]
+            reports = self._cluster.ask(MachineRequest.of(ListOutdatedUnits(self._name)))
+            self._outdated = [(unit, report.machine) for report in reports for unit in report.get(ListOutdatedUnits)]
         for unit, machine in sorted(self._outdated):
             self._observer.note(f"Restarting {unit}, as an environment file has changed")
             self._cluster.restart(unit, machine, plan.release.timeout + 60)

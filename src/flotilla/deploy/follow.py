@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, UnreachableError
+from ..common.machine_calls import ReportNetwork
 from ..common.machine_requests import MachineReport
 from ..common.network import ApplicationNetwork
 from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
@@ -136,10 +137,12 @@ def network_errors(application: str, network: ApplicationNetwork, reports: Seque
     """Yield why machines do not lead to an application's replicas. One that does not answer is no fault of it."""
     services = {service.name for service in network.services}
     hosting = {
-        one.machine for one in reports if any(endpoint.service in services for endpoint in one.network.endpoints)
+        one.machine
+        for one in reports
+        if any(endpoint.service in services for endpoint in one.get(ReportNetwork).endpoints)
     }
     for report in reports:
-        own = report.network
+        own = report.get(ReportNetwork)
         if network.routes or report.machine in hosting:
             links = (link.problem for link in own.links if not link.mtu and link.machine in hosting)
             yield from (

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from ..common.image_names import format_kept_name, parse_repository
+from ..common.machine_calls import InspectImages
 from ..common.machine_requests import Image, MachineReport
 from ..common.network import allowed_values
 from ..common.releases import ClusterMachine, ImagePin
@@ -99,7 +100,11 @@ def tags_of(deployment: Deployment) -> list[str]:
 
 def found_on(reports: Iterable[MachineReport], reference: str) -> dict[str, Image]:
     """Map the name of each host that has an image of this name to that image."""
-    return {report.name: report.images[reference] for report in reports if reference in report.images}
+    return {
+        report.name: report.get(InspectImages)[reference]
+        for report in reports
+        if reference in report.get(InspectImages)
+    }
 
 
 def rank_machines(service: Service, machines: Iterable[ClusterMachine], reports: Iterable[MachineReport]) -> list[str]:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from ..client.applications import Cluster
+from ..common.machine_calls import ListResources
 from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
 from ..spec.deployment import Deployment
@@ -138,7 +139,7 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
     """
     shared = {name for held in all_claims(state.other_units) for name in (*held.volumes, *held.read_volumes)}
     shared |= described(state).external
-    reports = cluster.ask(MachineRequest(resources=True)) if state.release.volumes else []
+    reports = cluster.ask(MachineRequest.of(ListResources())) if state.release.volumes else []
     if reports and (silent := [*state.missing, *(report.name for report in reports if report.unreachable)]):
         raise RefusedError(
             [f"{', '.join(silent)} did not answer, and may have volumes: try again then, or leave out -v"]
@@ -147,7 +148,10 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
     recorded = [one for one in state.volumes if one.application == state.application.name and "/" not in one.name]
     found = {
         report.machine: sorted(
-            ({*report.volumes} & {*state.release.volumes} | {v.name for v in recorded if v.machine == report.machine})
+            (
+                {*report.get(ListResources).volumes} & {*state.release.volumes}
+                | {v.name for v in recorded if v.machine == report.machine}
+            )
             - shared
         )
         for report in reports

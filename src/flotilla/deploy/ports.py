@@ -10,6 +10,7 @@ import itertools
 import typing as t
 from collections.abc import Iterable, Sequence
 
+from ..common.machine_calls import ListResources
 from ..common.machine_requests import Listener, MachineReport
 from ..common.network import Route, allowed_values
 from ..common.releases import ClusterState
@@ -124,7 +125,7 @@ def foreign_listeners(state: ClusterState, reports: Iterable[MachineReport]) -> 
     in_host_network = any(held.host_network for held in own)
     listeners: dict[int, dict[str, Listener]] = {}
     for report in reports:
-        for one in report.listeners:
+        for one in report.get(ListResources).listeners:
             if not collision((host_port("", one.port),), ports) and (one.container or not in_host_network):
                 listeners.setdefault(one.port, {})[report.name] = one
     return listeners

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from ..common.machine_calls import CheckFloatingAddresses, CheckLego, FindUnknownHosts, ListResources, ProbeFirewall
 from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.network import BRIDGE, RESOLVER_PORT, has_metadata
 from ..common.releases import ClusterState, Release
@@ -46,11 +47,11 @@ def _of_proxies(deployment: Deployment, state: ClusterState, reports: Sequence[M
     for one in deployment.proxies:
         own = [report for report in reports if has_metadata(metadata.get(report.machine, {}), one.metadata)]
         of_lego = ("lego", one.acme.dns_provider) if proxy.obtained(one) and not one.acme.lego_url else ()
+        refusals = [(report.name, {**report.get(CheckFloatingAddresses), **report.get(CheckLego)}) for report in own]
         for name in (_shared_address(one), *of_lego):
-            refusing = [report for report in own if name in report.refusals]
-            yield from (f"proxy {one.name}: on {first.name}, {first.refusals[name]}" for first in refusing[:1])
-        lacking = [report.name for report in own if _shared_address(one) and "keepalived" in report.missing_programs]
-        if lacking:
+            yield from [f"proxy {one.name}: on {host}, {why[name]}" for host, why in refusals if name in why][:1]
+        lacking = [report.name for report in own if "keepalived" in report.get(ListResources).missing_programs]
+        if lacking and _shared_address(one):
             yield f"{', '.join(lacking)} lacks keepalived: add it to bootstrap_extra_packages, and run site.yml"
 
 
@@ -76,13 +77,12 @@ def request_for(
     if not (of_proxies or any(grown) or (plan.unknown_data and plan.changes)):
         return None
     folders = tuple(filter(is_folder, plan.unknown_data))
-    return MachineRequest(
-        resources=True,
-        hosts=tuple(sites),
-        probe_image="" if stored else probe_image,
-        folders=folders,
-        addresses=addresses,
-        dns_providers=providers,
+    return MachineRequest.of(
+        ListResources(folders),
+        *([FindUnknownHosts(tuple(sites))] if sites else []),
+        *([CheckLego(providers)] if sites or providers else []),
+        *([CheckFloatingAddresses(addresses)] if addresses else []),
+        *([ProbeFirewall(probe_image)] if probe_image and not stored else []),
     )
 
 
@@ -107,16 +107,16 @@ def _needed_alone(release: Release, state: ClusterState) -> set[str]:
 
 
 def _of_machine(report: MachineReport, packages: set[str], needed: set[str]) -> Iterator[str]:
-    if missing := sorted(packages.intersection(report.missing_programs)):
+    if missing := sorted(packages.intersection(report.get(ListResources).missing_programs)):
         yield f"{report.name} lacks {' and '.join(missing)}: run site.yml, which installs fleet_service_packages"
-    for container in report.containers:
+    for container in report.get(ListResources).containers:
         if taken := [name for name in (container.name, *container.volumes) if name in needed]:
             yield (
                 f"{report.name} has the container {container.name}, which the cluster did not make, and services need"
                 f" its name or volume ({', '.join(taken)}): choose other names, or stop and remove it first;"
                 " if it is this application under docker compose, take it over with --adopt (service_adopt)"
             )
-    if report.blocks_containers:
+    if report.get(ProbeFirewall):
         yield (
             f"a firewall on {report.name} drops traffic from containers to their host, which they need for names:"
             " allow UDP"
@@ -137,6 +137,6 @@ def errors(
         *(
             f"{site} has no address in DNS: point its DNS records at the machines of the proxy"
             for site in _new_sites(deployment, state)
-            if answers and all(site in report.unknown_hosts for report in answers)
+            if answers and all(site in report.get(FindUnknownHosts) for report in answers)
         ),
     ]

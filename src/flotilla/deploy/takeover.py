@@ -15,10 +15,12 @@ import contextlib
 import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from typing import Any
 
 from ..client.applications import Cluster
 from ..client.errors import CtlError, UnreachableError
-from ..common.machine_requests import COPY, MachineReport, MachineRequest, VolumeTask
+from ..common.machine_calls import ListResources, RemoveContainers, RestoreContainers, RunVolumeTasks, StopContainers
+from ..common.machine_requests import COPY, Call, MachineReport, MachineRequest, VolumeTask
 from ..common.releases import ROLLED_BACK, ClusterState
 from ..common.volumes import is_folder
 from ..spec.deployment import Deployment
@@ -49,21 +51,21 @@ class Takeover:
 
     def after(self, reports: Sequence[MachineReport]) -> list[MachineReport]:
         """Return the reports as they will be once the containers have stopped and the copies are made."""
-        return [
-            replace(
-                one,
-                containers=tuple(other for other in one.containers if other.name not in self.containers),
-                listeners=tuple(other for other in one.listeners if other.container not in self.containers),
-                volumes=(*one.volumes, *(name for _source, name in self.copies)),
-            )
-            if one.machine == self.machine
-            else one
-            for one in reports
-        ]
+        return [self._predict(one) if one.machine == self.machine else one for one in reports]
+
+    def _predict(self, report: MachineReport) -> MachineReport:
+        now = report.get(ListResources)
+        later = replace(
+            now,
+            containers=tuple(other for other in now.containers if other.name not in self.containers),
+            listeners=tuple(other for other in now.listeners if other.container not in self.containers),
+            volumes=(*now.volumes, *(name for _source, name in self.copies)),
+        )
+        return report.with_result(ListResources, later)
 
 
 def _copies(deployment: Deployment, report: MachineReport) -> Iterator[tuple[str, str]]:
-    for container in report.containers:
+    for container in report.get(ListResources).containers:
         service = deployment.service(service_name(deployment.name, container.service))
         mounts = local_mounts(service) if service and container.project == deployment.name else []
         for mount in mounts:
@@ -78,7 +80,7 @@ def plan_takeover(
 ) -> Takeover | None:
     """Return how to take the application over; None if docker compose has it on no machine. Raises RefusedError."""
     name = deployment.name
-    having = [one for one in reports if any(other.project == name for other in one.containers)]
+    having = [one for one in reports if any(other.project == name for other in one.get(ListResources).containers)]
     if state.own_units or not (having or adopt):
         return None
     if not having:
@@ -92,7 +94,10 @@ def plan_takeover(
         raise RefusedError([f"docker compose has containers of {name} on {hosts}: {hint}"])
     (report,) = having
     copies = tuple(sorted(set(_copies(deployment, report))))
-    existing = {*(one.name for one in state.volumes), *(volume for one in reports for volume in one.volumes)}
+    existing = {
+        *(one.name for one in state.volumes),
+        *(volume for one in reports for volume in one.get(ListResources).volumes),
+    }
     targets = [target for _source, target in copies]
     if errors := [
         f"{source} would be copied to the volume {target}, which "
@@ -105,14 +110,14 @@ def plan_takeover(
         if target in existing or targets.count(target) > 1
     ]:
         raise RefusedError(errors)
-    own = [one for one in report.containers if one.project == name]
+    own = [one for one in report.get(ListResources).containers if one.project == name]
     running = tuple(one.name for one in own if one.running)
     return Takeover(report.machine, report.name, tuple(one.name for one in own), running, copies)
 
 
-def _ask(cluster: Cluster, takeover: Takeover, request: MachineRequest) -> str:
+def _ask(cluster: Cluster, takeover: Takeover, *calls: Call[Any]) -> str:
     """Return why the machine has not done it, or ""."""
-    reports = cluster.ask(replace(request, machines=(takeover.machine,)))
+    reports = cluster.ask(MachineRequest(calls, (takeover.machine,)))
     return reports[0].failure if reports else "it is not present"
 
 
@@ -125,7 +130,7 @@ def taking_over(cluster: Cluster, takeover: Takeover) -> Iterator[None]:
     token = os.urandom(8).hex()
     tasks = tuple(VolumeTask(COPY, name, 1, token, source=source) for source, name in takeover.copies)
     try:
-        if why := _ask(cluster, takeover, MachineRequest(stop_containers=takeover.containers, volume_tasks=tasks)):
+        if why := _ask(cluster, takeover, StopContainers(takeover.containers), RunVolumeTasks(tasks)):
             raise CtlError(f"{takeover.host}: {why}")
     except (CtlError, KeyboardInterrupt) as error:
         raise CtlError(f"{str(error) or 'Interrupted.'}\n{_bring_back(cluster, takeover, error)}") from None
@@ -139,7 +144,7 @@ def taking_over(cluster: Cluster, takeover: Takeover) -> Iterator[None]:
         hint = "run the same command again; 'flotilla history' tells whether the cluster has the release"
         stay = f"docker compose's containers on {takeover.host} stay stopped, as NAME.replaced: {hint}"
         raise CtlError(f"{str(error) or 'Interrupted.'}\n{stay}") from None
-    if why := _ask(cluster, takeover, MachineRequest(remove_containers=takeover.containers)):
+    if why := _ask(cluster, takeover, RemoveContainers(takeover.containers)):
         raise CtlError(f"The release is up, but docker compose's stopped containers are left on {takeover.host}: {why}")
 
 
@@ -152,8 +157,7 @@ def _bring_back(cluster: Cluster, takeover: Takeover, error: BaseException) -> s
     try:
         for _source, name in takeover.copies:
             cluster.remove_volume(takeover.machine, name)
-        containers = {name: name in takeover.running for name in takeover.containers}
-        why = _ask(cluster, takeover, MachineRequest(restore_containers=containers))
+        why = _ask(cluster, takeover, RestoreContainers(takeover.containers, tuple(takeover.running)))
     except CtlError as second:
         why = str(second)
     return f"docker compose's containers on {takeover.host} {f'stay stopped: {why}' if why else 'run as before.'}"

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
+from ..common.machine_calls import ListResources
 from ..common.machine_requests import MachineReport
 from ..common.network import allowed_values
 from ..common.releases import ClusterState, StoredUnit
@@ -113,7 +114,7 @@ class VolumePlanner:
     def _find(self, name: str, service: Service, reports: Sequence[MachineReport]) -> None:
         """Make records of data that machines have under a name."""
         pin = service.constraints.machine_id
-        having = [one.machine for one in reports if name in one.volumes]
+        having = [one.machine for one in reports if name in one.get(ListResources).volumes]
         silent = sorted([*self._state.missing, *(one.name for one in reports if one.unreachable)])
         if is_folder(name) and len(having) == len(reports) > 1 and not pin:
             hint = "mount it read-only, or choose the machine with constraints.machine_id"

@@ -251,6 +251,7 @@ class Daemon:
         self.executor.before_restart = self.agent.volumes.refusal
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
         self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
+        self._unhealthy: tuple[str, ...] = ()
         login = Path(config.state_directory).parent / "motd"
         self.notifier = Notifier(self.engine, self.presence, self.health.look, login, config.notify_command)
         self.services = ServiceRegistry(
@@ -292,6 +293,7 @@ class Daemon:
         self.presence.tell_faults(health.faults, "vitals")
         self.presence.tell_recovering(health.recovering)
         self.executor.faults = {kind: text for kind, text in health.faults.items() if kind not in health.recovering}
+        self._unhealthy = health.unhealthy
         self.agent.failures.on_unhealthy(health.unhealthy)
 
     def _on_systemd_lost(self) -> None:
@@ -315,7 +317,7 @@ class Daemon:
             *self.agent.jobs(),
             self.services.run(),
             self.health.run(),
-            watch_replicas(lambda warnings: self.presence.tell_warnings(warnings, "replicas")),
+            watch_replicas(lambda warnings: self.presence.tell_warnings(warnings, "replicas"), lambda: self._unhealthy),
             supervisor_client.follow_health(self._on_health),
             self.notifier.follow(),
             self.notifier.run(),

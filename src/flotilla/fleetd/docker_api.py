@@ -15,7 +15,7 @@ from urllib.parse import quote
 
 import aiohttp
 
-from ..common.machine_requests import Image, MachineReport, MachineRequest
+from ..common.machine_requests import Image
 
 SOCKET = "/run/docker.sock"
 SECONDS = 3.0
@@ -26,9 +26,9 @@ def is_podman() -> bool:
     return "podman" in os.path.realpath(SOCKET)
 
 
-async def answer(request: MachineRequest) -> MachineReport | None:
-    """Return the report for a request that asks for images alone; None if ``fleetctl`` has to answer it."""
-    if request != MachineRequest(images=request.images) or is_podman():
+async def inspect_images(names: tuple[str, ...]) -> dict[str, Image] | None:
+    """Return those of the images that docker has, by name; None if ``node machine-request`` has to tell."""
+    if is_podman():
         return None
     found = {}
     # a timeout of aiohttp 3.8, which Debian 12 has, leaves the task marked as cancelled
@@ -38,11 +38,11 @@ async def answer(request: MachineRequest) -> MachineReport | None:
             asyncio.timeout(SECONDS),
             aiohttp.ClientSession(connector=aiohttp.UnixConnector(SOCKET), timeout=no_limit) as docker,
         ):
-            for name in request.images:
+            for name in names:
                 async with docker.get(f"http://docker/images/{quote(name)}/json") as response:
                     if response.status != 404:
                         response.raise_for_status()
                         found[name] = Image.from_inspection(await response.json())
-    except (aiohttp.ClientError, OSError, ValueError, KeyError):  # fleetctl tells the reason
+    except (aiohttp.ClientError, OSError, ValueError, KeyError):  # that program tells the reason
         return None
-    return MachineReport(images=found)
+    return found

@@ -76,12 +76,17 @@ def _warnings_of_units() -> Iterator[str]:
             yield from Path(path).read_text("utf-8", "replace").splitlines()
 
 
-async def watch_replicas(tell: Callable[[tuple[str, ...]], None]) -> None:
-    """Warn of containers that stay unhealthy, and of what units that are up have written to their file ``warning``."""
+async def watch_replicas(tell: Callable[[tuple[str, ...]], None], list_unhealthy: Callable[[], Iterable[str]]) -> None:
+    """Warn of containers that stay unhealthy, and of what units that are up have written to their file ``warning``.
+
+    :param list_unhealthy: returns the units that the supervisor calls unhealthy
+    """
     before: set[str] = set()
     while True:
         await asyncio.sleep(REPLICA_SECONDS)
-        units = {path.removeprefix(UNHEALTHY) for path in glob.glob(f"{UNHEALTHY}*")}
+        # the supervisor does not know the containers of hand-written units, for which "fleetctl announce" leaves files
+        announced = (path.removeprefix(UNHEALTHY) for path in glob.glob(f"{UNHEALTHY}*"))
+        units = {*list_unhealthy(), *announced} - {""}
         unhealthy = (
             f"the container of {unit} is unhealthy, and gets no requests: 'fleetctl journal {unit}' may tell why,"
             f" 'fleetctl restart {unit}' restarts it"

@@ -27,9 +27,17 @@ from .. import etcd as e
 from ..common import codec
 from ..common.journal import build_journal_command
 from ..common.layout import installed
+from ..common.machine_calls import (
+    CheckBackups,
+    InspectImages,
+    ListUnhealthyUnits,
+    ReportNetwork,
+    decode_report,
+    decode_request,
+    encode_request,
+)
 from ..common.machine_requests import MachineReport, MachineRequest
 from ..common.network import is_access_log
-from ..common.unit.faults import DISK, ENGINE, NETWORK
 from ..common.unit.name import UnitNameError, validate_unit_name
 from ..common.unit.quadlet import restart_command, service_of
 from . import docker_api, supervisor_client, usage
@@ -99,7 +107,7 @@ def _outside_sandbox(seconds: int, *words: str) -> list[str]:
 def machine_request(request: Request) -> MachineRequest:
     """Return the body of a request for ``machine``. Raises :class:`RequestError`."""
     try:
-        return codec.decode(MachineRequest, json.loads(request.body))
+        return decode_request(json.loads(request.body))
     except ValueError as exc:
         raise RequestError(f"not a request for a machine: {exc}") from None
 
@@ -165,6 +173,20 @@ def cut(size: int, wait: float) -> str:
     else:
         return ""
     return f"\n-- cut here, {why}, or go over ssh (fleetctl journal --ssh) --\n"
+
+
+async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
+    """Return the report on a request that needs no process; None for any other."""
+    match request.calls:
+        case [ReportNetwork()]:
+            return MachineReport().with_result(ReportNetwork, await supervisor_client.report())
+        case [ListUnhealthyUnits()]:
+            if health := await supervisor_client.read_health():
+                return MachineReport().with_result(ListUnhealthyUnits, health.unhealthy)
+            return MachineReport(errors=(supervisor_client.SILENT,))
+        case [InspectImages(names)] if (images := await docker_api.inspect_images(names)) is not None:
+            return MachineReport().with_result(InspectImages, images)
+    return None
 
 
 class Executor:
@@ -259,7 +281,7 @@ class Executor:
 
     def _obstacle(self, wanted: MachineRequest) -> str:
         """Return the fault for which a request would hang or fail. A deployment leaves such a machine out."""
-        kinds = (ENGINE, DISK, NETWORK) if wanted.images else (ENGINE,) if wanted.needs_engine else ()
+        kinds = (kind for call in wanted.calls for kind in call.blocking_faults)
         return next(filter(None, map(self.faults.get, kinds)), "")
 
     async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
@@ -269,11 +291,11 @@ class Executor:
             if fault := self._obstacle(wanted):
                 yield Answer(f"it {fault}\n", 1)
                 return
-            report = MachineReport(network=await supervisor_client.report()) if wanted.network else None
-            if report := report or await docker_api.answer(wanted):
+            if report := await _answer_in_fleetd(wanted):
                 yield Answer(json.dumps(codec.encode(report)), 0)
                 return
-            names = {check.file for check in wanted.backups}
+            call = wanted.find(CheckBackups)
+            names = {check.file for check in call.backups} if call else set()
             files = await FileStore(self.etcd, self.keys, Cipher()).read(names)
         except (RequestError, FileError) as exc:
             yield Answer(f"{exc}\n", 2)
@@ -360,14 +382,14 @@ async def ask_machine(
     run_there: Callable[[str, Request], AsyncIterator[Answer]], machine_id: str, wanted: MachineRequest
 ) -> MachineReport:
     """Return a machine's report, without its id and name; that of one which does not answer says why."""
-    request = Request("machine", "", body=json.dumps(codec.encode(replace(wanted, machines=()))))
+    request = Request("machine", "", body=json.dumps(encode_request(replace(wanted, machines=()))))
     try:
         async with asyncio.timeout(wanted.seconds + 5):
             answers = [answer async for answer in run_there(machine_id, request)]
         text = "".join(answer.text for answer in answers)
         if answers[-1].code:
             return MachineReport(unreachable=text.strip()[-300:] or f"it did not answer in {wanted.seconds} s")
-        return codec.decode(MachineReport, json.loads(text))
+        return decode_report(json.loads(text))
     except (e.EtcdError, TimeoutError, ValueError) as error:
         return MachineReport(unreachable=str(error) or "it did not answer")
 

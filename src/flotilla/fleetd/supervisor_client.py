@@ -19,6 +19,7 @@ from ..common.unit.faults import NETWORK, Health
 SECONDS, RELEASE_SECONDS = 30.0, 10.0
 #: Seconds after which the service repeats the machine's health, and after which its silence is a fault.
 HEARTBEAT, SILENCE = 10.0, 45.0
+SILENT = "has a supervisor that does not answer: see 'journalctl -u flotilla-supervisor'"
 _LINE_MAX = 2**24
 
 
@@ -36,6 +37,26 @@ async def report(path: str = CONTROL_SOCKET) -> NetworkReport:
         why = getattr(error, "strerror", None) or "no answer"
         hint = "see 'journalctl -u flotilla-supervisor' there, or run site.yml"
         return NetworkReport(errors=(f"has no supervisor that answers ({why}): {hint}",))
+
+
+async def read_health() -> Health | None:
+    """Return the machine's health as it is now; None if the supervisor stays silent for ``SECONDS``.
+
+    It is the first line of a new stream: the last line of the followed one may be from before the supervisor hung.
+    """
+    # the caller reports the silence
+    with suppress(TimeoutError):
+        async with asyncio.timeout(SECONDS):
+            while True:
+                # it restarts
+                with suppress(OSError, ValueError):
+                    reader, writer = await asyncio.open_unix_connection(CONTROL_SOCKET, limit=_LINE_MAX)
+                    with closing(writer):
+                        writer.write(b'{"action": "health"}\n')
+                        # exact, or {"error": ...} would be read as a machine without unhealthy units
+                        return codec.decode(Health, json.loads(await reader.readline()), is_exact=True)
+                await asyncio.sleep(0.2)
+    return None
 
 
 async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCKET) -> None:
@@ -56,7 +77,7 @@ async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCK
             heard = time.monotonic()
             tell(Health())
         elif time.monotonic() > heard + SILENCE:
-            tell(Health({NETWORK: "has a supervisor that does not answer: see 'journalctl -u flotilla-supervisor'"}))
+            tell(Health({NETWORK: SILENT}))
         await asyncio.sleep(2.0)
 
 

@@ -37,6 +37,7 @@ from ..client.applications import Cluster
 from ..client.errors import CtlError, UsageError
 from ..client.session import Session, local_machine_id, out
 from ..common.image_names import is_kept_name, kept_name
+from ..common.machine_calls import DeliverImage, InspectImages
 from ..common.machine_requests import Image, ImageDelivery, ImageFetch, MachineRequest
 from ..common.network import MESH
 from ..common.reserved_ports import REPLICA_PORTS
@@ -237,7 +238,7 @@ def _fetch_from(session: Session, name: str, source: str, whole: bool) -> int:
     def request_delivery(receiver: Receiver) -> None:
         try:
             with contextlib.closing(Session(session.options)) as own:
-                reports = Cluster(own).ask(MachineRequest((source,), deliver=(receiver.delivery,)))
+                reports = Cluster(own).ask(MachineRequest.of(DeliverImage(receiver.delivery), machines=[source]))
             errors.extend(text for one in reports for text in (*one.errors, one.unreachable) if text)
         except CtlError as error:
             errors.append(str(error))
@@ -303,8 +304,8 @@ def fetch(session: Session, wanted: ImageFetch) -> int:
 def _fetch_from_any(session: Session, name: str) -> int:
     if images.keep(name):  # which needs no cluster
         return 0
-    reports = Cluster(session).ask(MachineRequest(images=tuple(sorted({name, kept_name(name)}))))
-    return fetch(session, ImageFetch(name, tuple(report.machine for report in reports if report.images)))
+    reports = Cluster(session).ask(MachineRequest.of(InspectImages(tuple(sorted({name, kept_name(name)})))))
+    return fetch(session, ImageFetch(name, tuple(report.machine for report in reports if report.get(InspectImages))))
 
 
 def provide(session: Session, name: str) -> int:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""``node machine-request``: does what a deployment asks of this machine, and prints the report as JSON.
+"""``node machine-request``: answers the calls of a request to this machine, and prints the report as JSON.
 
 fleetd runs it, with ``{"request": MachineRequest, "files": {NAME: TEXT}}`` as its input.
 """
@@ -16,15 +16,23 @@ import shutil
 import socket
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
-from functools import partial
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from ..client.errors import CtlError
 from ..client.session import Session, out
 from ..common import codec
-from ..common.machine_requests import ForeignContainer, Listener, MachineReport, MachineRequest, VolumeReport
+from ..common import machine_calls as calls
+from ..common.machine_requests import (
+    Call,
+    ForeignContainer,
+    Image,
+    Listener,
+    MachineReport,
+    MachineRequest,
+    VolumeReport,
+)
 from ..common.volumes import is_folder
 from . import supervisor
 from .images import images, pull
@@ -44,6 +52,27 @@ UNITS = Path("/run/fleet/units")
 REPLACED = ".replaced"
 #: Tables of nftables that are ours, or in which the supervisor can let its packets through.
 _OPEN_TABLES = re.compile(r"flotilla.*|netavark|docker-bridges|filter|nat|mangle|raw")
+
+
+@dataclass
+class Context:
+    """What the calls of one request share.
+
+    :ivar files: the texts of the cluster's files that the calls name
+    :ivar errors: what could not be done, and does not keep later calls from being made
+    """
+
+    session: Session
+    files: Mapping[str, str]
+    errors: list[str] = field(default_factory=list)
+
+    @contextlib.contextmanager
+    def collect_error(self) -> Iterator[None]:
+        """Add a CtlError of the block to ``errors``."""
+        try:
+            yield
+        except CtlError as error:
+            self.errors.append(str(error))
 
 
 def _listeners(containers: Sequence[Mapping[str, Any]]) -> tuple[Listener, ...]:
@@ -82,14 +111,13 @@ def _inspect(ids: Sequence[str]) -> list[dict[str, Any]]:
     return list(json.loads(run("docker", "inspect", "--type=container", *ids).stdout or "[]")) if ids else []
 
 
-def _with_resources(report: MachineReport, folders: Sequence[str]) -> MachineReport:
+def _list_resources(_context: Context, call: calls.ListResources) -> calls.Resources:
     containers = _inspect(output("docker", "ps", "--all", "--quiet").split())
-    return replace(
-        report,
+    return calls.Resources(
         missing_programs=tuple(package for package, program in PROGRAMS.items() if not shutil.which(program)),
         volumes=(
             *sorted(output("docker", "volume", "ls", "--quiet").split()),
-            *(path for path in folders if not Storage(path).is_empty()),
+            *(path for path in call.folders if not Storage(path).is_empty()),
         ),
         listeners=_listeners(containers),
         containers=tuple(_foreign(containers)),
@@ -124,137 +152,172 @@ def outdated_units(application: str) -> Iterator[str]:
             yield unit
 
 
-def _backup_errors(session: Session, request: MachineRequest, files: Mapping[str, str]) -> Iterator[str]:
-    from .volumes import check_settings  # it loads much that other requests do not need
+def _list_outdated_units(_context: Context, call: calls.ListOutdatedUnits) -> tuple[str, ...]:
+    return tuple(outdated_units(call.application))
+
+
+def _probe_firewall(_context: Context, call: calls.ProbeFirewall) -> bool:
+    return _blocks_containers(call.image)
+
+
+def _find_unknown_hosts(_context: Context, call: calls.FindUnknownHosts) -> tuple[str, ...]:
+    return tuple(host for host in call.hosts if not _resolves(host))
+
+
+def _check_floating_addresses(_context: Context, call: calls.CheckFloatingAddresses) -> dict[str, str]:
+    from . import floating
+
+    return {address: why for address in call.addresses if (why := floating.refusal(address))}
+
+
+def _check_lego(_context: Context, call: calls.CheckLego) -> dict[str, str]:
+    from . import lego
+
+    reasons = {"lego": lego.version_refusal(), **{name: lego.provider_refusal(name) for name in call.dns_providers}}
+    return {name: why for name, why in reasons.items() if why}
+
+
+def _check_backups(context: Context, call: calls.CheckBackups) -> None:
+    from .volumes import check_settings
 
     replicas = [
         {
             "unit": one.unit,
             "container": one.container,
-            "settings": json.loads(files[one.file]),
+            "settings": json.loads(context.files[one.file]),
             "anywhere": one.anywhere,
         }
-        for one in request.backups
+        for one in call.backups
     ]
-    try:
-        check_settings(session, replicas, elsewhere=request.all_backups)
-    except CtlError as error:
-        yield str(error)
+    with context.collect_error():
+        check_settings(context.session, replicas, elsewhere=call.elsewhere)
 
 
-def _remove_volume(name: str) -> Iterator[str]:
+def _remove_volume(context: Context, call: calls.RemoveVolume) -> None:
     try:
-        if not is_folder(name):
-            Storage(name).remove()
+        if not is_folder(call.volume):
+            Storage(call.volume).remove()
     except (CtlError, OSError) as error:
-        yield f"cannot remove the volume {name}: {error}"
+        context.errors.append(f"cannot remove the volume {call.volume}: {error}")
 
 
-def _replace_containers(request: MachineRequest) -> None:
-    """Stop, remove or bring back containers that no unit has made. Each step may be repeated. Raises CtlError."""
+def _find_foreign(names: Iterable[str]) -> list[str]:
+    """Return the names that these containers have now, renamed or not, so that each call may be repeated."""
+    both = (name.removesuffix(REPLACED) + suffix for name in names for suffix in ("", REPLACED))
+    return [one.name for one in _foreign(_inspect(sorted(set(both))))]
 
-    def present(names: Iterable[str]) -> list[str]:
-        both = (name.removesuffix(REPLACED) + suffix for name in names for suffix in ("", REPLACED))
-        return [one.name for one in _foreign(_inspect(sorted(set(both))))]
 
-    if names := present(request.stop_containers):
+def _stop_containers(_context: Context, call: calls.StopContainers) -> None:
+    """Stop and rename. A failure ends the request: the next call would copy volumes that are being written to."""
+    if names := _find_foreign(call.containers):
         output("docker", "stop", "--", *names)
-        for name in (one for one in names if not one.endswith(REPLACED)):
-            # docker would start it at its next start, beside the service that has its volumes by then
-            if _inspect([name])[0]["HostConfig"]["RestartPolicy"]["Name"] == "always":
-                run("docker", "update", "--restart=unless-stopped", name)  # podman 4 cannot, and starts nothing itself
-            output("docker", "rename", name, name + REPLACED)
-    if names := present(request.remove_containers):
-        output("docker", "rm", "--", *names)
-    for name in (one for one in present(request.restore_containers) if one.endswith(REPLACED)):
-        output("docker", "rename", name, name.removesuffix(REPLACED))
-    if names := present(name for name, starts in request.restore_containers.items() if starts):
-        output("docker", "start", "--", *names)
+    for name in (one for one in names if not one.endswith(REPLACED)):
+        # docker would start it at its next start, beside the service that has its volumes by then
+        if _inspect([name])[0]["HostConfig"]["RestartPolicy"]["Name"] == "always":
+            run("docker", "update", "--restart=unless-stopped", name)  # podman 4 cannot, and starts nothing itself
+        output("docker", "rename", name, name + REPLACED)
 
 
-def _work_on_volumes(session: Session, request: MachineRequest) -> tuple[list[VolumeReport], list[str]]:
-    """Return the reports of the request's tasks, and errors."""
-    try:
-        _replace_containers(request)
-    except CtlError as error:
-        return [], [str(error)]
-    if not request.volume_tasks:
-        return [], []
-    from . import snapshot_tasks, volume_tasks  # they load much that other requests do not need
+def _restore_containers(context: Context, call: calls.RestoreContainers) -> None:
+    with context.collect_error():
+        for name in (one for one in _find_foreign(call.containers) if one.endswith(REPLACED)):
+            output("docker", "rename", name, name.removesuffix(REPLACED))
+        if names := _find_foreign(call.start):
+            output("docker", "start", "--", *names)
 
-    actions = {**volume_tasks.actions(session), **snapshot_tasks.ACTIONS}
+
+def _remove_containers(context: Context, call: calls.RemoveContainers) -> None:
+    with context.collect_error():
+        if names := _find_foreign(call.containers):
+            output("docker", "rm", "--", *names)
+
+
+def _run_volume_tasks(context: Context, call: calls.RunVolumeTasks) -> tuple[VolumeReport, ...]:
+    from . import snapshot_tasks, volume_tasks
+
+    actions = {**volume_tasks.actions(context.session), **snapshot_tasks.ACTIONS}
     reports: list[VolumeReport] = []
-    for task in request.volume_tasks:
-        try:
+    try:
+        for task in call.tasks:
             if task.action not in actions:
                 raise CtlError(f"does not know how to {task.action} a volume: run site.yml")
             reports.append(actions[task.action](task))
-        except (CtlError, OSError, ValueError) as error:
-            return reports, [str(error)]
-    return reports, []
+    except (CtlError, OSError, ValueError) as error:
+        context.errors.append(str(error))
+    return tuple(reports)
 
 
-def _unhealthy_units() -> tuple[str, ...]:
-    ids = output("docker", "ps", "--quiet", "--filter=health=unhealthy", "--filter=label=flotilla.unit").split()
-    # the container that an update has replaced may still be there, under another name
-    current = (known for known in _inspect(ids) if ".old-" not in known["Name"])
-    return tuple(sorted({known["Config"]["Labels"]["flotilla.unit"] for known in current}))
+def _inspect_images(_context: Context, call: calls.InspectImages) -> dict[str, Image]:
+    return images(call.images)
 
 
-def _copy_images(session: Session, request: MachineRequest) -> tuple[int, list[str]]:
-    """Fetch and send images; returns the number of bytes received, and errors."""
-    from . import image_transfer  # it loads much that other requests do not need
-
-    received, errors = 0, []
-    works: list[Callable[[], int | None]] = [
-        *(partial(image_transfer.fetch, session, wanted) for wanted in request.fetch),
-        *(partial(image_transfer.provide, session, name) for name in request.provide),
-        *(partial(image_transfer.deliver, delivery) for delivery in request.deliver),
-    ]
-    for work in works:
-        try:
-            received += work() or 0
-        except CtlError as error:
-            errors.append(str(error))
-    return received, errors
+def _pull_images(context: Context, call: calls.PullImages) -> None:
+    context.errors += [error for name in call.images for error in pull(name)]
 
 
-def _refusals(request: MachineRequest) -> Iterator[tuple[str, str]]:
-    if request.addresses or request.dns_providers or request.hosts:
-        from . import floating, lego  # few requests need them
+def _fetch_images(context: Context, call: calls.FetchImages) -> int:
+    from . import image_transfer
 
-        yield from ((address, floating.refusal(address)) for address in request.addresses)
-        yield from [("lego", lego.version_refusal())] if request.hosts or request.dns_providers else ()
-        yield from ((name, lego.provider_refusal(name)) for name in request.dns_providers)
+    received = 0
+    for wanted in call.images:
+        with context.collect_error():
+            received += image_transfer.fetch(context.session, wanted)
+    return received
+
+
+def _provide_images(context: Context, call: calls.ProvideImages) -> None:
+    from . import image_transfer
+
+    for name in call.images:
+        with context.collect_error():
+            image_transfer.provide(context.session, name)
+
+
+def _deliver_image(context: Context, call: calls.DeliverImage) -> None:
+    from . import image_transfer
+
+    with context.collect_error():
+        image_transfer.deliver(call.delivery)
+
+
+#: Each function imports what only it needs, as a process starts for each request.
+HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
+    calls.InspectImages: _inspect_images,
+    calls.PullImages: _pull_images,
+    calls.FetchImages: _fetch_images,
+    calls.ProvideImages: _provide_images,
+    calls.DeliverImage: _deliver_image,
+    calls.ListOutdatedUnits: _list_outdated_units,
+    calls.ListResources: _list_resources,
+    calls.FindUnknownHosts: _find_unknown_hosts,
+    calls.ProbeFirewall: _probe_firewall,
+    calls.CheckFloatingAddresses: _check_floating_addresses,
+    calls.CheckLego: _check_lego,
+    calls.CheckBackups: _check_backups,
+    calls.StopContainers: _stop_containers,
+    calls.RestoreContainers: _restore_containers,
+    calls.RemoveContainers: _remove_containers,
+    calls.RemoveVolume: _remove_volume,
+    calls.RunVolumeTasks: _run_volume_tasks,
+}
 
 
 def answer(session: Session, request: MachineRequest, files: Mapping[str, str]) -> MachineReport:
-    """Do what is requested. Raises CtlError or OSError if the machine cannot tell what it has."""
-    has_copies = request.fetch or request.provide or request.deliver
-    received, errors = _copy_images(session, request) if has_copies else (0, [])
-    errors += [error for name in request.pull for error in pull(name)]
-    errors += [error for name in request.remove_volumes for error in _remove_volume(name)]
-    errors += _backup_errors(session, request, files) if request.backups else ()
-    volume_reports, volume_errors = _work_on_volumes(session, request)
-    report = MachineReport(
-        errors=(*errors, *volume_errors),
-        volume_reports=tuple(volume_reports),
-        images=images(request.images),
-        fetched_bytes=received,
-        refusals={name: why for name, why in _refusals(request) if why},
-        unhealthy=_unhealthy_units() if request.health else (),
-        unknown_hosts=tuple(host for host in request.hosts if not _resolves(host)),
-        blocks_containers=bool(request.probe_image) and _blocks_containers(request.probe_image),
-        outdated=tuple(outdated_units(request.environment_of)) if request.environment_of else (),
-    )
-    return _with_resources(report, request.folders) if request.resources else report
+    """Make the calls in their order. Raises CtlError or OSError if the machine cannot tell what it has, or go on."""
+    context = Context(session, files)
+    results = {call.name: HANDLERS[type(call)](context, call) for call in request.calls}
+    return MachineReport(errors=tuple(context.errors), results=results)
 
 
 def machine_request(session: Session, _arguments: list[str]) -> int:
-    given = json.load(sys.stdin)
+    try:
+        given = json.load(sys.stdin)
+        request = calls.decode_request(given["request"])
+    except ValueError as error:
+        raise CtlError(f"not a request for a machine: {error}") from None
     # the output is the report alone
     with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
-        report = answer(session, codec.decode(MachineRequest, given["request"]), given["files"])
+        report = answer(session, request, given["files"])
     out(json.dumps(codec.encode(report)))
     return 0
 

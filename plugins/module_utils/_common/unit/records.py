@@ -33,7 +33,7 @@ NO_IMAGE = "lacks the image that was built for it"
 UNLIMITED_LINES = 100_000_000
 """For LogRateLimitBurst=, so that journald drops none of a container's output."""
 UNHEALTHY = "/run/flotilla/unhealthy-"
-"""Before the name of a unit, a file that is there while its container is not announced for being unhealthy."""
+"""Before the name of a unit, a file that ``fleetctl announce`` keeps while the unit's container is unhealthy."""
 FILES = "/run/fleet/files"
 """Where units find passwords and other files that fleet keeps for them."""
 FILE_MAX = 500_000

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass
 from ipaddress import IPv4Network
 
 from ...client.session import err
+from ...common.machine_calls import ReportNetwork
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.network import READY, STARTING, NetworkService, names_for
 from ...common.releases import ClusterState
@@ -37,22 +38,24 @@ def problems(reports: Sequence[MachineReport]) -> list[str]:
     """Return what is wrong with the network on these machines, a sentence each."""
     found = [f"{one.name} does not answer: {one.unreachable}" for one in reports if one.unreachable]
     for report in (one for one in reports if not one.unreachable):
-        of_routes = (text for texts in report.network.route_errors.values() for text in texts)
-        found += [f"{report.name} {text}" for text in (*report.network.problems(), *of_routes)]
+        of_routes = (text for texts in report.get(ReportNetwork).route_errors.values() for text in texts)
+        found += [f"{report.name} {text}" for text in (*report.get(ReportNetwork).problems(), *of_routes)]
     return found
 
 
 def _obstacles(client: str, service: NetworkService, reports: Sequence[MachineReport]) -> Iterator[str]:
     def states(report: MachineReport, name: str) -> set[str]:
-        return {one.state for one in report.network.endpoints if one.service == name and one.unit}
+        return {one.state for one in report.get(ReportNetwork).endpoints if one.service == name and one.unit}
 
     hosting = {one.machine for one in reports if states(one, service.name) & {READY, STARTING}}
     if not hosting:
         seen = sorted({state for one in reports for state in states(one, service.name)})
         yield f"{service.name} has no healthy replica ({', '.join(seen) or 'none runs'}): see 'flotilla ps' and 'logs'"
-    for report in (one for one in reports if states(one, client) or (one.machine in hosting and one.network.errors)):
-        links = (link.problem for link in report.network.links if link.machine in hosting and not link.mtu)
-        yield from (f"{report.name} {text}" for text in (*report.network.errors, *links))
+    for report in (
+        one for one in reports if states(one, client) or (one.machine in hosting and one.get(ReportNetwork).errors)
+    ):
+        links = (link.problem for link in report.get(ReportNetwork).links if link.machine in hosting and not link.mtu)
+        yield from (f"{report.name} {text}" for text in (*report.get(ReportNetwork).errors, *links))
 
 
 def _unknown(client: NetworkService, name: str, state: ClusterState) -> str:
@@ -73,7 +76,7 @@ def names(client: NetworkService, only: str, state: ClusterState, reports: Seque
     known = names_for(client.name, state.networks)
     if only and only not in known:
         return [Name(only, problem=_unknown(client, only, state))]
-    first = next((one.network.service_range for one in reports if one.network.service_range), "")
+    first = next((one.get(ReportNetwork).service_range for one in reports if one.get(ReportNetwork).service_range), "")
     qualified = tuple(f".{network.lower()}" for network in client.networks)
     return [
         Name(
@@ -83,7 +86,7 @@ def names(client: NetworkService, only: str, state: ClusterState, reports: Seque
             [
                 f"{one.name}:{own.state}"
                 for one in reports
-                for own in one.network.endpoints
+                for own in one.get(ReportNetwork).endpoints
                 if own.service == service.name
             ],
             "; ".join(_obstacles(client.name, service, reports)),
@@ -100,21 +103,21 @@ def _print(context: Context, record: object, rows: Sequence[Sequence[object]]) -
 
 
 def _show_machines(context: Context) -> int:
-    reports = context.cluster.ask(MachineRequest(network=True))
+    reports = context.cluster.ask(MachineRequest.of(ReportNetwork()))
     links: list[Mapping[str, object]] = [
         {
             "from": one.name,
-            "subnet": one.network.subnet,
+            "subnet": one.get(ReportNetwork).subnet,
             "to": link.name,
-            "state": ("encrypted" if one.network.encrypted else "plain") if link.mtu else "down",
+            "state": ("encrypted" if one.get(ReportNetwork).encrypted else "plain") if link.mtu else "down",
             "mtu": link.mtu,
             "milliseconds": link.milliseconds,
         }
         for one in reports
-        for link in sorted(one.network.links, key=lambda link: link.name)
+        for link in sorted(one.get(ReportNetwork).links, key=lambda link: link.name)
     ]
     alone: list[Sequence[object]] = [
-        [one.name, one.network.subnet, "", "", "", ""] for one in reports if not one.network.links
+        [one.name, one.get(ReportNetwork).subnet, "", "", "", ""] for one in reports if not one.get(ReportNetwork).links
     ]
     rows: list[Sequence[object]] = [
         ["FROM", "SUBNET", "TO", "STATE", "MTU", "MS"],

@@ -14,6 +14,7 @@ from functools import partial
 from ...client.errors import CtlError, UsageError
 from ...client.session import err, local_machine_id, out
 from ...client.ssh import Ssh, as_root
+from ...common.machine_calls import InspectImages, PullImages
 from ...common.machine_requests import MachineRequest
 from ...common.releases import MONITORING, ROLLED_BACK, ClusterMachine
 from ...deploy import operations
@@ -178,7 +179,7 @@ def pull_command(context: Context) -> int:
     operations.described(state)
     wanted = {claims_of(unit.content).image for unit in state.own_units if unit.service in services}
     tags = tuple(pin.reference for pin in state.release.images if pin.reference in wanted and not pin.built)
-    reports = context.cluster.ask(MachineRequest(images=tags, pull=tags)) if tags else []
+    reports = context.cluster.ask(MachineRequest.of(PullImages(tags), InspectImages(tags))) if tags else []
     if errors := [f"{one.name}: {error}" for one in reports for error in (*one.errors, one.unreachable) if error]:
         raise CtlError("\n".join(errors))
     for pin in (pin for pin in state.release.images if pin.reference in tags):

@@ -15,6 +15,7 @@ from dataclasses import replace
 from ...client import wait
 from ...client.errors import CtlError
 from ...client.session import err, out, tell
+from ...common.machine_calls import RunVolumeTasks
 from ...common.machine_requests import INSPECT, MachineRequest, VolumeReport, VolumeTask
 from ...common.unit.progress import Goal
 from ...common.volume_moves import MoveFailedError, choose, describe, follow
@@ -40,10 +41,10 @@ def chosen(context: Context, name: str, machine: str) -> VolumeStatus:
 
 def do(context: Context, machine: str, *tasks: VolumeTask) -> Sequence[VolumeReport]:
     """Have the machine with this id carry out tasks. Raises CtlError."""
-    reports = context.cluster.ask(MachineRequest((machine,), volume_tasks=tasks))
+    reports = context.cluster.ask(MachineRequest.of(RunVolumeTasks(tasks), machines=[machine]))
     if not reports or reports[0].failure:
         raise CtlError(f"{reports[0].name}: {reports[0].failure}" if reports else f"machine {machine} is not present")
-    return reports[0].volume_reports
+    return reports[0].get(RunVolumeTasks)
 
 
 def measured(context: Context, statuses: Sequence[VolumeStatus]) -> list[VolumeStatus]:
@@ -52,9 +53,11 @@ def measured(context: Context, statuses: Sequence[VolumeStatus]) -> list[VolumeS
     for one in statuses:
         if one.present:
             tasks.setdefault(one.volume.machine, []).append(VolumeTask(INSPECT, one.volume.name))
-    requests = (MachineRequest((machine,), volume_tasks=tuple(some)) for machine, some in tasks.items())
+    requests = (MachineRequest.of(RunVolumeTasks(tuple(some)), machines=[machine]) for machine, some in tasks.items())
     found = {
-        (report.machine, one.name): one for report in context.cluster.ask(*requests) for one in report.volume_reports
+        (report.machine, one.name): one
+        for report in context.cluster.ask(*requests)
+        for one in report.get(RunVolumeTasks)
     }
     found_now = []
     for status in statuses:

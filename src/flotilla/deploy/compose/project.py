@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from ...common.machine_calls import ListResources
 from ...common.machine_requests import Image, MachineReport
 from ...common.releases import ClusterState
 from ...spec import proxy as proxy_spec
@@ -70,7 +71,9 @@ class ComposeProject:
             served={entry.service for proxy in other_proxies for entry in proxy.listen},
             mounted={name for held in all_claims(state.own_units) for name in (*held.volumes, *held.read_volumes)}
             | {one.name for one in state.volumes if one.application == state.application.name},
-            volumes={name for report in reports or () for name in report.volumes} if is_complete else None,
+            volumes={name for report in reports or () for name in report.get(ListResources).volumes}
+            if is_complete
+            else None,
             networks={
                 name: service.socket_unit
                 for service in sorted(others, key=lambda one: one.socket_unit)

@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 from ... import etcd as e
+from ...common.machine_calls import RunVolumeTasks
 from ...common.machine_requests import CHECK, MachineRequest, VolumeTask
 from ...common.unit.file import requirements
 from ...common.unit.resources import data_of
@@ -84,5 +85,5 @@ class VolumeGuard:
         (folder := self._required / want.name).mkdir(parents=True, exist_ok=True)
         for link in {*folder.glob("[!.]*")} - {folder / one.name for one in tasks}:  # its record was removed
             link.unlink(missing_ok=True)
-        if tasks and (report := await self.ask(MachineRequest(volume_tasks=tasks))).failure:
+        if tasks and (report := await self.ask(MachineRequest.of(RunVolumeTasks(tasks)))).failure:
             raise NotUpError("; ".join(report.errors) or f"its volumes cannot be checked: {report.unreachable}")

@@ -14,7 +14,8 @@ from aiohttp import web
 
 from ...common import protocol
 from ...common.image_names import kept_name
-from ...common.machine_requests import MachineReport, MachineReports, MachineRequest
+from ...common.machine_calls import RemoveVolume, decode_request
+from ...common.machine_requests import MachineReport, MachineReports
 from ...common.releases import (
     APPLICATION_NAME,
     DEPLOYING,
@@ -33,7 +34,7 @@ from ..model import JOB_STATES, Machine
 from ..releases import history
 from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
 from .answers import ApiError, json_answer
-from .bodies import check_volume, json_body, record_answer, record_body
+from .bodies import check_volume, decode_body, json_body, record_answer, record_body
 from .connections import CONNECTION
 from .registry import Registry
 
@@ -171,9 +172,9 @@ class Applications:
 
     async def post_machine_request(self, request: web.Request) -> web.Response:
         """Have machines answer a request; one that does not is reported as unreachable."""
-        wanted = await record_body(request, MachineRequest)
-        if wanted.remove_volumes:
-            CONNECTION.get().what = f"remove_volumes={quote(','.join(wanted.remove_volumes))}"
+        wanted = await decode_body(request, decode_request)
+        if removal := wanted.find(RemoveVolume):
+            CONNECTION.get().what = f"remove_volumes={quote(removal.volume)}"
         machines = [one for one in await self._registry.machines() if not wanted.machines or one.id in wanted.machines]
         limit = asyncio.Semaphore(MACHINES_AT_ONCE)
 

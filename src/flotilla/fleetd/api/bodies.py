@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from typing import Any, TypeVar
 
 from aiohttp import web
@@ -36,8 +37,13 @@ async def json_body(request: web.Request) -> Any:
 
 
 async def record_body(request: web.Request, kind: type[T]) -> T:
+    return await decode_body(request, lambda data: codec.decode(kind, data, is_exact=True))
+
+
+async def decode_body(request: web.Request, decode: Callable[[object], T]) -> T:
+    """Return what ``decode`` makes of a request's JSON. Raises ApiError."""
     try:
-        return codec.decode(kind, await json_body(request), is_exact=True)
+        return decode(await json_body(request))
     except codec.UnknownKeyError as error:
         client = protocol.Version.parse(request.headers.get(protocol.HEADER, ""))
         raise ApiError(protocol.REFUSED, protocol.explain_sent_key(error.key, client)) from None

@@ -12,6 +12,7 @@ from functools import partial
 from typing import NamedTuple
 
 from ... import etcd as e
+from ...common.machine_calls import FetchImages
 from ...common.machine_requests import ImageFetch, MachineRequest
 from ...common.releases import image_label
 from ...common.unit.records import BUILT
@@ -69,7 +70,7 @@ class ImageCopies:
             await asyncio.sleep(LOOK_SECONDS)
 
     async def _copy(self, copy: Copy) -> None:
-        request = MachineRequest(fetch=(copy.fetch,))
+        request = MachineRequest.of(FetchImages((copy.fetch,)))
         report = await ask_machine(partial(execute, self._etcd, self._keys), copy.machine, request)
         error = "; ".join(report.errors) or report.unreachable
         try:

@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any, cast
 
 from ... import etcd as e
+from ...common.machine_calls import ListUnhealthyUnits, ReportNetwork
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.network import ApplicationNetwork
 from ...common.releases import (
@@ -181,8 +182,10 @@ class Phase:
     async def _unhealthy(self, names: Collection[str]) -> Failure | None:
         """Ask the machines of these replicas for one that fails its health check; its unit runs on all the same."""
         machines = {machine for machine, name in self._engine.image.states if name in names}
-        for machine, report in (await self._ask(machines, MachineRequest(health=True))).items():
-            if name := next((name for name in report.unhealthy if name in names), ""):
+        for machine, report in (await self._ask(machines, MachineRequest.of(ListUnhealthyUnits()))).items():
+            if report.errors:
+                return Failure(f"The health of the replicas is not known, as machine {machine} {report.failure}")
+            if name := next((name for name in report.get(ListUnhealthyUnits) if name in names), ""):
                 return Failure(f"Unit {name} turned unhealthy on machine {machine} after it had come up", name, machine)
         return None
 
@@ -286,8 +289,10 @@ class Phase:
 
         A rollback goes on all the same: it brings back what was there, with whatever was wrong with that.
         """
-        for machine, report in (await self._ask(self._engine.image.presence, MachineRequest(network=True))).items():
-            if (errors := report.network.route_errors.get(self._name)) and self._status.state == DEPLOYING:
+        for machine, report in (
+            await self._ask(self._engine.image.presence, MachineRequest.of(ReportNetwork()))
+        ).items():
+            if (errors := report.get(ReportNetwork).route_errors.get(self._name)) and self._status.state == DEPLOYING:
                 return Failure(f"Machine {machine} {errors[0]}")
         return None
 

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from ... import etcd as e
+from ...common.machine_calls import RunVolumeTasks
 from ...common.machine_requests import RECEIVE_SNAPSHOT, SEND_SNAPSHOT, MachineRequest, VolumeReport, VolumeTask
 from ...common.network import Peer
 from ...common.reserved_ports import REPLICA_PORTS
@@ -81,11 +82,11 @@ class Leader:
         """Have a machine carry out tasks, and return a report for each."""
         if not tasks:
             return ()
-        report = await self.ask(machine, MachineRequest(volume_tasks=tuple(tasks)))
+        report = await self.ask(machine, MachineRequest.of(RunVolumeTasks(tuple(tasks))))
         host = self.engine.image.host_name(machine)
         if report.failure:
             raise WorkError(f"{host}{' did not answer' * bool(report.unreachable)}: {report.failure}")
-        return report.volume_reports
+        return report.get(RunVolumeTasks)
 
     def snapshot(self, machine: str, application: str) -> StoredSnapshot:
         """Return the record of a machine's snapshot, or an empty one."""

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ...common.image_names import kept_name
+from ...common.machine_calls import InspectImages, ProvideImages
 from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, MachineRequest, VolumeTask
 from ...common.unit.faults import DISK, KINDS, NETWORK, SYSTEMD
 from ...common.unit.file import requirements, runs_once
@@ -232,7 +233,8 @@ class Standbys:
     async def pull(self, machine: str, images: tuple[str, ...]) -> None:
         """Have the images on a standby machine, so that a failover needs no registry."""
         both = tuple({name: None for one in images for name in (one, kept_name(one))})
-        having = (await self._leader.ask(machine, MachineRequest(images=both))).images
+        having = (await self._leader.ask(machine, MachineRequest.of(InspectImages(both)))).get(InspectImages)
         missing = [one for one in images if one not in having and kept_name(one) not in having]
-        if missing and (failure := (await self._leader.ask(machine, MachineRequest(provide=tuple(missing)))).failure):
+        request = MachineRequest.of(ProvideImages(tuple(missing)))
+        if missing and (failure := (await self._leader.ask(machine, request)).failure):
             log.warning("the standby machine %s: %s", machine, failure)

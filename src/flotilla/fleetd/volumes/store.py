@@ -15,6 +15,7 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 
 from ... import etcd as e
+from ...common.machine_calls import RemoveVolume, RunVolumeTasks
 from ...common.machine_requests import DISCARD, INSPECT, KEEP_ASIDE, MachineReport, MachineRequest, VolumeTask
 from ...common.volumes import (
     ASIDE,
@@ -90,11 +91,11 @@ async def clear_leftover(client: e.Etcd, image: Image, ask: Ask, volume: Volume,
     task = VolumeTask(action, volume.name, 0 if is_in_use else volume.generation, token.removeprefix(OLD))
     if token.startswith(OLD) and not is_folder(volume.name):
         task = replace(task, keep_as=old_copy_name(volume.name, task.token))
-    report = await ask(machine, MachineRequest(volume_tasks=(task,)))
+    report = await ask(machine, MachineRequest.of(RunVolumeTasks((task,))))
     until = int(time.time()) + OLD_COPY_SECONDS if task.keep_as else 0
     kept = (
         Volume(one.name, machine, volume.application, used=True, size=one.size, kept_until=until)
-        for one in report.volume_reports
+        for one in report.get(RunVolumeTasks)
         if one.exists
     )
     await record_volumes(client, image.keys, kept)
@@ -270,14 +271,14 @@ class VolumeStore:
     async def _remove_data(self, image: Image, volume: Volume) -> None:
         name, host = volume.name, image.host_name(volume.machine)
         if units := Users(image).of([volume]):
-            report = await self._ask(volume.machine, MachineRequest(volume_tasks=(VolumeTask(INSPECT, name),)))
+            report = await self._ask(volume.machine, MachineRequest.of(RunVolumeTasks((VolumeTask(INSPECT, name),))))
             if report.failure:
                 raise RefusedError(f"{host} cannot tell what {name} holds: {report.failure}")
             # what has lost its data may be told to begin anew
-            if not report.volume_reports[0].empty or report.volume_reports[0].writers:
+            if not report.get(RunVolumeTasks)[0].empty or report.get(RunVolumeTasks)[0].writers:
                 raise RefusedError(f"{name} is used by {', '.join(units)}: first remove that, or take the volume out")
         if not is_folder(name):
-            report = await self._ask(volume.machine, MachineRequest(remove_volumes=(name,)))
+            report = await self._ask(volume.machine, MachineRequest.of(RemoveVolume(name)))
             if report.failure:
                 raise RefusedError(f"{host}: {report.failure}")
 

@@ -16,6 +16,7 @@ from functools import partial
 from typing import Any
 
 from ... import etcd as e
+from ...common.machine_calls import RemoveVolume, RunVolumeTasks
 from ...common.machine_requests import INSPECT, MARK, MachineRequest, VolumeReport, VolumeTask
 from ...common.unit.faults import DISK
 from ...common.volumes import STANDBY_RETRY, Volume
@@ -122,7 +123,7 @@ class VolumeUpkeep:
             self._next_look = min(self._next_look, time.monotonic() + left)
 
     async def _remove_old_copy(self, volume: Volume) -> None:
-        report = await self._ask(volume.machine, MachineRequest(remove_volumes=(volume.name,)))
+        report = await self._ask(volume.machine, MachineRequest.of(RemoveVolume(volume.name)))
         if report.failure:
             raise WorkError(f"machine {volume.machine}: {report.failure}")
         await self._change(volume.key, lambda _known: None)
@@ -181,10 +182,10 @@ class VolumeUpkeep:
                     self._rests.pop(one.key, None)
 
     async def _task(self, machine: str, task: VolumeTask) -> VolumeReport | None:
-        report = await self._ask(machine, MachineRequest(volume_tasks=(task,)))
+        report = await self._ask(machine, MachineRequest.of(RunVolumeTasks((task,))))
         if report.failure:
             log.warning("machine %s, volume %s: %s", machine, task.name, report.failure)
-        return next(iter(report.volume_reports), None)
+        return next(iter(report.get(RunVolumeTasks)), None)
 
     async def _change(self, key: Key, change: Callable[[Volume], Volume | None]) -> None:
         """Change a record as it is now, or remove it for None; return when the engine knows of it."""
