@@ -1,7 +1,7 @@
 ---
 # Deploys compose files to all machines; docs/from-compose.md says how each key is translated.
 #   ansible-playbook -i INVENTORY flotilla.cluster.compose -e compose=shop/compose.yaml     (several with commas, or a folder)
-#   ... -e service_group=staging          under another name than docker compose would give it
+#   ... -e service_application=staging    under another name than docker compose would give it
 #   ... -e service_state=absent           removes it; volumes stay on the machines
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml

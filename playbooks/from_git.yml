@@ -14,6 +14,9 @@
   gather_facts: false
   strategy: linear
   tasks:
+    - name: Check for renamed variables
+      ansible.builtin.import_tasks: ../roles/service/tasks/renamed.yml
+
     - name: Inspect the machines
       flotilla.cluster.host_info:
         settings: true
@@ -38,7 +41,7 @@
           variables: "{{ git_variables }}"
           secrets: "{{ __git_secrets }}"
           known_hosts: "{{ [here, git_known_hosts | expanduser] | path_join }}"
-          name: "{{ service_group }}"
+          name: "{{ service_application }}"
           docker_compose: "{{ __git_compose.stdout }}"
           state: "{{ git_state }}"
           signed: "{{ git_signers is defined }}"
@@ -115,7 +118,7 @@
     compose: ""
     playbook: ""
     quadlets: ""
-    service_group: ""
+    service_application: ""
     git_state: present
     git_branch: main
     git_interval: 60

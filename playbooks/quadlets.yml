@@ -1,7 +1,7 @@
 ---
 # Deploys a folder of Quadlets, or of other unit files, to the cluster; docs/quadlets.md says how they run.
 #   ansible-playbook -i INVENTORY flotilla.cluster.quadlets -e quadlets=shop
-#   ... -e service_group=shop             destroys units from an earlier run with this name that are no longer in the folder
+#   ... -e service_application=shop       destroys units from an earlier run with this name that are no longer in the folder
 #   ... -e quadlets_state=absent          stops and removes them; volumes stay on the machines
 - name: Check the inventory
   ansible.builtin.import_playbook: plays/require_hosts.yml
@@ -15,6 +15,9 @@
   strategy: linear
   become: true
   tasks:
+    - name: Check for renamed variables
+      ansible.builtin.import_tasks: ../roles/service/tasks/renamed.yml
+
     - name: Validate and plan the Quadlets
       flotilla.cluster.decision:
         about: quadlets
@@ -22,7 +25,7 @@
           folder: "{{ quadlets | default('') | string }}"
           here: "{{ '.' | realpath }}"
           state: "{{ quadlets_state }}"
-          group: "{{ service_group | default('') }}"
+          application: "{{ service_application | default('') }}"
       register: __quadlets_plan
       run_once: true
 

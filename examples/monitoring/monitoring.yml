@@ -14,7 +14,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: monitoring
+        service_application: monitoring
         service_list:
           - name: prometheus
             image: prom/prometheus:v3.5.0

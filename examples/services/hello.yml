@@ -7,7 +7,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: hello
+        service_application: hello
         service_list: "{{ [] if gone | default(false) | bool else services }}"
         services:
           - name: greeting

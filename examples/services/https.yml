@@ -9,7 +9,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: https
+        service_application: https
         service_list: "{{ [] if gone | default(false) | bool else services }}"
         service_proxies: "{{ [] if gone | default(false) | bool else proxies }}"
         acme: {email: "ops@{{ domain }}"}

@@ -8,7 +8,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: job
+        service_application: job
         service_list: "{{ [] if gone | default(false) | bool else services }}"
         services:
           - name: cleanup

@@ -8,7 +8,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: logs
+        service_application: logs
         service_list: "{{ [] if gone | default(false) | bool else services }}"
         services:
           - name: shipper

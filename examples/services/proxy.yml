@@ -8,7 +8,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: proxy
+        service_application: proxy
         service_list: "{{ [] if gone | default(false) | bool else services }}"
         service_proxies: "{{ [] if gone | default(false) | bool else proxies }}"
         services:

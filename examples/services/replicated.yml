@@ -7,7 +7,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: replicated
+        service_application: replicated
         service_list: "{{ [] if gone | default(false) | bool else services }}"
         services:
           - name: pages

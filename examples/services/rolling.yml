@@ -10,7 +10,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: rolling
+        service_application: rolling
         service_list: "{{ [] if gone | default(false) | bool else services }}"
         services:
           - name: shop

@@ -8,7 +8,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: shop
+        service_application: shop
         service_list: "{{ [] if gone | default(false) | bool else services }}"
         service_proxies: "{{ [] if gone | default(false) | bool else proxies }}"
         # from Ansible Vault, or any lookup

@@ -14,7 +14,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: example
+        service_application: example
         service_list: "{{ [] if gone else services }}"
         services:
           - name: web

@@ -6,7 +6,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: ledger
+        service_application: ledger
         service_state: "{{ state | default('present') }}"
         service_list:
           - name: ledger

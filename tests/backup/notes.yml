@@ -6,7 +6,7 @@
   roles:
     - role: flotilla.cluster.service
       vars:
-        service_group: notes
+        service_application: notes
         service_list:
           - name: notes
             image: flotilla/busybox:1

@@ -97,7 +97,7 @@ def services(copies: int = 0, many: int = 0) -> list[dict[str, Any]]:
 def deploy(lab: Lab, log: Path, wanted: list[dict[str, Any]]) -> Done:
     """Run a playbook that deploys these services and nothing else."""
     playbook = lab.folder / "deploy.yml"
-    variables = {"service_group": "bench", "service_timeout": 600, "service_list": wanted}
+    variables = {"service_application": "bench", "service_timeout": 600, "service_list": wanted}
     play = {
         "name": "Deploy",
         "hosts": "machines",

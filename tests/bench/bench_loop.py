@@ -145,7 +145,7 @@ class Loop:
         """The job polls five times a second, which adds a tenth of a second on average."""
         self.commit("pushed")
         given = {"repository": f"git://{self.lab.gateway}/clone", "compose": "compose.yaml", "git_interval": 0.2}
-        self.lab.play("from_git.yml", service_group="shop", git_variables={"service_monitor": 0}, **given)
+        self.lab.play("from_git.yml", service_application="shop", git_variables={"service_monitor": 0}, **given)
         for number in range(tries):
             self.settle()
             self.commit(text := f"push{number}")

@@ -91,7 +91,7 @@ def deploy(lab: Lab, log: Path, *wanted: dict[str, Any]) -> float:
     """Deploy these services and nothing else; the seconds that it took."""
     listen = [{"service": "page", "port": PORT}]
     variables = {
-        "service_group": "bench",
+        "service_application": "bench",
         "service_list": list(wanted),
         "service_proxies": [{"name": "front", "listen": listen}],
     }

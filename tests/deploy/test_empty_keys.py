@@ -69,7 +69,7 @@ def test_empty_guards_are_refused_in_lists_and_by_the_git_job(files: Files, empt
     wanted = {*OF_SERVICES, "metadata", *(f"listen.{key}" for key in OF_ROUTES)}
     assert refused_keys(service_plan([service], proxies=[proxy]).errors) == wanted
     (files.folder / "compose.yaml").write_text("services: {other: {image: x}}")
-    variables = {"compose": ".", "service_group": "shop", "service_list": [service], "service_proxies": [proxy]}
+    variables = {"compose": ".", "service_application": "shop", "service_list": [service], "service_proxies": [proxy]}
     with pytest.raises(RefusedError) as refusal:
         deploy_compose(StillCluster(), variables, files.folder, "abc")
     assert refused_keys(refusal.value.errors) == wanted
@@ -79,7 +79,7 @@ def test_the_git_job_refuses_an_empty_guard_of_a_commit_and_empty_variables(file
     (files.folder / "compose.yaml").write_text(WEB + "x-flotilla: {web: {listen: [{host: a.example, allow: []}]}}")
     for more, key in (({}, "listen.allow"), ({"service_proxies": None}, "service_proxies")):
         with pytest.raises(RefusedError) as refusal:
-            deploy_compose(StillCluster(), {"compose": ".", "service_group": "shop", **more}, files.folder, "abc")
+            deploy_compose(StillCluster(), {"compose": ".", "service_application": "shop", **more}, files.folder, "abc")
         assert refused_keys(refusal.value.errors) == {key}
 
 

@@ -83,7 +83,7 @@ def test_backups_and_certificates_work_with_the_bundles_programs(shop: Applicati
 
 def test_the_git_job_runs_a_playbook_with_the_bundles_ansible(shop: Application) -> None:
     lab, service = shop.lab, {"name": "pushed", "image": DB["image"], "command": ["httpd", "-f"], "stop_timeout": 1}
-    role = {"role": "flotilla.cluster.service", "vars": {"service_group": "site", "service_list": [service]}}
+    role = {"role": "flotilla.cluster.service", "vars": {"service_application": "site", "service_list": [service]}}
     commit = f"""set -e; PATH=$PATH:{layout.BUNDLE}/bin; git init -q -b main /srv/site; cd /srv/site; cat >deploy.yml
         git add .; git -c user.name=a -c user.email=a@example.org commit -q -m Deploy"""
     lab.on_all(commit, stdin=json.dumps([{"hosts": "machines", "gather_facts": False, "roles": [role]}]))

@@ -72,7 +72,7 @@ def following(lab: Lab, *words: str) -> Iterator[Path]:
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     with restore(tmp_path_factory.mktemp("laptop")) as made:
-        role = {"role": "flotilla.cluster.service", "vars": {"service_group": "shop", "service_list": SERVICES}}
+        role = {"role": "flotilla.cluster.service", "vars": {"service_application": "shop", "service_list": SERVICES}}
         playbook = made.folder / "shop.yml"
         playbook.write_text(json.dumps([{"hosts": "machines", "gather_facts": False, "roles": [role]}]))
         made.play(playbook)

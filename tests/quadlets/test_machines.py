@@ -130,13 +130,13 @@ def what_a_named_folder_has_no_more_goes_and_the_rest_runs_on(lab: Lab, tmp_path
 
     before = running()
     folder = Path(shutil.copytree(PHOTOS, tmp_path / "photos"))
-    lab.play("quadlets.yml", quadlets=str(folder), service_group="photos")
+    lab.play("quadlets.yml", quadlets=str(folder), service_application="photos")
     assert running() == before
     (folder / "photos-backup.container").unlink()
-    lab.play("quadlets.yml", quadlets=str(folder), service_group="photos")
+    lab.play("quadlets.yml", quadlets=str(folder), service_application="photos")
     assert len(running() & before) == CONTAINERS - 1
     assert "photos-backup.container" not in addresses_of_units(lab, lab.hosts[0])
-    lab.play("quadlets.yml", quadlets=str(PHOTOS), service_group="photos")
+    lab.play("quadlets.yml", quadlets=str(PHOTOS), service_application="photos")
 
 
 def a_file_that_vault_has_encrypted_is_the_same_file(lab: Lab, tmp_path: Path) -> None:
@@ -145,7 +145,7 @@ def a_file_that_vault_has_encrypted_is_the_same_file(lab: Lab, tmp_path: Path) -
     vault = [f"--vault-password-file={tmp_path}/password"]
     program = PROGRAMS / "ansible-vault"
     subprocess.run([program, "encrypt", *vault, folder / "photos.env"], check=True, capture_output=True, input=b"")
-    assert unchanged(lab.play("quadlets.yml", more=vault, quadlets=str(folder), service_group="photos"))
+    assert unchanged(lab.play("quadlets.yml", more=vault, quadlets=str(folder), service_application="photos"))
 
 
 @pytest.mark.usefixtures("photos")

@@ -81,7 +81,7 @@ def _plan(variables: Mapping[str, Any], folder: Path) -> Planned:
     """Deploy as the role does, for the first time, to two machines that have nothing but the images."""
     own = {**variables, "playbook_dir": str(folder), "ansible_search_path": [str(folder)]}
     template = Templar(loader=DataLoader(), variables=own).template
-    names = ("service_group", "service_compose", "service_compose_variables", "service_list", "service_proxies")
+    names = ("service_application", "service_compose", "service_compose_variables", "service_list", "service_proxies")
     name, compose, given, services, proxies = (template(variables.get(name, "")) for name in names)
     sources = Sources(name, compose, str(folder), given or {}, services, proxies)
     plan = plan_sources(sources, StillCluster(reports=(report("core-01"), report("core-02")), images=INSPECTED))

@@ -162,7 +162,7 @@ def test_the_readmes_inventory_and_playbook_work(tmp_path: Path) -> None:
     node = groups["_meta"]["hostvars"]["node-3"]
     assert (node["ansible_host"], node["ansible_user"]) == ("192.0.2.13", "root")
     given = yaml.safe_load(playbook)[0]["roles"][0]["vars"]
-    assert service_plan(given["service_list"], [], given["service_group"], given["service_proxies"]).errors == []
+    assert service_plan(given["service_list"], [], given["service_application"], given["service_proxies"]).errors == []
 
 
 def test_every_role_has_a_playbook_that_can_be_read(tmp_path: Path) -> None:

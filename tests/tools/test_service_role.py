@@ -42,7 +42,7 @@ class Fleet(Plays):
         play = {"hosts": "machines", "gather_facts": False, "roles": ["flotilla.cluster.service"]}
         wanted = [{"image": "example/image:1", **service} for service in services]
         given = {
-            "service_group": "shop",
+            "service_application": "shop",
             "service_timeout": 30,
             "service_monitor": 0,
             "service_list": wanted,
@@ -185,7 +185,7 @@ def test_check_mode_shows_the_difference_and_a_second_run_changes_nothing(fleet:
 def test_the_role_and_the_command_store_the_same(fleet: Fleet, capfd: pytest.CaptureFixture[str]) -> None:
     file = fleet.folder / "compose.yaml"
     file.write_text("name: shop\nservices: {web: {image: x, ports: ['80:80'], environment: {A: b}}}")
-    code, output = fleet.deploy(service_compose=["compose.yaml"], service_group=None)
+    code, output = fleet.deploy(service_compose=["compose.yaml"], service_application=None)
     assert code == 0, output
     assert flotilla(["up", "-f", str(file), f"--endpoint=unix://{fleet.socket}", "--format=json"]) == 0
     assert json.loads(capfd.readouterr().out)["changes"] == []
@@ -214,11 +214,17 @@ def test_a_misspelt_variable_removes_nothing(fleet: Fleet) -> None:
     assert (code, fleet.units()) == (2, before)
 
 
+def test_the_former_name_of_the_variable_is_refused(fleet: Fleet) -> None:
+    code, output = fleet.deploy({"name": "web"}, service_group="staging")
+    assert (code, fleet.units()) == (2, {})
+    assert "rename it to service_application" in output
+
+
 def test_a_deployment_has_a_name_of_its_own(fleet: Fleet) -> None:
     """What another playbook has deployed would be removed by one that shares its name and not its lists."""
-    code, output = fleet.deploy({"name": "web"}, service_group=None)
+    code, output = fleet.deploy({"name": "web"}, service_application=None)
     assert code == 2
-    assert "service_group" in output
+    assert "service_application" in output
     assert fleet.units() == {}
 
 
@@ -227,7 +233,7 @@ def test_a_compose_file_is_deployed_and_removed(fleet: Fleet) -> None:
         "name: shop\nnetworks: {a: , b: }\n"
         "services: {web: {image: x, networks: [a]}, job: {image: x, environment: {A: 1.10}, networks: [b]}}"
     )
-    given = {"service_compose": ["compose.yaml"], "service_group": None}
+    given = {"service_compose": ["compose.yaml"], "service_application": None}
     code, output = fleet.deploy({"name": "more"}, **given)
     assert code == 0, output
     assert "services.job.environment.A: the value of A is read as a number" in " ".join(output.split())

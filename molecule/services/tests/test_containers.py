@@ -28,7 +28,7 @@ SERVICE = {
 
 def deploy(lab: Lab, folder: Path, group: str, *services: dict[str, object], fails: bool = False) -> str:
     """Have these services, and no others, in a deployment."""
-    variables = {"service_group": group, "service_list": services}
+    variables = {"service_application": group, "service_list": services}
     roles = [{"role": "flotilla.cluster.service", "vars": variables}]
     playbook = folder / f"{group}.yml"
     playbook.write_text(json.dumps([{"hosts": "machines", "gather_facts": False, "roles": roles}]))

@@ -116,7 +116,7 @@ def _problems(
     if len(wanted) != 1:
         yield f"give one of {', '.join(PLAYBOOKS)}, as a path in the repository; there are {len(wanted)}"
     if not name:
-        yield f"{repository} does not name the deployment: set service_group"
+        yield f"{repository} does not name the application: set service_application"
     if re.search(r"\s", repository) or repository.startswith("-"):
         yield f'repository is "{repository}": give a URL that git clone takes'
     elif re.match(r"[a-z+]+://[^/@]*:[^/@]*@", repository):
@@ -165,7 +165,7 @@ def _job_problems(host: Host, kinds: t.Sequence[str], variables: t.Mapping[str, 
     if installed and (problem := protocol.judge_client(protocol.OURS, installed)):
         return [problem]
     if kinds == ["compose"]:
-        keys.read(JobVariables, {**variables, "compose": "compose.yaml", "service_group": "any"}, errors)
+        keys.read(JobVariables, {**variables, "compose": "compose.yaml", "service_application": "any"}, errors)
     return [f"git_variables: {error}" for error in errors]
 
 
@@ -211,7 +211,7 @@ def plan_from_git(
         return FromGitPlan(problems)
     kind, job = wanted[0], f"deploy-{name}"
     playbook = PLAYBOOKS[kind] or paths[kind]
-    own = {} if kind == "playbook" else {kind: paths[kind], "service_group": name}
+    own = {} if kind == "playbook" else {kind: paths[kind], "service_application": name}
     match = _URL.match(repository)
     user, token = (match and match["user"]) or "git", secrets["token"]
     login = f"username={user}\npassword={token}" if token else ""

@@ -21,12 +21,12 @@ class QuadletsPlan:
 
 
 def plan_quadlets(
-    _host: Host, cluster: Cluster, controller: Controller, folder: str, here: str, state: str, group: str
+    _host: Host, cluster: Cluster, controller: Controller, folder: str, here: str, state: str, application: str
 ) -> QuadletsPlan:
     """Decide for the whole cluster.
 
     :arg here: where the folder's path begins
-    :arg group: the name under which earlier runs have brought units that go now, "" to keep all
+    :arg application: the name under which earlier runs have brought units that go now, "" to keep all
     """
     problems = []
     if not folder or not controller.exists(os.path.join(here, os.path.expanduser(folder), ".")):
@@ -38,5 +38,5 @@ def plan_quadlets(
         problems.append(
             "--check cannot tell what a folder would change. 'fleetctl cat UNIT' shows what the cluster has"
         )
-    start = ["start", "--replace", *([f"--prune={group}"] if group else [])]
+    start = ["start", "--replace", *([f"--prune={application}"] if application else [])]
     return QuadletsPlan(problems, ["fleetctl", *(["destroy"] if state == "absent" else start)])

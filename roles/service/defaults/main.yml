@@ -18,8 +18,8 @@ service_new_volumes: false
 # Whether to take the application over from docker compose on one of the machines, with its data.
 service_adopt: false
 
-# Name of the deployment; with service_compose the default is the name that docker compose gives to it.
-service_group: ""
+# Name of the application; with service_compose the default is the name that docker compose gives to it.
+service_application: ""
 
 # "absent" removes the whole deployment and its history, but not its volumes.
 service_state: present

@@ -44,14 +44,14 @@ argument_specs:
         description: Whether to take the application over from docker compose on one of the machines, with its data.
         type: bool
         default: false
-      service_group:
-        description: Name of the deployment, which no other playbook uses. A unit of this deployment whose service is not in
+      service_application:
+        description: Name of the application, which no other playbook uses. A unit of this application whose service is not in
           the list any more is removed. It is required except with C(service_compose), where the default is the name that docker
           compose gives to the files.
         type: str
         default: ""
       service_state:
-        description: V(absent) removes the whole deployment and its history, but not its volumes.
+        description: V(absent) removes the whole application and its history, but not its volumes.
         type: str
         choices: [present, absent]
         default: present

@@ -2,7 +2,7 @@
 # An application belongs to the whole cluster: one host deploys for all, the first if it can.
 - name: deploy | Deploy the application, and wait until it is up
   flotilla.cluster.deploy:
-    name: "{{ service_group }}"
+    name: "{{ service_application }}"
     compose: "{{ service_compose }}"
     compose_variables: "{{ service_compose_variables }}"
     services: "{{ service_list }}"

@@ -316,7 +316,7 @@ class Deployer:
         folder = self._repository.folder / variables["quadlets"]
         if not folder.is_dir():
             return f"quadlets is '{variables['quadlets']}', which is no folder in the repository"
-        words = ["fleetctl", "start", "--replace", f"--prune={variables['service_group']}", f"{folder}/"]
+        words = ["fleetctl", "start", "--replace", f"--prune={variables['service_application']}", f"{folder}/"]
         # the exit status is judged below
         done = subprocess.run(words, capture_output=True, text=True, errors="replace", check=False)
         tell((done.stdout + done.stderr).rstrip())

@@ -31,7 +31,7 @@ class JobVariables:
     """The role's specification describes them."""
 
     compose: str = key("")
-    service_group: str = key("")
+    service_application: str = key("")
     service_compose_variables: Mapping[str, object] = key("", default_factory=dict)
     service_list: object = key("", default=())
     service_proxies: object = key("", default=())
@@ -68,7 +68,7 @@ def deploy_compose(cluster: Cluster, variables: Mapping[str, object], folder: Pa
     if given is None:
         raise RefusedError(f"git_variables: {error}" for error in errors)
     sources = Sources(
-        given.service_group,
+        given.service_application,
         given.compose.split(","),
         str(folder),
         given.service_compose_variables,

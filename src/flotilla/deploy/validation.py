@@ -290,7 +290,7 @@ def name_errors(application: str) -> list[str]:
     """Return the error of a name that no application can have, if it is one."""
     if APPLICATION_NAME.fullmatch(application):
         return []
-    hint = 'use up to 64 letters, digits, ".", "_" and "-" in service_group or --project-name'
+    hint = 'use up to 64 letters, digits, ".", "_" and "-" in service_application or --project-name'
     return [f'the name of the application is "{application}": {hint}']
 
 

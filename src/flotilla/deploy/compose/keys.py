@@ -40,7 +40,7 @@ _BUILDKIT = _refused("build the image yourself and set only `image`")
 
 #: "*" stands for a name. A key that is not listed goes with the one above it.
 KEYS: dict[str, Key] = {
-    "name": Key("name of the deployment (`service_group`), with which the names of its services begin"),
+    "name": Key("name of the application (`service_application`), with which the names of its services begin"),
     "version": Key("no effect, as with docker compose"),
     "include": _RESOLVED,
     "jobs.*": Key("a service with `schedule`. Runs that are missed are skipped, and none begins beside another one"),

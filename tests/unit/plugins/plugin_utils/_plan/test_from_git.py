@@ -47,7 +47,7 @@ def test_the_job_runs_on_one_machine_and_has_its_secrets_in_a_file():
     assert settings["files"] == {"login": "username=bot\npassword=t0p\n", "vault": "v\n"}
     assert settings["variables"] == {
         "service_allow_downtime": True,
-        "compose": "compose.yaml", "service_group": "shop", "service_compose_variables": {"A": "s3cret"}
+        "compose": "compose.yaml", "service_application": "shop", "service_compose_variables": {"A": "s3cret"}
     }  # fmt: skip
     options = parse_unit(plan.unit)
     check_requirements(options)
