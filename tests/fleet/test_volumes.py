@@ -275,7 +275,7 @@ def test_old_data_are_saved_before_they_are_replaced(machine: Machine) -> None:
     machine.write("old")
     assert machine.call("prepare") == "newest"
     assert machine.done == ["snapshots", "unlock", "backup", "snapshots", "restore"]
-    assert machine.snapshots[-1]["tags"][2:] == ["replaced", "old"]
+    assert machine.snapshots[-1]["tags"][2:] == ["replaced", "old", "folder:/data"]
     # and the next start changes nothing
     (machine.data / "rows").write_text("new")
     assert machine.call("prepare") == "new"
@@ -294,7 +294,7 @@ def test_a_restore_that_broke_off_is_finished_before_the_replica_starts(machine:
     machine.broken, machine.unit["NRestarts"] = "", "1"
     assert machine.call("prepare") == "newest"
     # what was half removed by then is no backup
-    assert [one["tags"][2:] for one in machine.snapshots[1:]] == [["replaced", "old"]]
+    assert [one["tags"][2:] for one in machine.snapshots[1:]] == [["replaced", "old", "folder:/data"]]
 
 
 def test_old_data_do_not_become_the_newest_backup(machine: Machine) -> None:
@@ -307,7 +307,7 @@ def test_old_data_do_not_become_the_newest_backup(machine: Machine) -> None:
         machine.call("save")
     assert machine.call("prepare") == "newest"
     machine.call("save")
-    assert machine.snapshots[-1]["tags"] == ["machine:here", "data:"]
+    assert machine.snapshots[-1]["tags"] == ["machine:here", "data:", "folder:/data"]
 
 
 @pytest.mark.parametrize(("up_since", "data"), [(0, "newest"), (5, "own")])

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, fields
+from datetime import datetime
 
 from .volumes import covers
 
@@ -45,3 +46,12 @@ class BackupState:
 
 
 BACKUP_FIELDS = tuple(one.name for one in fields(BackupState) if one.name != "revision")
+
+
+def parse_moment(text: str) -> datetime:
+    """Return a time in ISO 8601, or as backups are listed (``UTC``, ``UTC+01:00``); without a zone it is local.
+
+    Raises ValueError.
+    """
+    moment, utc, offset = text.partition(" UTC")
+    return datetime.fromisoformat(moment + (offset or "+00:00") if utc else text).astimezone()

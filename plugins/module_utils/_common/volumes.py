@@ -169,7 +169,7 @@ class VolumeStatus:
             return "nothing"
         if self.standby and self.standby.host:
             return f"changes since {time_text(self.standby.time)} (standby on {self.standby.host})"
-        return f"changes since {self.backup[:16].replace('T', ' ')} UTC" if self.backup else "everything"
+        return f"changes since {self.backup[:19].replace('T', ' ')} UTC" if self.backup else "everything"
 
 
 @dataclass(frozen=True)

@@ -48,6 +48,8 @@ def plan_volume_restore(
             hint = f"{', '.join(silent)} did not answer, so run this again when it is back"
         return VolumeRestorePlan([f"{unit} is on none of {asked}: {hint}"], {}, {}, "")
     backups = {name: backup["id"] for name, backup in candidates.items() if again or not backup["is_there"]}
+    if refusals := [f"on {name}: {candidates[name]['refusal']}" for name in backups if candidates[name].get("refusal")]:
+        return VolumeRestorePlan(refusals, {}, {}, "")
     told = {}
     for name, backup in candidates.items():
         fate = "will be replaced by" if name in backups else "have been restored already from"

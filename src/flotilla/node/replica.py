@@ -39,6 +39,7 @@ _SETTINGS = re.compile(rf"^Backup=({FILES}/\S+)$", re.MULTILINE)
 _ANONYMOUS = re.compile("[0-9a-f]{64} ?$")
 #: In place of a backup's id, with a time in ISO 8601 behind it or none: the newest backup until then.
 NEWEST = "newest:"
+LOSS_SECONDS = 86400  # as long as the notice of a failover to a standby lasts
 NEVER = datetime.fromtimestamp(0, UTC)
 MOUNTS = '{{or (index .Config.Labels "flotilla.unit") .Name}} {{json .Mounts}}'
 
@@ -73,6 +74,12 @@ class Record:
     """Whether the replica was stopped here, and no backup has succeeded since."""
     restored_by_hand: bool = False
     """Whether a person has had them restored since their last backup."""
+    sources: dict[str, str] = field(default_factory=dict)
+    """The volume or folder of the machine behind each folder of the container that is saved."""
+    loss: str = ""
+    """A warning about the volumes that a restore has left empty."""
+    loss_until: float = 0.0
+    """Until when backups repeat that warning, in seconds since the epoch."""
 
 
 def needed(backups: Sequence[Backup], record: Record, machine: str, empty: bool) -> Backup | None:
@@ -115,7 +122,7 @@ def other_data(unit: str, backups: Sequence[Backup], lineage: str) -> str:
         return ""
     return (
         f"it does not have the data of {len(others)} of its backups, which are kept: restore the newest with "
-        f"volume_restore.yml and volume_time={(others[-1].time + timedelta(seconds=1)).isoformat(timespec='seconds')}, "
+        f"volume_restore.yml and volume_time={others[-1].time.isoformat(timespec='seconds')}, "
         f"or remove them with 'fleetctl volumes prune {unit}' on its machine"
     )
 
@@ -128,16 +135,33 @@ def later_date(backups: Sequence[Backup], now: datetime) -> datetime | None:
     return backups[-1].time + timedelta(seconds=1) if backups and backups[-1].time >= now else None
 
 
+def _is_made_by(made: datetime, moment: datetime) -> bool:
+    """Whether a backup's time is not after a moment. Times are listed in whole seconds, and people copy those."""
+    return made <= moment or made.replace(microsecond=0) == moment
+
+
+def find_left_out(backup: Backup, sources: Mapping[str, str]) -> dict[str, str]:
+    """Return those of ``Record.sources`` that a backup does not have, as they were mounted after it was made."""
+    saved = [source for folder, source in sources.items() if folder in (backup.folders or sources)]
+    return {folder: source for folder, source in sources.items() if not any(covers(one, source) for one in saved)}
+
+
+def describe_restore(backup: Backup, sources: Mapping[str, str], now: datetime) -> str:
+    """Return a backup's description, with the volumes that its restore does not touch."""
+    names = ", ".join(find_left_out(backup, sources).values())
+    return described(backup, now) + (f" (not in it, and left unchanged: {names})" if names else "")
+
+
 def chosen(backups: Iterable[Backup], moment: datetime) -> Backup | None:
     """The newest backup that is not younger than a moment, of data that were the replica's when they were saved."""
-    until = (backup for backup in backups if backup.time <= moment and not backup.old)
+    until = (backup for backup in backups if _is_made_by(backup.time, moment) and not backup.old)
     return max(until, key=lambda backup: backup.time, default=None)
 
 
 def is_restored(record: Record, backup: Backup | None, moment: datetime) -> bool:
     """Whether data are from the newest backup until a moment already, which may have been removed since."""
     restored = datetime.fromisoformat(record.restored) if record.restored else NEVER
-    return (backup.time if backup else NEVER) <= restored <= moment and restored != NEVER
+    return (backup.time if backup else NEVER) <= restored and _is_made_by(restored, moment) and restored != NEVER
 
 
 def age(seconds: float) -> str:
@@ -272,7 +296,8 @@ class Replica:
         self.places = list(folders.values())
         self.names = sorted({source for source in sources.values() if is_folder(source) or "/" not in source})
         data = {folder: place for folder, place in folders.items() if folder not in holders}
-        self.keep(container=self.container, folders=data, **({"lost": True} if lost else {}))
+        saved = {folder: sources[folder] for folder in self.folders}
+        self.keep(container=self.container, folders=data, sources=saved, **({"lost": True} if lost else {}))
 
     def keep(self, **changes: Any) -> None:
         """Change this machine's record."""
@@ -354,23 +379,39 @@ class Replica:
     def restore(self, backup: Backup, known: Sequence[Backup], is_old: bool) -> None:
         """Put a backup in place of what is there, which is saved first. What breaks off is done again.
 
+        A volume that the backup does not have stays as it is.
+
         :arg known: all backups, the oldest first
         :arg is_old: whether what is there was the replica's some time ago only
         """
-        said = described(backup, datetime.now(UTC))
+        said = describe_restore(backup, self.record.sources, datetime.now(UTC))
         tell(f"restores {said}")
         notify(f"STATUS=restores {said}\n{GOES_ON}")
         self.keep(restore=backup.id)
         if self.record.removed != backup.id and any(map(children, self.folders.values())):
             self.save(self.folders, known, REPLACED, *([OLD] if is_old else []))
         self.keep(removed=backup.id)
-        for place in self.folders.values():
+        left_out = find_left_out(backup, self.record.sources)
+        folders = {folder: place for folder, place in self.folders.items() if folder not in left_out}
+        for place in folders.values():
             _empty(Path(place), {Path(other) for other in self.folders.values()})
-        self.repository.restore(backup, self.folders)
+        self.repository.restore(backup, folders)
+        self._report_empty(backup, [name for folder, name in left_out.items() if not children(self.folders[folder])])
         times = {"restored": backup.time.isoformat(), "seen": known[-1].time.isoformat()}
         self.keep(restore="", removed="", lost=False, places=self.places, lineage=backup.lineage, **times)
         tell(f"restored {said}")
         (STATE / f"restored-{self.container}").write_text(f"volumes are from {said} when it started")
+
+    def _report_empty(self, backup: Backup, names: Sequence[str]) -> None:
+        """Have the cluster raise a notice if a restore has left these volumes empty."""
+        loss = (
+            f"it has started with nothing in {', '.join(names)}, which the backup of {backup.time:%Y-%m-%d %H:%M:%S %Z}"
+            " does not have: if there were data, copy them from the machine that it ran on before"
+        )
+        self.keep(loss=loss if names else "", loss_until=datetime.now(UTC).timestamp() + LOSS_SECONDS)
+        if names:
+            tell(loss)
+            self.state(warning=loss)
 
 
 def _empty(folder: Path, volumes: Collection[Path]) -> None:

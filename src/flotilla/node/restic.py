@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote, unquote
 
 from ..client.errors import CtlError
 from ..common.sd_notify import notify
@@ -30,6 +31,8 @@ RESTORED = "restored"
 """Tag of the first backup after a restore that a person has asked for."""
 MACHINE, LINEAGE = "machine:", "data:"
 """Beginnings of the tags for :attr:`Backup.machine` and :attr:`Backup.lineage`."""
+FOLDER = "folder:"
+"""Beginning of the tag for each of :attr:`Backup.folders`, which is quoted, as restic splits tags at commas."""
 ALIVE = 2.0  # seconds between two signs for systemd that a program goes on, and two looks whether it may
 GOES_ON = "EXTEND_TIMEOUT_USEC=90000000"
 STALL = 120.0
@@ -91,6 +94,8 @@ class Backup:
     old: bool = False
     lineage: str = ""
     restored: bool = False
+    folders: tuple[str, ...] = ()
+    """Where the container had the volumes that are in it; empty for a snapshot that does not tell."""
 
 
 def read_backups(text: str) -> list[Backup]:
@@ -102,8 +107,11 @@ def read_backups(text: str) -> list[Backup]:
             next((tag.removeprefix(kind) for tag in tags if tag.startswith(kind)), "") for kind in (MACHINE, LINEAGE)
         )
         made = datetime.fromisoformat(snapshot["time"])
+        folders = tuple(unquote(tag.removeprefix(FOLDER)) for tag in tags if tag.startswith(FOLDER))
         backups.append(
-            Backup(snapshot["short_id"], made, machine, REPLACED in tags, OLD in tags, lineage, RESTORED in tags)
+            Backup(
+                snapshot["short_id"], made, machine, REPLACED in tags, OLD in tags, lineage, RESTORED in tags, folders
+            )
         )
     return sorted(backups, key=lambda backup: backup.time)
 
@@ -267,6 +275,7 @@ class Repository:
         """
         self.restic("unlock")  # removes locks of those that are dead, or have not renewed them for half an hour
         options = [f"--tag={tag}" for tag in tags] + ([f"--time={date.astimezone():%Y-%m-%d %H:%M:%S}"] if date else [])
+        options += [f"--tag={FOLDER}{quote(folder)}" for folder in sorted(folders)]
         options += ["--exclude=" + re.sub(r"[][*?\\]", r"\\\g<0>", f"{MOUNTS}{path}") for path in without]
         try:
             self.restic("backup", "--quiet", *options, ".", folders=folders)

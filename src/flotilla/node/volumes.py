@@ -23,8 +23,9 @@ from pathlib import Path
 from typing import Any
 
 from ..client.errors import CtlError, UsageError
+from ..client.restores import judge_restore
 from ..client.session import Session, local_machine_id, out, tell
-from ..common.backups import BackupState
+from ..common.backups import BackupState, parse_moment
 from ..common.sd_notify import notify
 from . import restic
 from .replica import (
@@ -33,9 +34,11 @@ from .replica import (
     Replica,
     children,
     chosen,
+    describe_restore,
     described,
     docker_each,
     expired,
+    find_left_out,
     is_here,
     is_restored,
     other_data,
@@ -245,7 +248,8 @@ def _save(replica: Replica, volumes: Sequence[str]) -> None:
             elif backups and _systemd(replica.unit, "ActiveState") != "deactivating":
                 replica.state(unsaved_on=here, error="")
             if backups:
-                warnings = _prune(replica, backups), other_data(replica.unit, backups, replica.record.lineage)
+                loss = replica.record.loss if datetime.now(UTC).timestamp() < replica.record.loss_until else ""
+                warnings = loss, _prune(replica, backups), other_data(replica.unit, backups, replica.record.lineage)
                 if warning := "; ".join(filter(None, warnings)):
                     tell(warning)
                 replica.state(warning=warning)
@@ -354,7 +358,7 @@ def _give_up(session: Session, name: str, fields: Sequence[str], what: str) -> N
 def _find(replica: Replica, moment: str) -> None:
     """The newest backup until a moment, as JSON, with what it would replace; for volume_restore.yml."""
     try:
-        until = datetime.fromisoformat(moment).astimezone()
+        until = parse_moment(moment)
     except ValueError:
         raise UsageError(f"{moment!r} is not a valid time: use 2026-12-20T10:00, or with its zone +01:00") from None
     backups = replica.repository.backups()
@@ -366,8 +370,13 @@ def _find(replica: Replica, moment: str) -> None:
     if backup is None:
         first = f"the oldest is {described(backups[0], datetime.now(UTC))}" if backups else "there is none at all"
         raise CtlError(f"{replica.unit} has no backup until {until:%Y-%m-%d %H:%M:%S %Z}: {first}")
-    answer = {"id": backup.id, "told": described(backup, datetime.now(UTC)), "folders": list(replica.record.folders)}
-    out(json.dumps({**answer, "is_there": is_there}))
+    left_out = find_left_out(backup, replica.record.sources)
+    folders = [folder for folder in replica.record.folders if folder not in left_out]
+    told = describe_restore(backup, replica.record.sources, datetime.now(UTC))
+    refusal = judge_restore(replica.session, replica.unit, local_machine_id())
+    if left_out and not folders:
+        refusal = f"{replica.unit} has none of its volumes in {told}: give a later volume_time"
+    out(json.dumps({"id": backup.id, "told": told, "folders": folders, "is_there": is_there, "refusal": refusal}))
 
 
 def _unsaved() -> None:

@@ -12,7 +12,9 @@ from datetime import datetime
 
 from ...client import wait
 from ...client.errors import CtlError, UnreachableError, UsageError
+from ...client.restores import judge_restore
 from ...client.session import err, out
+from ...common.backups import parse_moment
 from ...common.machine_requests import COPY_SECONDS, RESTORE, VolumeTask
 from ...common.volume_moves import MoveFailedError, follow
 from ...common.volumes import BACKUP, STANDBY, MovePlan, MoveRequest, VolumeStatus, time_text
@@ -22,20 +24,25 @@ from .volumes import GONE, await_units, chosen, do, measured
 
 def _moment(text: str) -> str:
     try:
-        return datetime.fromisoformat(text).astimezone().isoformat() if text else ""
+        return parse_moment(text).isoformat() if text else ""
     except ValueError:
         raise UsageError(f"--time is {text!r}: give one such as 2026-12-20T10:00, or with its zone +01:00") from None
+
+
+def _refuse_other_writers(context: Context, status: VolumeStatus) -> None:
+    if refusal := judge_restore(context.session, status.saved_by, status.volume.machine):
+        raise CtlError(refusal)
 
 
 def _in_place(context: Context, status: VolumeStatus, moment: str) -> None:
     name, machine = status.volume.name, status.volume.machine
     units = context.session.client.units_named(set(status.units))
-    if running := [one for one in status.writers if one != status.saved_by and units[one].desired_state == "launched"]:
-        raise CtlError(f"{', '.join(running)} writes to {name} too: first stop that with 'flotilla stop'")
+    _refuse_other_writers(context, status)
     task = VolumeTask(RESTORE, name, source=moment, units=(status.saved_by,))
     (found,) = do(context, machine, task)
-    err(f"All volumes of {status.saved_by} get the data of {found.text}. What they have is saved as one more backup.")
+    err(f"The volumes of {status.saved_by} get the data of {found.text}. What they have is saved as one more backup.")
     confirm(context, "Restore?")
+    _refuse_other_writers(context, status)  # the question may have been open for long
     do(context, machine, replace(task, final=True))
     if units[status.saved_by].desired_state != "launched":
         out(f"{name} is restored when {status.saved_by} starts: run 'flotilla start'.")

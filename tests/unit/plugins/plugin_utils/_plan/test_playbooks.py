@@ -91,6 +91,12 @@ def backup(is_there):
     return {"stdout": json.dumps({"id": "b1", "told": "that of noon", "folders": ["/a", "/b"], "is_there": is_there})}
 
 
+def test_no_volume_is_restored_if_one_machine_refuses():
+    refused = {"stdout": json.dumps({**json.loads(backup(False)["stdout"]), "refusal": "web writes too"})}
+    plan = restored(a=backup(False), b=refused)
+    assert (plan.problems, plan.backups) == (["on b: web writes too"], {})
+
+
 def test_volumes_are_restored_once_unless_that_is_asked_for():
     answers = {"a": backup(False), "b": backup(True), "c": {"stdout": ""}, "d": {"unreachable": True}}
     plan = restored(**answers)
