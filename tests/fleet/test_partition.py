@@ -75,7 +75,7 @@ async def test_a_run_unit_goes_on_and_after_healing_there_is_one(pair: Pair) -> 
 async def test_a_stop_unit_never_runs_on_both(pair: Pair, meanwhile: str) -> None:
     """Whatever its owner does about it while the machine is cut off, and though the unit does not stop by itself."""
     await on_a(pair, "u.service", "OnPartition=stop\n")
-    pair.a.agent.grace = pair.b.engine.grace = 4
+    pair.a.agent.stops.grace = pair.b.engine.grace = 4
     pair.a.systemd.slow.add("u.service")
     pair.a.systemd.let_stop.clear()
     both = 0

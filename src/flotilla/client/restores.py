@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from ..common.unit.name import name_timer
 from ..common.unit.records import HAS_RUN, Unit, UnitState
 from ..common.volumes import VolumeStatus, overlaps
 from .applications import Cluster
@@ -20,13 +21,9 @@ def find_other_writers(saver: str, statuses: Sequence[VolumeStatus]) -> dict[str
     return {unit: one.volume.name for one in shared for unit in one.writers if unit != saver}
 
 
-def _name_timer(service: str) -> str:
-    return f"{service.removesuffix('.service')}.timer"
-
-
 def _may_run(name: str, units: Mapping[str, Unit], states: Iterable[UnitState]) -> bool:
     """Whether a unit runs, or may be started at any moment by fleet or by its timer."""
-    starters = (units[one] for one in (name, _name_timer(name)) if one in units)
+    starters = (units[one] for one in (name, name_timer(name)) if one in units)
     return any(one.desired_state == "launched" and one.reason != HAS_RUN for one in starters) or any(
         one.name == name and one.active not in ("inactive", "failed") for one in states
     )
@@ -40,7 +37,7 @@ def judge_restore(session: Session, saver: str, machine: str) -> str:
     here = [one for one in Cluster(session).volume_statuses() if one.volume.machine == machine]
     if not (writers := find_other_writers(saver, here)):
         return ""
-    units = session.client.units_named({*writers, *map(_name_timer, writers)})
+    units = session.client.units_named({*writers, *map(name_timer, writers)})
     states = session.client.states_named(set(writers))
     running = [f"{name} writes to {volume} too" for name, volume in writers.items() if _may_run(name, units, states)]
     hint = "first stop that with 'flotilla stop', and let a running job end"

@@ -14,6 +14,7 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
+from ..common.unit.name import name_timer
 from .clock import now, trusted_until
 from .model import LAUNCHED, LOADED
 from .state_files import StateFiles
@@ -61,18 +62,26 @@ def _service_of(record: dict[str, Any]) -> str:
     return str([*record.get("services", ()), record.get("name")][0])
 
 
+def _must_stop(record: dict[str, Any]) -> bool:
+    """Whether the unit of a record is fenced and may be running: a scheduled job runs while it is only loaded."""
+    return record.get("fenced") is True and (record.get("job") == LAUNCHED or record.get("is_job") is True)
+
+
 def fence(state_files: StateFiles, grace: float) -> None:
     """Stop what must not run beside a copy elsewhere: fleetd hangs, and nobody else on this machine will do it.
 
     What does not stop within half of the ``grace`` (seconds) is killed.
     """
     records = {name: state_files.read(name) for name in state_files.names("unit-")}
-    fenced = {name: r for name, r in records.items() if r.get("fenced") is True and r.get("job") == LAUNCHED}
+    fenced = {name: r for name, r in records.items() if _must_stop(r)}
+    units = set(map(_service_of, fenced.values()))
     stops = {}
     for record_name, record in fenced.items():
         unit = _service_of(record)
         log.warning("stopping %s, because fleetd does not look after it", unit)
-        stops[record_name] = subprocess.Popen(["systemctl", "stop", "--", unit])
+        # the timer first, or it could start the job again
+        timers = units & {name_timer(unit)} if record.get("is_job") else ()
+        stops[record_name] = subprocess.Popen(["systemctl", "stop", "--", *timers, unit])
     end = time.monotonic() + grace / 2
     for record_name, process in stops.items():
         unit = _service_of(fenced[record_name])

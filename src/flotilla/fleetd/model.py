@@ -98,6 +98,11 @@ class Unit:
     def is_global(self) -> bool:
         return self.needs.is_global
 
+    @property
+    def is_job(self) -> bool:
+        """Whether it is a scheduled job or a migration of an application."""
+        return self.mark("Job") == "true"
+
     def writes(self, volume: str) -> bool:
         """Whether it belongs to an application, and its container writes to a volume or folder."""
         return self._names("Volume", volume)

@@ -174,3 +174,8 @@ def expand(text: str, name: str) -> str:
     ):
         text = text.replace(specifier, value)
     return text
+
+
+def name_timer(service: str) -> str:
+    """Return the name of the timer that starts a service by default."""
+    return f"{service.removesuffix('.service')}.timer"

@@ -228,6 +228,7 @@ def render(service: Service, application: str) -> str:
     # what a standby machine has to have
     marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
+    marks += [("Job", "true")] if service.ends else []
     marks += [("BeforeMove", json.dumps(service.before_move))] if service.before_move else []
     kind = [
         # a job has no time by which it must have ended
@@ -270,5 +271,6 @@ def render(service: Service, application: str) -> str:
 def beside(service: Service) -> Sections:
     """Return the section that places a sidekick on the machine of its replica."""
     if not service.is_global:
-        return {"X-Fleet": [("MachineOf", service.unit("%i")), *_moves(service)]}
+        fence = [option for option in _fleet(service) if option[0] == "OnPartition"] if service.schedule else []
+        return {"X-Fleet": [("MachineOf", service.unit("%i")), *_moves(service), *fence]}
     return {"X-Fleet": [("Global", "true"), *_metadata(service)]}

@@ -22,25 +22,26 @@ from typing import Any
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
 from ...common.layout import installed
-from ...common.unit.file import parse_unit, requirements, runs_once, serialize
+from ...common.unit.file import parse_unit, requirements, serialize
 from ...common.unit.name import is_quadlet
 from ...common.unit.quadlet import pod_of
 from ..files import Cipher, FileError, FileStore
 from ..keys import Keys
-from ..model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState, digest_of
+from ..model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState
 from ..presence import Lease
 from ..state_files import StateFiles
 from ..systemd import ActiveState, Ended, StopCanceledError, Systemd, SystemdError
 from .assignments import Assignments
 from .failures import Failures
-from .fencing import Fence, stop_in_time
+from .fencing import Fence
 from .files import UnitFiles
 from .installer import Installer
-from .local import GivenUp, Local, LocalUnits, Step, Way, next_step, way_to
+from .local import GivenUp, Local, LocalUnits, Step, Way, choose_way, make_local, next_step
 from .quadlets import Quadlets
 from .relocation import Relocation
 from .starts import awaits, why_not_started
 from .states import AT_REST, NotUpError, Overtaken, Publisher, UnitStates
+from .stops import Stops
 from .volumes import VolumeGuard
 
 log = logging.getLogger(__name__)
@@ -74,7 +75,6 @@ class Agent:
         self.systemd = systemd
         self.units_directory = units_directory
         self.relocation = Relocation(installed())
-        self.grace = grace
         self.draining = False
         self.errors: dict[str, str] = {}
         """What keeps units from being as they are wanted."""
@@ -85,6 +85,7 @@ class Agent:
         self.failures = Failures(self.wanted, self._restart, self.publisher.changed)
         self.states.on_transition = self.failures.on_state
         self.fence = Fence(state_files, self.publisher, self._on_fence)
+        self.stops = Stops(self.local, self.states, self.fence, grace)
         self.installer = Installer(systemd)
         self.volumes = VolumeGuard(self.assignments, client, keys, machine_id, units_directory.parent / "volumes")
         self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
@@ -155,6 +156,7 @@ class Agent:
         if names:
             log.warning("%s: %s", reason, ", ".join(sorted(names)))
         for name in names:
+            self.stops.enforce_fence(name)
             self._kick(name)
 
     def _kick_awaiting(self, more: Iterable[str] = ()) -> None:
@@ -228,7 +230,7 @@ class Agent:
             if want is None and not self.assignments.known and not self.draining:
                 return
             have = self._check_given_up(name, want, have)
-            way = self._way(want, have)
+            way = choose_way(want, have, self.units_directory, self.states.get(name, AT_REST))
             step = next_step(want, have, way)
             if step is Step.NOTHING:
                 return
@@ -295,20 +297,6 @@ class Agent:
         if pod in self.errors:
             raise NotUpError(f"its pod {pod} does not start: {self.errors[pod]}")
 
-    def _way(self, want: Assignment | None, have: Local | None) -> Way:
-        """How new content would reach the unit now."""
-        if want is None or have is None or have.once or have.is_copy_of(want):
-            return Way.RESTART
-        before = (self.units_directory / want.name).read_text(encoding="utf-8", errors="surrogateescape")
-        if digest_of(before) != have.digest:  # an update was cut off, and nobody knows how far it got
-            way = Way.RELOAD if requirements(want.name, want.options).update_by == "reload" else Way.RESTART
-        else:
-            way = way_to(want.options, parse_unit(before))
-        state = self.states.get(want.name, AT_REST)
-        # what has run to its end and counts as up (RemainAfterExit) has nothing that could replace itself
-        is_up = state.active in ("active", "reloading") and state.sub != "exited"
-        return way if way is Way.REWRITE or (is_up and have.reloads) else Way.RESTART
-
     async def _install(self, want: Assignment, have: Local | None) -> None:
         service = next(iter(await self.quadlets.make(want)), want.name)
         other = self.local.unit_of(service)
@@ -319,7 +307,7 @@ class Agent:
         stale = have is not None or await self.systemd.is_loaded(service)
         await self._write(want, reload=stale)
         self.files.release(want.name, serialize(want.options))
-        self._set_local(want.name, await self._local_of(want))
+        self._set_local(want.name, make_local(want, await self.quadlets.make(want)))
         if want.desired == LOADED:
             await self.states.ask(want.name)
 
@@ -335,11 +323,6 @@ class Agent:
         stale = [part for part in parts if changed[part] and await self.systemd.is_loaded(part.name)]
         install = self.installer.install
         await asyncio.gather(install(own, enable, reload), *(install(part, False, part in stale) for part in parts))
-
-    async def _local_of(self, want: Assignment) -> Local:
-        fenced = requirements(want.name, want.options).on_partition == "stop"
-        services = tuple(await self.quadlets.make(want))
-        return Local(want.digest, want.hash, fenced=fenced, once=runs_once(want.options), services=services)
 
     async def _update(self, want: Assignment, have: Local, way: Way) -> None:
         """Bring new content to a unit that runs on meanwhile; where it does not come up, the old file comes back."""
@@ -361,8 +344,8 @@ class Agent:
             why = f": {told}" if told != status else ""
             raise NotUpError(f"its new version did not come up, and the old one still runs{why}")
         self.files.release(want.name, serialize(want.options))
-        new = replace(await self._local_of(want), job=have.job, revision=want.revision, reloads=have.reloads)
-        self._set_local(want.name, new)
+        new = make_local(want, await self.quadlets.make(want))
+        self._set_local(want.name, replace(new, job=have.job, revision=want.revision, reloads=have.reloads))
 
     async def _start(self, want: Assignment, have: Local) -> None:
         name = want.name
@@ -443,10 +426,7 @@ class Agent:
 
     async def _stop(self, name: str, have: Local, want: Assignment | None) -> None:
         service = self.local.service_of(name)
-        if self.fence.is_up and have.fenced:
-            await stop_in_time(self.systemd, service, self.grace)
-        else:
-            await self.systemd.stop(service)
+        await self.stops.stop(name)
         if not have.is_copy_of(want):
             for part in self.local.alone(name, running=True):  # they are run again with the next version
                 with suppress(StopCanceledError):  # a unit that has just come needs it
@@ -504,6 +484,7 @@ class Agent:
         local = self.local.get(name)
         if local is not None:
             self.states.on_signal(name, state)
+            self.stops.enforce_fence(name)
             if local.pending and not self.states.is_at_rest(name):
                 self._set_local(name, replace(local, pending=False))
         if state.active == "active":
@@ -545,6 +526,7 @@ class Agent:
         """Read the states of all local units anew, after a (re)connection."""
         await self.states.ask(*self.local)
         for name, local in list(self.local.items()):
+            self.stops.enforce_fence(name)
             if local.job != LAUNCHED or local.done or self.states[name].active != "inactive":
                 continue
             if local.pending:

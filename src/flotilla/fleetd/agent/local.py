@@ -13,12 +13,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from ...common.unit.file import UnitFileError, parse_unit, requirements, unit_hash
+from ...common.unit.file import UnitFileError, parse_unit, requirements, runs_once, unit_hash
 from ...common.unit.name import UnitNameError, is_part, is_quadlet, is_template, validate_unit_name
 from ...common.unit.option import UnitOption
 from ...common.unit.quadlet import implied_by, own_options, service_of, triggered
-from ..model import LAUNCHED, LOADED, Assignment, JobState, digest_of
+from ..model import LAUNCHED, LOADED, Assignment, JobState, Unit, digest_of
 from ..state_files import StateFiles
+from ..systemd import ActiveState
 
 log = logging.getLogger(__name__)
 
@@ -113,9 +114,41 @@ class Local:
     services: tuple[str, ...] = ()
     """systemd's units of a Quadlet, its own first, and those of its parts; any other unit is its own."""
     given_up: GivenUp | None = None
+    is_job: bool = False
+    """It is a scheduled job or a migration of an application. The first kind runs while it is only loaded."""
 
     def is_copy_of(self, want: Assignment | None) -> bool:
         return want is not None and want.digest == self.digest
+
+
+_FLAGS = ("stopped", "fenced", "once", "done", "pending", "reloads", "is_job")
+
+
+def make_local(want: Assignment, services: Iterable[str]) -> Local:
+    """Return the record of a unit that has just been installed, as these ``services`` if it is a Quadlet."""
+    unit = Unit(want.name, want.options)
+    return Local(
+        want.digest,
+        want.hash,
+        fenced=unit.needs.on_partition == "stop",
+        once=runs_once(want.options),
+        services=tuple(services),
+        is_job=unit.is_job,
+    )
+
+
+def choose_way(want: Assignment | None, have: Local | None, directory: Path, state: ActiveState) -> Way:
+    """Return how new content would reach a unit now. Reads its present file in ``directory``."""
+    if want is None or have is None or have.once or have.is_copy_of(want):
+        return Way.RESTART
+    before = (directory / want.name).read_text(encoding="utf-8", errors="surrogateescape")
+    if digest_of(before) != have.digest:  # an update was cut off, and nobody knows how far it got
+        way = Way.RELOAD if requirements(want.name, want.options).update_by == "reload" else Way.RESTART
+    else:
+        way = way_to(want.options, parse_unit(before))
+    # what has run to its end and counts as up (RemainAfterExit) has nothing that could replace itself
+    is_up = state.active in ("active", "reloading") and state.sub != "exited"
+    return way if way is Way.REWRITE or (is_up and have.reloads) else Way.RESTART
 
 
 def check_runnable(name: str) -> None:
@@ -211,7 +244,7 @@ class LocalUnits(dict[str, Local]):
         except UnitNameError:
             return
         job: JobState = LAUNCHED if record.get("job") == LAUNCHED else LOADED
-        flags = {flag: record.get(flag) is True for flag in ("stopped", "fenced", "once", "done", "pending", "reloads")}
+        flags = {flag: record.get(flag) is True for flag in _FLAGS}
         revision, services = record.get("revision"), record.get("services")
         names = tuple(map(str, services)) if isinstance(services, list) else ()
         count = revision if isinstance(revision, int) else 0

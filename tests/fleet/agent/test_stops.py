@@ -1,0 +1,79 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""How a machine stops the units of applications, with the texts that deployments give them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from fakes import Rig
+from support.wait import wait_async
+
+from flotilla.common.unit.file import parse_unit
+from flotilla.deploy.render.units import units_of
+from flotilla.fleetd.fence_command import fence
+from flotilla.fleetd.model import Assignment
+from flotilla.fleetd.systemd import ActiveState
+from flotilla.spec.deployment import Deployment
+from flotilla.spec.service import Service
+
+DB = Service(name="db", image="db", data=("data",), standby_seconds=30)
+JOB = Service(name="job", image="job", schedule="daily", standby_seconds=30)
+
+
+def assign(*services: Service) -> list[Assignment]:
+    units = (one for one in units_of(Deployment("shop", services)) if one.state != "inactive")
+    return [Assignment(one.name, tuple(parse_unit(one.content)), one.state, revision=1) for one in units]
+
+
+async def deploy(folder: Path, *services: Service) -> Rig:
+    rig = Rig(folder)
+    await rig.list(*assign(*services))
+    return rig
+
+
+def begin_run(rig: Rig) -> None:
+    rig.systemd.active["job.service"] = ""
+    rig.systemd.on_state("job.service", ActiveState("", "activating", "start"))
+
+
+def raise_fence(rig: Rig) -> None:
+    rig.agent.fence.is_up = True
+    rig.agent._on_fence("cut off")
+
+
+async def await_running(rig: Rig, *names: str) -> None:
+    await wait_async(f"only {names} run", 10, lambda: set(rig.systemd.active) == set(names))
+
+
+async def test_a_fence_ends_a_job_and_its_timer(tmp_path: Path) -> None:
+    rig = await deploy(tmp_path, DB, JOB)
+    begin_run(rig)
+    raise_fence(rig)
+    await await_running(rig)
+    begin_run(rig)  # the timer's last moment
+    await await_running(rig)
+    rig.agent.fence.is_up = False
+    rig.agent._on_fence("back")
+    await await_running(rig, "db@1.service", "job.timer")
+
+
+async def test_a_fence_kills_what_was_stopping_already(tmp_path: Path) -> None:
+    rig = await deploy(tmp_path, DB)
+    rig.systemd.slow.add("db@1.service")
+    rig.systemd.let_stop.clear()
+    await rig.list()
+    raise_fence(rig)
+    await await_running(rig)
+
+
+async def test_a_job_is_fenced_without_fleetd(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
+    rig = await deploy(tmp_path, JOB)
+    (tmp_path / "systemctl").symlink_to("/bin/echo")
+    monkeypatch.setenv("PATH", str(tmp_path))
+    fence(rig.state_files, grace=20)
+    assert "stop -- job.timer job.service" in capfd.readouterr().out.splitlines()
