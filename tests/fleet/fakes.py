@@ -211,6 +211,9 @@ class Consenting(Etcd):
     async def prefix(self, prefix: str, keys_only: bool = False) -> RangeResult:
         return self.listing
 
+    async def get(self, key: str) -> KV | None:
+        return None
+
     async def txn(self, compares: Sequence[Json], success: Sequence[Json]) -> TxnResult:
         return TxnResult(self.agrees, 1, (), 0)
 

@@ -35,6 +35,8 @@ CREATE, UPDATE, REMOVE = "create", "update", "remove"
 KEPT = 10
 #: The section of a unit file that says which application (``Group``) and service (``Service``) it belongs to.
 SECTION = "X-Flotilla"
+#: How the names of the slices begin that order the services of applications at a shutdown.
+ORDER_SLICE = "flotilla_order-"
 APPLICATION_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 
 

@@ -377,7 +377,7 @@ argument_specs:
       after:
         description: >-
           Services of the same deployment that have to be up before this one is deployed, or have run when they are
-          C(once). It applies during a deployment, not when machines boot.
+          C(once). It stops before them.
         type: list
         elements: str
       once:

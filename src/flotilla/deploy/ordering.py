@@ -9,11 +9,16 @@ A service under a new name is up before the old one goes, unless their claims co
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from typing import TypeVar
 
-from ..common.releases import ReleaseUnit
+from ..common.releases import ReleaseUnit, StoredUnit
 from ..common.unit.glob import glob_match
 from ..common.unit.name import template_of
+from ..spec import order
+from ..spec.deployment import Deployment
 from .stored import claims_of, placement_of
+
+U = TypeVar("U", ReleaseUnit, StoredUnit)
 
 
 def _matches(patterns: Iterable[tuple[str, ...]], names: Iterable[str]) -> set[tuple[str, str]]:
@@ -41,8 +46,27 @@ def _in_the_way(coming: Sequence[ReleaseUnit], going: Sequence[ReleaseUnit], bef
     }
 
 
+def group_by_level(units: Sequence[U], description: str) -> list[list[U]]:
+    """Return units in groups, each of which depends only on earlier ones, by the description of their release."""
+    deployment = Deployment.from_json(description) if units else None
+    levels, groups = order.levels(deployment.services if deployment else ()), dict[int, list[U]]()
+    for unit in units:
+        groups.setdefault(levels.get(unit.service, 0), []).append(unit)
+    return [groups[level] for level in sorted(groups)]
+
+
+def _order_removals(going: Iterable[ReleaseUnit], description: str) -> list[ReleaseUnit]:
+    """Return these units with the state absent, dependants first."""
+    absent: list[ReleaseUnit] = []
+    for group in reversed(group_by_level(sorted(going, key=lambda one: one.name), description)):
+        # one name is enough: the rollout waits for the whole step that has it
+        after = tuple(one.name for one in absent[-1:])
+        absent += [ReleaseUnit(one.name, "absent", after=after, service=one.service) for one in group]
+    return absent
+
+
 def in_order(
-    coming: Sequence[ReleaseUnit], going: Sequence[ReleaseUnit], before: Mapping[str, str]
+    coming: Sequence[ReleaseUnit], going: Sequence[ReleaseUnit], before: Mapping[str, str], description: str
 ) -> tuple[ReleaseUnit, ...]:
     """Return the units that come, between those that go first and those that go last, which have the state absent.
 
@@ -50,9 +74,11 @@ def in_order(
 
     :param going: with the contents that they have until then
     :param before: the contents of all units until then, by name
+    :param description: of the release that has the units that go
     """
     first = _in_the_way(coming, going, before) if coming and going else set()
-    absent = [
-        ReleaseUnit(unit.name, "absent", service=unit.service) for unit in sorted(going, key=lambda one: one.name)
-    ]
-    return (*(one for one in absent if one.name in first), *coming, *(one for one in absent if one.name not in first))
+    return (
+        *_order_removals((one for one in going if one.name in first), description),
+        *coming,
+        *_order_removals((one for one in going if one.name not in first), description),
+    )

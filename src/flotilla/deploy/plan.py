@@ -166,14 +166,17 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         if one.state == "launched" and claims_of(one.content).container and not _is_migration(one)
     ]
     running = {name: unit for name, unit in stored.items() if unit.state == "launched"}
-    ordered = ordering.in_order(base.units, gone, {name: unit.content for name, unit in stored.items()})
+    ordered = ordering.in_order(
+        base.units, gone, {name: unit.content for name, unit in stored.items()}, state.release.description
+    )
+    undo = ordering.in_order(back, new, {name: unit.content for name, unit in wanted.items()}, base.description)
     had = state.own_network
     release = replace(
         base,
         units=ordered,
         undo_network=had,
         undoes_network=rollback and had != base.network,
-        undo=ordering.in_order(back, new, {name: unit.content for name, unit in wanted.items()}) if rollback else (),
+        undo=undo if rollback else (),
         replaced=tuple(
             one.name
             for one in replicas
@@ -331,7 +334,7 @@ def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: Cluster
         for unit in state.own_units
         if unit.service not in counts
     ]
-    wanted += [unit for one in scaled for unit in units.service_units(one, deployment.name)]
+    wanted += [unit for one in scaled for unit in units.service_units(one, deployment.name, deployment.services)]
     services = [next((one for one in scaled if one.name == old.name), old) for old in deployment.services]
     base = replace(
         state.release, units=tuple(wanted), description=replace(deployment, services=services).to_json(), monitor=0

@@ -72,3 +72,12 @@ def in_order(services: t.Sequence[Service]) -> list[Service]:
     """Return the services so that each comes after those that it waits for."""
     level_of = levels(services)
     return sorted(services, key=lambda service: level_of[service.name])
+
+
+def find_needed(service: Service, services: t.Sequence[Service]) -> list[str]:
+    """Return the names of the long-running services that one waits for, also by way of others, sorted."""
+    by_name = {one.name: one for one in services}
+    found = [name for name in service.waits_for if name in by_name]
+    for name in found:
+        found += [other for other in by_name[name].waits_for if other not in found]
+    return sorted(name for name in found if not by_name[name].ends)

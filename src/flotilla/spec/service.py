@@ -283,7 +283,7 @@ class Service:
     resources: Resources = key("Resource limits of a replica, which fleet also reserves for it.", default=Resources())
     after: Sequence[str] = key(
         "Services of the same deployment that have to be up before this one is deployed, or have run when they are"
-        " C(once). It applies during a deployment, not when machines boot.",
+        " C(once). It stops before them.",
         default=(),
     )
     once: bool = key(

@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from fakes import Rig
@@ -21,6 +23,8 @@ from flotilla.spec.service import Service
 
 DB = Service(name="db", image="db", data=("data",), standby_seconds=30)
 JOB = Service(name="job", image="job", schedule="daily", standby_seconds=30)
+API = Service(name="api", image="api", after=("db",), replicas=0)
+WORKER = Service(name="worker", image="worker", after=("api",))
 
 
 def assign(*services: Service) -> list[Assignment]:
@@ -77,3 +81,44 @@ async def test_a_job_is_fenced_without_fleetd(
     monkeypatch.setenv("PATH", str(tmp_path))
     fence(rig.state_files, grace=20)
     assert "stop -- job.timer job.service" in capfd.readouterr().out.splitlines()
+
+
+@pytest.mark.parametrize("fenced", [False, True])
+async def test_a_unit_waits_for_its_dependants_unless_it_is_fenced(tmp_path: Path, fenced: bool) -> None:
+    rig = await deploy(tmp_path, DB, API, WORKER)
+    rig.build()  # the order outlasts a restart of fleetd
+    await rig.agent.refresh()
+    rig.systemd.slow.add("worker@1.service")
+    rig.systemd.let_stop.clear()
+    await rig.list()
+    assert not rig.systemd.stops
+    if fenced:
+        raise_fence(rig)
+        await await_running(rig, "worker@1.service")
+    rig.systemd.let_stop.set()
+    await await_running(rig)
+
+
+@pytest.mark.parametrize("drained", [False, True])
+async def test_only_a_drained_machine_waits_for_a_dependant_that_is_still_assigned(
+    tmp_path: Path, drained: bool
+) -> None:
+    rig = await deploy(tmp_path, DB, API, WORKER)
+    rig.etcd.get = AsyncMock(return_value="{}" if drained else None)
+    await rig.list(assign(DB, API, WORKER)[-1])
+    await await_running(rig, "worker@1.service", *["db@1.service"] * drained)
+    await rig.list()
+    await await_running(rig)
+
+
+def test_systemd_knows_the_order_for_a_shutdown() -> None:
+    db, worker = ({option[1:] for option in one.options} for one in assign(DB, API, WORKER))
+    (between,) = (value for name, value in db if name == "Before")
+    assert ("Wants", between) in db
+    assert ("After", between) in worker
+
+
+async def test_another_order_restarts_nothing(tmp_path: Path) -> None:
+    rig = await deploy(tmp_path, DB, API, WORKER)
+    await rig.list(*assign(DB, replace(WORKER, after=())))
+    assert (rig.systemd.stops, rig.systemd.calls["reload_unit"]) == ([], 0)

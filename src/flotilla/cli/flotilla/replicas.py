@@ -23,6 +23,7 @@ from ...common.unit.name import expand, instance_of, is_template, template_of
 from ...common.unit.progress import Goal
 from ...deploy import operations
 from ...deploy.follow import await_network
+from ...deploy.ordering import group_by_level
 from ...deploy.render.replica import PROGRAM, one_off_arguments
 from ...deploy.stored import claims_of, options_of
 from ...spec import order
@@ -127,11 +128,12 @@ def quietly(work: Callable[[], int]) -> int:
 
 
 def _start(context: Context, units: Sequence[StoredUnit]) -> int:
-    """Launch units, and return 0 once they are up and all machines lead to them."""
-    goals = [_launch(context, unit.name) for unit in units]
-    if status := quietly(lambda: change.finish(context.session, goals, "start")):
-        return status
-    await_network(context.cluster, context.name)
+    """Launch units, each after those that it depends on; return 0 once they are up and all machines lead to them."""
+    for group in group_by_level(units, context.state.release.description) or [[]]:
+        goals = [_launch(context, unit.name) for unit in group]
+        if status := quietly(partial(change.finish, context.session, goals, "start")):
+            return status
+        await_network(context.cluster, context.name)
     return 0
 
 
@@ -163,7 +165,10 @@ def restart_command(context: Context) -> int:
 def stop_command(context: Context) -> int:
     context.set_flags(COMMANDS["stop"].flags)
     units = _long_running(context, _with_guests(context, context.arguments.services), "launched")
-    status = quietly(lambda: change.stop(context.session, [unit.name for unit in units])) if units else 0
+    groups = reversed(group_by_level(units, context.state.release.description))
+    # a dependant on a machine that is away must not keep the others running
+    statuses = [quietly(partial(change.stop, context.session, [unit.name for unit in group])) for group in groups]
+    status = max(statuses, default=0)
     _tell(context, () if status else units, "is stopped")
     return status
 

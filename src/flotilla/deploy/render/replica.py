@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import itertools
 import json
+from collections.abc import Sequence
 
 from ...common.image_names import is_kept_name
 from ...common.layout import USR
@@ -18,6 +19,7 @@ from .. import claims
 from ..claims import Claims
 from ..data import saved_data, saved_mounts
 from . import command_line as _command_line
+from .stop_order import render_order
 from .unit_file import FLEETCTL, NO_START_LIMIT, Sections, own_section, serialize
 
 PROGRAM = f"{USR.library}/container"
@@ -209,8 +211,8 @@ def _life(service: Service) -> list[tuple[str, str]]:
     ]
 
 
-def render(service: Service, application: str) -> str:
-    """Return the text of the unit file of a service's replicas."""
+def render(service: Service, application: str, needed: Sequence[str] = ()) -> str:
+    """Return the text of the unit file of a service's replicas, which stop before the ``needed`` services."""
     name, container, grace = service.name, service.container, service.stop_timeout
     copy = "" if service.alone else ", copy %i"
     command = _command_line.command([PROGRAM, container, _readiness(service), *run_arguments(service)])
@@ -229,6 +231,7 @@ def render(service: Service, application: str) -> str:
     marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
     marks += [("Job", "true")] if service.ends else []
+    marks += [("Needs", " ".join(needed))] if needed else []
     marks += [("BeforeMove", json.dumps(service.before_move))] if service.before_move else []
     kind = [
         # a job has no time by which it must have ended
@@ -245,6 +248,7 @@ def render(service: Service, application: str) -> str:
                 ("Wants", "docker.service"),
                 NO_START_LIMIT,
                 *owner,
+                *render_order(service, needed),
                 *(("Wants", unit) for unit in service.joined_by),
             ],
             "Service": [

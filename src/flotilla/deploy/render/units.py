@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from ...common.releases import ReleaseUnit
 from ...common.unit.records import FILES
@@ -31,9 +31,9 @@ def _sidekicks(service: Service) -> dict[str, Sections]:
     return others
 
 
-def service_units(service: Service, application: str) -> list[ReleaseUnit]:
-    """Return the units of a service that :func:`resolve` has completed."""
-    contents = {service.unit("%i"): render(service, application)}
+def service_units(service: Service, application: str, services: Sequence[Service] = ()) -> list[ReleaseUnit]:
+    """Return the units of a service that :func:`resolve` has completed; ``services`` are all of the application's."""
+    contents = {service.unit("%i"): render(service, application, order.find_needed(service, services))}
     for name, sections in _sidekicks(service).items():
         contents[name] = serialize({**sections, **beside(service), **own_section(application, service.name, Claims())})
     numbers = range(1, (1 if service.replicas is None else service.replicas) + 1)
@@ -89,7 +89,7 @@ def units_of(deployment: Deployment) -> list[ReleaseUnit]:
     launched: dict[str, list[str]] = {}
     for service in order.in_order(services):
         after = tuple(name for other in service.waits_for for name in launched[other])
-        own = service_units(service, application)
+        own = service_units(service, application, services)
         units += [dataclasses.replace(unit, after=after) for unit in own]
         launched[service.name] = [unit.name for unit in own if unit.state == "launched"]
     for one in deployment.proxies:

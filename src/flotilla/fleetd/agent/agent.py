@@ -85,7 +85,7 @@ class Agent:
         self.failures = Failures(self.wanted, self._restart, self.publisher.changed)
         self.states.on_transition = self.failures.on_state
         self.fence = Fence(state_files, self.publisher, self._on_fence)
-        self.stops = Stops(self.local, self.states, self.fence, grace)
+        self.stops = Stops(self.local, self.states, self.publisher, self.fence, grace, self.wanted)
         self.installer = Installer(systemd)
         self.volumes = VolumeGuard(self.assignments, client, keys, machine_id, units_directory.parent / "volumes")
         self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
@@ -426,6 +426,8 @@ class Agent:
 
     async def _stop(self, name: str, have: Local, want: Assignment | None) -> None:
         service = self.local.service_of(name)
+        if not await self.stops.await_turn(name):
+            return
         await self.stops.stop(name)
         if not have.is_copy_of(want):
             for part in self.local.alone(name, running=True):  # they are run again with the next version

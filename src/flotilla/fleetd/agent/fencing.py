@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable
 
 from ... import etcd as e
@@ -16,6 +17,8 @@ from ..systemd import Systemd
 from .states import Publisher
 
 log = logging.getLogger(__name__)
+
+JUST_SECONDS = 1.0  # in which the agent acts on the assignments that it has read after a fence
 
 
 class Fence:
@@ -29,6 +32,12 @@ class Fence:
         self._state_files = state_files
         self._publisher = publisher
         self._on_change = on_change
+        self._lowered_at = -math.inf
+
+    @property
+    def was_just_up(self) -> bool:
+        """Whether it is up or was a moment ago, so that units which are taken away may run elsewhere already."""
+        return self.is_up or now() < self._lowered_at + JUST_SECONDS
 
     async def run(self) -> None:
         """Up when the machine's lease may have ended, down when there is one and etcd was read again."""
@@ -47,7 +56,7 @@ class Fence:
                 except e.EtcdError as exc:
                     log.info("still fenced: %s", exc)
                 else:
-                    self.is_up = False
+                    self.is_up, self._lowered_at = False, now()
                     self._on_change("the machine is present again")
                     continue
             await asyncio.sleep(0.2)

@@ -11,8 +11,9 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from ...common.releases import ORDER_SLICE
 from ...common.unit.file import UnitFileError, parse_unit, requirements, runs_once, unit_hash
 from ...common.unit.name import UnitNameError, is_part, is_quadlet, is_template, validate_unit_name
 from ...common.unit.option import UnitOption
@@ -62,7 +63,8 @@ def _restarts(option: UnitOption) -> bool:
     """Whether a unit that runs has to end for another value of the option."""
     if MADE_ONCE.fullmatch(option.section):
         return option.name in ("NetworkName", "VolumeName", "ServiceName", "NetworkDeleteOnStop")
-    return option.section not in OF_FLEET and option.name not in READ_LATER
+    is_order = option.section == "Unit" and option.value.startswith(ORDER_SLICE)
+    return not is_order and option.section not in OF_FLEET and option.name not in READ_LATER
 
 
 def way_to(new: Iterable[UnitOption], old: Iterable[UnitOption]) -> Way:
@@ -116,6 +118,11 @@ class Local:
     given_up: GivenUp | None = None
     is_job: bool = False
     """It is a scheduled job or a migration of an application. The first kind runs while it is only loaded."""
+    application: str = ""
+    service: str = ""
+    """The service of that application which it belongs to."""
+    needs: str = ""
+    """The services that it depends on, with spaces between them."""
 
     def is_copy_of(self, want: Assignment | None) -> bool:
         return want is not None and want.digest == self.digest
@@ -134,6 +141,9 @@ def make_local(want: Assignment, services: Iterable[str]) -> Local:
         once=runs_once(want.options),
         services=tuple(services),
         is_job=unit.is_job,
+        application=unit.application,
+        service=unit.mark("Service"),
+        needs=unit.mark("Needs"),
     )
 
 
@@ -244,13 +254,14 @@ class LocalUnits(dict[str, Local]):
         except UnitNameError:
             return
         job: JobState = LAUNCHED if record.get("job") == LAUNCHED else LOADED
-        flags = {flag: record.get(flag) is True for flag in _FLAGS}
+        plain: dict[str, Any] = {flag: record.get(flag) is True for flag in _FLAGS}
+        plain |= {key: str(record.get(key, "")) for key in ("application", "service", "needs")}
         revision, services = record.get("revision"), record.get("services")
         names = tuple(map(str, services)) if isinstance(services, list) else ()
         count = revision if isinstance(revision, int) else 0
         failed = record.get("given_up")
         given_up = GivenUp(*failed) if isinstance(failed, list) and list(map(type, failed)) == [str, int, str] else None
-        self._enter(name, Local(digest, unit_digest, job, revision=count, services=names, given_up=given_up, **flags))
+        self._enter(name, Local(digest, unit_digest, job, revision=count, services=names, given_up=given_up, **plain))
 
     def _adopt(self, path: Path) -> None:
         """One file that systemd cannot run would make it refuse every question about units that names it too.

@@ -7,23 +7,96 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
+from collections.abc import Callable
 
+from ... import etcd as e
+from ..model import Assignment
 from .fencing import Fence, stop_in_time
 from .local import LocalUnits
-from .states import AT_REST, UnitStates
+from .states import AT_REST, Publisher, UnitStates
 
 log = logging.getLogger(__name__)
 
 POLL_SECONDS = 0.1
 RETRY_SECONDS = 0.5
+#: Seconds for which a unit that leaves waits for a dependant that is still assigned here: assignments arrive one by
+#: one, and on a drained machine a dependant leaves only when it is up elsewhere.
+GATHER_SECONDS, DRAINED_SECONDS = 0.5, 60.0
+#: Seconds after which it stops whatever its dependants do; units of two releases may even depend on each other.
+ORDER_SECONDS = 600.0
 
 
 class Stops:
-    """Stops the units of this machine. ``grace`` is the fence's, in seconds."""
+    """Stops the units of this machine.
 
-    def __init__(self, local: LocalUnits, states: UnitStates, fence: Fence, grace: float) -> None:
-        self._local, self._states, self._fence, self.grace = local, states, fence, grace
+    :param grace: that of the fence, in seconds
+    :param wanted: returns what this machine is to make of a unit
+    :ivar has_faults: whether the machine is sick, so that what leaves it has no time to lose
+    """
+
+    def __init__(
+        self,
+        local: LocalUnits,
+        states: UnitStates,
+        publisher: Publisher,
+        fence: Fence,
+        grace: float,
+        wanted: Callable[[str], Assignment | None],
+    ) -> None:
+        self._local, self._states, self._publisher, self._fence = local, states, publisher, fence
+        self._wanted = wanted
+        self.grace = grace
+        self.has_faults = False
         self._fencing: dict[str, asyncio.Task[None]] = {}
+
+    async def await_turn(self, name: str) -> bool:
+        """Wait until a unit may be stopped. Returns False if something else is wanted of it by then."""
+        want = self._wanted(name)
+        if want is None and self._find_dependants(name):
+            await self._await_dependants(name)
+        return self._wanted(name) == want
+
+    def _may_wait(self, name: str, want: Assignment | None) -> bool:
+        """Whether a unit's stop may be put off any longer; ``want`` is what it is stopped for."""
+        is_urgent = self._is_fenced(name) or (want is None and (self._fence.was_just_up or self.has_faults))
+        return not is_urgent and self._wanted(name) == want
+
+    def _has_container(self, name: str) -> bool:
+        """Whether a unit's container may be running; "stop-post" is its final backup."""
+        return not self._states.is_at_rest(name) and self._states[name].sub != "stop-post"
+
+    def _find_dependants(self, name: str) -> list[str]:
+        """Return the running units of this machine that should stop before this one."""
+        own = self._local[name]
+        if not own.application or not name.endswith(".service") or own.once or not self._has_container(name):
+            return []
+        return [
+            other
+            for other, one in self._local.items()
+            if own.service in one.needs.split() and self._has_container(other)
+        ]
+
+    async def _await_dependants(self, name: str) -> None:
+        # beside the loop, which must see a fence while etcd is silent
+        begun, drained = time.monotonic(), asyncio.create_task(self._is_drained())
+        try:
+            while self._may_wait(name, None) and (dependants := self._find_dependants(name)):
+                limit = DRAINED_SECONDS if drained.done() and drained.result() else GATHER_SECONDS
+                if any(self._wanted(one) is None for one in dependants):
+                    limit = ORDER_SECONDS
+                if time.monotonic() > begun + limit:
+                    return
+                await asyncio.sleep(POLL_SECONDS)
+        finally:
+            drained.cancel()
+
+    async def _is_drained(self) -> bool:
+        assigned = self._publisher.assignments
+        try:
+            return await assigned.etcd.get(assigned.keys.drain(assigned.machine_id)) is not None
+        except e.EtcdError:  # then no dependant will be told to leave either
+            return False
 
     async def stop(self, name: str) -> None:
         """Stop a unit now, within the fence's time if that applies. Raises SystemdError."""
