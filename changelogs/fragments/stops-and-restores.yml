@@ -6,3 +6,5 @@ bugfixes:
   - fleetd - a fence also ends a running scheduled job and stops its timer, and does not wait for a stop or an update in progress.
   - applications - dependants stop first in ``flotilla stop`` and ``down``, and on a machine that shuts down, is drained or moves a volume. ``flotilla start``
     starts them last.
+  - releases - the error of an earlier version no longer fails the release that mends it.
+  - fleetctl - ``restart`` judges the state after the restart, unless it goes over ssh.

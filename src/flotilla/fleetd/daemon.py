@@ -249,6 +249,7 @@ class Daemon:
         self.engine.leader_jobs.append(VolumeUpkeep(self.engine, self.registry.etcd, self.registry.ask).run)
         self.executor = Executor(self.etcd, keys, self.machine.id, self.agent.local.services)
         self.executor.before_restart = self.agent.volumes.refusal
+        self.executor.after_restart = self.agent.publish_now
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
         self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
         login = Path(config.state_directory).parent / "motd"

@@ -248,6 +248,8 @@ class UnitState:
     """Why its last start has failed, while systemd tries again; unlike ``error`` it ends nobody's wait."""
     crashes: int = 0
     """How often this content of a replica has ended and been started again by systemd, since fleetd has watched it."""
+    error_revision: int = 0
+    """The revision of the unit that ``error`` is about; 0 if it holds for any."""
 
 
 def _dump(record: dict[str, object], **optional: object) -> str:
@@ -429,6 +431,7 @@ def encode_state(state: UnitState) -> str:
         was_stable=state.was_stable,
         last_error=state.last_error,
         crashes=state.crashes,
+        error_revision=state.error_revision,
     )
 
 
@@ -451,6 +454,7 @@ def decode_state(key: str, machine: str, name: str, text: bytes | str) -> UnitSt
         was_stable=record.get("was_stable") is True,
         last_error=_text(key, record, "last_error"),
         crashes=int(_number(key, record, "crashes")),
+        error_revision=int(_number(key, record, "error_revision")),
     )
 
 

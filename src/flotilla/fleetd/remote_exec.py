@@ -36,6 +36,7 @@ from .files import Cipher, FileError, FileStore
 from .keys import Keys
 from .presence import Lease
 from .rate_limit import RateLimit
+from .systemd import SystemdError
 from .tasks import cancel_and_wait
 
 log = logging.getLogger(__name__)
@@ -176,6 +177,8 @@ class Executor:
         self._services = services
         self.before_restart: Callable[[str], Awaitable[str]] | None = None
         """Returns why the unit with this name must not be restarted, or ""."""
+        self.after_restart: Callable[[str], Awaitable[None]] | None = None
+        """Brings the state of the unit with this name up to date in etcd."""
         self.faults: Mapping[str, str] = {}
         self.etcd = client
         self.keys = keys
@@ -254,7 +257,19 @@ class Executor:
         service = self._services().get(request.unit) or service_of(request.unit)  # parts are not among them
         async with aclosing(run(request, service)) as answers:
             async for answer in answers:
-                yield answer
+                is_restarted = request.what == "restart" and answer.code == 0
+                yield await self._confirm_restart(request.unit, answer) if is_restarted else answer
+
+    async def _confirm_restart(self, unit: str, last: Answer) -> Answer:
+        """Return the last answer once the unit's state is of the new start, as the client goes on to judge that."""
+        try:
+            if self.after_restart:
+                await self.after_restart(unit)
+        except (e.EtcdError, SystemdError) as error:
+            return Answer(
+                f"{unit} was restarted, but its state is not known ({error}): see fleetctl status {unit}\n", 1
+            )
+        return last
 
     def _obstacle(self, wanted: MachineRequest) -> str:
         """Return the fault for which a request would hang or fail. A deployment leaves such a machine out."""

@@ -53,7 +53,6 @@ HALT_FIRST = 5.0
 HALT_MOST = 300.0
 """The time doubles up to this when that happens again and again, as with a unit that conflicts with it."""
 TOLD_IN = 0.1  # seconds in which systemd signals a change after a start; without a signal it is asked
-UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 
 
 class Agent:
@@ -78,6 +77,8 @@ class Agent:
         self.draining = False
         self.errors: dict[str, str] = {}
         """What keeps units from being as they are wanted."""
+        self._error_revisions: dict[str, int] = {}
+        """The revision of each of these units that has met the error."""
         self.local = LocalUnits(units_directory, state_files)
         self.assignments = Assignments(client, keys, machine_id, self._on_assignment, self._kick_all)
         self.publisher = Publisher(self.assignments, self.state_of)
@@ -146,7 +147,7 @@ class Agent:
 
     def _on_assignment(self, name: str) -> None:
         if name in self.assignments.unusable:
-            self.errors[name] = self.assignments.unusable[name]
+            self.errors[name], self._error_revisions[name] = self.assignments.unusable[name], 0
             self.publisher.changed(name)
         else:
             self._kick_awaiting([name])
@@ -181,16 +182,18 @@ class Agent:
         while changed.is_set():
             changed.clear()
             await self._systemd_up.wait()
+            want = self.wanted(name)
             try:
                 await self._converge(name)
             except Overtaken:
                 continue
             except (SystemdError, OSError, e.EtcdError, FileError) as exc:
-                self._complain(name, str(exc))
+                self._complain(name, want, str(exc))
                 delay = RETRY_MOST if isinstance(exc, NotUpError) else delay
             except Exception as exc:  # a worker that ended here would leave its unit as it is, and nobody would know
                 log.exception("unit %s: unexpected error", name)
-                self._complain(name, f"fleetd has an internal error ({type(exc).__name__}): see journalctl -u fleet")
+                text = f"fleetd has an internal error ({type(exc).__name__}): see journalctl -u fleet"
+                self._complain(name, want, text)
                 delay = RETRY_MOST
             else:
                 if name not in self._starts or name not in self._blocked:
@@ -207,11 +210,12 @@ class Agent:
         if name not in self.local and name not in self.assignments.wanted:
             self._changed.pop(name, None)
 
-    def _complain(self, name: str, text: str) -> None:
-        if self.errors.get(name) != text:
+    def _complain(self, name: str, want: Assignment | None, text: str) -> None:
+        revision = want.revision if want else 0
+        if (self.errors.get(name), self._error_revisions.get(name)) != (text, revision):
             given_up = name in self.local and self.local[name].given_up
             log.warning("unit %s: %s%s", name, text, "" if given_up else "; trying again")
-            self.errors[name] = text
+            self.errors[name], self._error_revisions[name] = text, revision
             self.publisher.changed(name)
             self._kick_awaiting()
 
@@ -220,6 +224,7 @@ class Agent:
         if name in self.assignments.unusable:
             return
         self._blocked.pop(name, None)
+        self._error_revisions.pop(name, None)
         if self.errors.pop(name, None) is not None:
             log.info("unit %s: no longer in trouble", name)
             self.publisher.changed(name)
@@ -345,7 +350,7 @@ class Agent:
             raise NotUpError(f"its new version did not come up, and the old one still runs{why}")
         self.files.release(want.name, serialize(want.options))
         new = make_local(want, await self.quadlets.make(want))
-        self._set_local(want.name, replace(new, job=have.job, revision=want.revision, reloads=have.reloads))
+        self._set_local(want.name, replace(new, job=have.job, reloads=have.reloads))
 
     async def _start(self, want: Assignment, have: Local) -> None:
         name = want.name
@@ -411,7 +416,7 @@ class Agent:
         delay = self._start_later(name)
         if ended.result != "canceled" or delay > HALT_FIRST:
             want = self.assignments.wanted.get(name)
-            self._complain(name, why_not_started(name, ended, want.options if want else ()))
+            self._complain(name, want, why_not_started(name, ended, want.options if want else ()))
             self._blocked[name] = self.local.unit_of(ended.culprit)
 
     def _start_later(self, name: str) -> float:
@@ -433,7 +438,7 @@ class Agent:
             for part in self.local.alone(name, running=True):  # they are run again with the next version
                 with suppress(StopCanceledError):  # a unit that has just come needs it
                     await self.systemd.stop(part)
-            if have.services:  # how the old one ended would be told of the new one while its image is built
+            if have.services or have.application:  # how the old one ended would be told of the new one
                 await self.systemd.reset_failed(service)
         self._blocked.pop(name, None)
         self._set_local(name, replace(have, job=LOADED, stopped=not have.is_copy_of(want), done=False))
@@ -548,6 +553,12 @@ class Agent:
         for name in {*self.errors, *self.assignments.wanted}:
             self._kick(name)
 
+    async def publish_now(self, name: str) -> None:
+        """Return once etcd has the state that systemd gives a unit now. Raises EtcdError and SystemdError."""
+        if name in self.local:
+            await self.states.ask(name)
+            await self.publisher.flush(name)
+
     async def mend(self, lease: Lease) -> None:
         """Write again what somebody else has overwritten or removed of this machine's states."""
         await self.publisher.mend(lease, {*self.local, *self.errors})
@@ -555,21 +566,16 @@ class Agent:
     def state_of(self, name: str) -> UnitState | None:
         """What others are told of a unit that is here, or that should be and cannot; None for any other."""
         local, want, error = self.local.get(name), self.assignments.wanted.get(name), self.errors.get(name, "")
-        if local is None:
-            if want is None or name not in self.errors:
-                return None
-            return UnitState(name, self.machine_id, want.hash, "error", "failed", "failed", INACTIVE, error=error)
-        seen = self.states.get(name, AT_REST)
-        if not error and seen.load in UNUSABLE and self.states.is_at_rest(name):
-            error = f"systemd cannot use its file ({seen.load})"
-        error = error or self.states.reasons.get(name, "")
-        job = local.job
-        if name in self._blocked:
-            job = LAUNCHED  # as upstream says of all that it has tried to start, and its clients wait for
-        elif name in self._starts and self.states.is_at_rest(name):
-            job = LOADED
-        done = local.revision if local.done else 0
-        digest = local.digest if local.services else ""
-        state = UnitState(name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest)
-        last_error = self.states.last_reasons.get(name, "") if seen.active == "activating" and not error else ""
-        return self.failures.add_to(replace(state, given_up=local.given_up is not None, last_error=last_error))
+        if local is not None:
+            state = self.failures.add_to(self.states.describe(name, self.machine_id, want))
+            if name in self._blocked:
+                # as upstream says of all that it has tried to start, and its clients wait for
+                state = replace(state, job=LAUNCHED)
+            elif name in self._starts and self.states.is_at_rest(name):
+                state = replace(state, job=LOADED)
+        elif want is not None and name in self.errors:
+            state = UnitState(name, self.machine_id, want.hash, "error", "failed", "failed", INACTIVE)
+        else:
+            return None
+        revision = self._error_revisions.get(name, 0)
+        return replace(state, error=error, error_revision=revision, last_error="") if error else state

@@ -108,7 +108,7 @@ class Local:
     """Type=oneshot without RemainAfterExit: when it becomes inactive it has run to completion."""
     done: bool = False
     revision: int = 0
-    """The revision of the unit that was started last."""
+    """The revision of the unit that was installed or started last."""
     pending: bool = False
     """systemd was told to start it and has not begun: it waits for other units, or a condition is not met."""
     reloads: bool = False
@@ -139,6 +139,7 @@ def make_local(want: Assignment, services: Iterable[str]) -> Local:
         want.hash,
         fenced=unit.needs.on_partition == "stop",
         once=runs_once(want.options),
+        revision=want.revision,
         services=tuple(services),
         is_job=unit.is_job,
         application=unit.application,

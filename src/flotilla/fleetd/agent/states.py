@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 
 from ... import etcd as e
 from ...common.unit.progress import FAILED, LOOPING, standing
-from ..model import UnitState, encode_state
+from ..model import Assignment, UnitState, encode_state
 from ..presence import Lease
 from ..rate_limit import RateLimit
 from ..systemd import ActiveState, Systemd, SystemdError
@@ -32,6 +32,7 @@ STATE_BURST = 4  # changes of one unit's state that are written at once, beside 
 STATE_RATE = 0.5  # after them, so many a second: a unit that crashes for ever must not keep etcd busy
 SLOW = 10.0  # seconds after which a service that still starts or reloads may have said what is wrong
 BUSY = ("activating", "reloading")
+UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 AT_REST = ActiveState("loaded", "inactive", "dead")
 
 
@@ -75,6 +76,23 @@ class UnitStates(dict[str, ActiveState]):
 
     def is_inactive(self, name: str) -> bool:
         return self.get(name, AT_REST).active == "inactive"
+
+    def describe(self, name: str, machine: str, want: Assignment | None) -> UnitState:
+        """Return the state of a unit that is installed here. Its error is of that content, whatever is wanted now."""
+        local, seen, error = self._local[name], self.get(name, AT_REST), self.reasons.get(name, "")
+        if seen.load in UNUSABLE and self.is_at_rest(name):
+            error = f"systemd cannot use its file ({seen.load})"
+        revision = want.revision if want and local.is_copy_of(want) else local.revision
+        return UnitState(
+            *(name, machine, local.hash, seen.load, seen.active, seen.sub),
+            job=local.job,
+            done=local.revision if local.done else 0,
+            error=error,
+            error_revision=revision if error else 0,
+            digest=local.digest if local.services else "",
+            given_up=local.given_up is not None,
+            last_error=self.last_reasons.get(name, "") if seen.active == "activating" and not error else "",
+        )
 
     def forget(self, name: str) -> None:
         self.pop(name, None)
@@ -171,6 +189,7 @@ class Publisher:
         self.lease: Lease | None = None
         self._changed: set[str] = set()
         self._has_changed = asyncio.Event()
+        self._writing = asyncio.Lock()
         self._limits: dict[str, RateLimit] = {}
         self._starting = 0
         """Units that are being installed or started just now."""
@@ -234,7 +253,7 @@ class Publisher:
                 continue
             names, wait = self.due()
             try:
-                await e.write(self.etcd, [self._operation(name, lease) for name in names])
+                await self._write(names, lease)
                 delay = 0.2
             except e.EtcdError as exc:
                 self._changed.update(names)
@@ -243,6 +262,16 @@ class Publisher:
                 delay = min(delay * 2, 5.0)
             if self._changed and wait:
                 asyncio.get_running_loop().call_later(wait, self._has_changed.set)
+
+    async def flush(self, name: str) -> None:
+        """Write a unit's state now, whatever its rate limit says. Raises EtcdError."""
+        if self.lease is None:
+            raise e.Unreachable("the machine is not registered in etcd")
+        await self._write([name], self.lease)
+
+    async def _write(self, names: Iterable[str], lease: Lease) -> None:
+        async with self._writing:  # or an older state could arrive after a newer one
+            await e.write(self.etcd, [self._operation(name, lease) for name in names])
 
     async def _gather(self) -> None:
         """Wait a moment for more that is to be told, the longer while units are being started."""

@@ -32,13 +32,20 @@ def _record(image: Image, unit: Unit) -> records.Unit:
     return records.Unit(unit.name, unit.options, unit.desired, state.job if state else INACTIVE, target.machine, reason)
 
 
+def _pick_error(state: UnitState, unit: Unit | None) -> str:
+    """Return a state's error, or "" if it is about an earlier revision: a busy machine is late to try the new one."""
+    return "" if unit and 0 < state.error_revision < unit.revision else state.error
+
+
 def observe(image: Image, names: Collection[str]) -> Observation:
     """Return what the API would say of these units, and of all machines."""
     units = {name: _record(image, image.units[name]) for name in names if name in image.units}
     launched = {name for name, unit in units.items() if unit.desired_state == LAUNCHED}
     states = [
         records.UnitState(
-            *(name, machine, state.hash, state.load, state.active, state.sub, state.error, state.digest),
+            *(name, machine, state.hash, state.load, state.active, state.sub),
+            error=_pick_error(state, image.units.get(name)),
+            digest=state.digest,
             unstarted=state.job == LOADED and name in launched,
         )
         for (machine, name), state in image.states.items()

@@ -1,0 +1,62 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A release and a restart are not judged by a state from before them."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+from fakes import FakeMachine, FakeSystemd, active, put
+from release_cluster import SECONDS
+from shop import Shop
+from support.wait import wait, wait_async
+
+from flotilla.common.unit.progress import GRACE, REFUSED
+from flotilla.fleetd.remote_exec import Executor, Request, execute
+from flotilla.fleetd.systemd import ActiveState
+from flotilla.fleetd.tasks import cancel_and_wait
+
+JOB = "shop-job.service"
+
+
+def deploy_job(shop: Shop, version: int, *options: str) -> None:
+    text = f"name: shop\nservices: {{job: {{image: 'job:{version}'}}}}\nx-flotilla: {{job: {{schedule: daily}}}}"
+    (shop.folder / "compose.yaml").write_text(text)
+    shop.ok("up", *options)
+
+
+def test_a_release_mends_a_job_on_a_busy_machine(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = shop.cluster
+    deploy_job(shop, 1)
+    (systemd,) = (one.systemd for one in cluster.machines if JOB in one.agent.local)
+    systemd.failed.add(JOB)
+    systemd.reasons[JOB] = "ecko: not found"
+    cluster.call(lambda: systemd.on_state(JOB, ActiveState("", "failed", "failed")))
+    wait("the error", SECONDS, lambda: cluster.run(cluster.api.states(unit=JOB))[0].error)
+    monkeypatch.setattr(FakeSystemd, "stop", lambda *_given: asyncio.sleep(GRACE[REFUSED] + 1))
+    deploy_job(shop, 2)
+    (state,) = cluster.run(cluster.api.states(unit=JOB))
+    assert (state.active, state.error) == ("inactive", "")
+
+
+async def test_a_restart_is_answered_when_its_state_is_written(
+    pair: list[FakeMachine], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await put(pair[0], "u.service")
+    await wait_async("the unit runs", SECONDS, lambda: active(*pair))
+    (machine,) = filter(active, pair)
+    (tmp_path / "systemctl").symlink_to("/bin/true")
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    executor = Executor(machine.etcd, machine.keys, machine.id)
+    executor.after_restart = machine.agent.publish_now
+    serving = asyncio.create_task(executor.run())
+    # the new process has ended, and systemd's signal has yet to come
+    machine.systemd.active.clear()
+    machine.systemd.failed.add("u.service")
+    answers = [one async for one in execute(machine.etcd, machine.keys, machine.id, Request("restart", "u.service"))]
+    (state,) = await machine.registry.states(unit="u.service")
+    await cancel_and_wait(serving)
+    assert (answers[-1].code, state.active) == (0, "failed")
