@@ -8,3 +8,4 @@ bugfixes:
     starts them last.
   - releases - the error of an earlier version no longer fails the release that mends it.
   - fleetctl - ``restart`` judges the state after the restart, unless it goes over ssh.
+  - jobs - a drain or a release lets a running job or migration finish for up to three minutes, and a run that was cut is a notice.

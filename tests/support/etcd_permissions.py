@@ -22,13 +22,13 @@ KEYS = (
         f"{kind}/{{{whose}}}{rest}"
         for kind, rest in (
             *(("assign", "/x.service"), ("state", "/x.service"), ("presence", ""), ("metadata", "/x")),
-            *(("ask", "/1"), ("answer", "/1/0"), ("announce", "/web/web@1.service")),
+            *(("ask", "/1"), ("answer", "/1/0"), ("cut", "/job.service"), ("announce", "/web/web@1.service")),
         )
         for whose in ("own", "other")
     ),
 )
 WRITES = {
-    "machine": ("presence/{own}", "state/{own}/", "ask/{own}/", "answer/{own}/", "announce/{own}/"),
+    "machine": ("presence/{own}", "state/{own}/", "ask/{own}/", "answer/{own}/", "announce/{own}/", "cut/{own}/"),
     "engine": ("leader", "target/", "assign/", "move/"),
     "api": ("unit/", "metadata/", "drain/", "move/", "ask/", "answer/", "member/", "backup/"),
 }

@@ -37,6 +37,8 @@ KEPT = 10
 SECTION = "X-Flotilla"
 #: How the names of the slices begin that order the services of applications at a shutdown.
 ORDER_SLICE = "flotilla_order-"
+#: Seconds for which a drain or a release lets a running job go on; well within the playbooks' ``drain_timeout``.
+JOB_FINISH_SECONDS = 180.0
 APPLICATION_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 
 

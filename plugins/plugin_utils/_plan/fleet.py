@@ -134,7 +134,16 @@ REBOOT = {"access": "readwrite", "key": "/flotilla/reboot/", "prefix": True}
 UNITS = {"access": "readwrite", "key": "/_coreos.com/keys/", "prefix": True}
 # what a machine's gateway does for applications with "etcd: true"
 APPLICATIONS = {"access": "readwrite", "key": APPLICATION_KEYS, "prefix": True}
-MACHINE = ("presence/{id}", "state/{id}/", "announce/{id}/", "ask/{id}/", "answer/{id}/", "peer/{id}", "endpoints/{id}")
+MACHINE = (
+    "presence/{id}",
+    "state/{id}/",
+    "cut/{id}/",
+    "announce/{id}/",
+    "ask/{id}/",
+    "answer/{id}/",
+    "peer/{id}",
+    "endpoints/{id}",
+)
 
 
 def _role(name: str, prefix: str, writes: t.Iterable[str]) -> dict[str, t.Any]:

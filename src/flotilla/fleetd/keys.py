@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from ..common.config import DEFAULT_PREFIX
 
 #: Kinds of keys that name a machine and then something of it.
-OF_MACHINES = ("assign", "state", "metadata", "volume", "snapshot")
+OF_MACHINES = ("assign", "state", "metadata", "volume", "snapshot", "cut")
 
 
 @dataclass(frozen=True)
@@ -59,6 +59,9 @@ class Keys:
 
     def snapshot(self, machine: str, application: str) -> str:
         return f"{self.prefix}snapshot/{machine}/{application}"
+
+    def cut(self, machine: str, name: str) -> str:
+        return f"{self.prefix}cut/{machine}/{name}"
 
     def request(self, machine: str, number: str = "") -> str:
         return f"{self.prefix}ask/{machine}/{number}"

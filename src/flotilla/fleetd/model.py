@@ -98,7 +98,7 @@ class Unit:
     def is_global(self) -> bool:
         return self.needs.is_global
 
-    @property
+    @cached_property
     def is_job(self) -> bool:
         """Whether it is a scheduled job or a migration of an application."""
         return self.mark("Job") == "true"

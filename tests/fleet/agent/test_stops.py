@@ -122,3 +122,17 @@ async def test_another_order_restarts_nothing(tmp_path: Path) -> None:
     rig = await deploy(tmp_path, DB, API, WORKER)
     await rig.list(*assign(DB, replace(WORKER, after=())))
     assert (rig.systemd.stops, rig.systemd.calls["reload_unit"]) == ([], 0)
+
+
+@pytest.mark.parametrize("reason", ["fence", "shutdown", "fault"])
+async def test_a_job_holds_its_application_until_there_is_no_time_left(tmp_path: Path, reason: str) -> None:
+    rig = await deploy(tmp_path, DB, JOB)
+    begin_run(rig)
+    await rig.list()
+    assert rig.systemd.stops == ["job.timer"]
+    rig.agent.stops.has_faults = reason == "fault"
+    if reason == "fence":
+        raise_fence(rig)
+    elif reason == "shutdown":
+        assert await rig.agent.drain(10)
+    await await_running(rig)

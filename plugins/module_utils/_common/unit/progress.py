@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from .file import Requirements
+from .file import Requirements, runs_once
 from .records import BUILT, CANNOT, HAS_RUN, Machine, Unit, UnitState
 
 UP = "up"
@@ -163,7 +163,8 @@ def _on_machine(goal: Goal, unit: Unit, state: UnitState | None) -> Progress:
     if is_old and unit.reason.startswith((CANNOT, "needs ", "depends on ")):
         return Progress(REFUSED, f"Unit {name} keeps its old content: it {unit.reason}")
     if is_old:
-        return Progress(WAITING, f"unit {name} has its old content on its machine")
+        why = ", and is finishing a run" if state.active == "activating" and runs_once(unit.options) else ""
+        return Progress(WAITING, f"unit {name} has its old content on its machine{why}")
     if current != goal.state:
         return Progress(WAITING, f"unit {name} is {current} on its machine")
     if goal.state == "launched" and state.unstarted and state.active in _STOPPED:  # a global unit has no current state

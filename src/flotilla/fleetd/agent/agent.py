@@ -86,7 +86,7 @@ class Agent:
         self.failures = Failures(self.wanted, self._restart, self.publisher.changed)
         self.states.on_transition = self.failures.on_state
         self.fence = Fence(state_files, self.publisher, self._on_fence)
-        self.stops = Stops(self.local, self.states, self.publisher, self.fence, grace, self.wanted)
+        self.stops = Stops(self.local, self.states, self.publisher, self.fence, grace, self.wanted, self._kick)
         self.installer = Installer(systemd)
         self.volumes = VolumeGuard(self.assignments, client, keys, machine_id, units_directory.parent / "volumes")
         self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
@@ -106,7 +106,7 @@ class Agent:
         self._systemd_up = asyncio.Event()
 
     def jobs(self) -> list[Coroutine[Any, Any, None]]:
-        return [self.assignments.run(), self.publisher.run(), self.fence.run(), self.files.run()]
+        return [self.assignments.run(), self.publisher.run(), self.fence.run(), self.files.run(), self.stops.cuts.run()]
 
     def _set_local(self, name: str, local: Local | None) -> None:
         if name.endswith(".pod"):
@@ -127,11 +127,11 @@ class Agent:
         self.publisher.changed(name)
 
     def wanted(self, name: str) -> Assignment | None:
-        """What is assigned; while the machine may be taken for dead, no more than "loaded" for a fenced unit."""
+        """What is assigned; no more than "loaded" for a unit whose fence is up, and for a paused timer."""
         if self.draining:
             return None
         want, have = self.assignments.wanted.get(name), self.local.get(name)
-        if self.fence.is_up and want is not None and have is not None and have.fenced:
+        if want and have and ((self.fence.is_up and have.fenced) or name in self.stops.paused_timers):
             return replace(want, desired=LOADED)
         return want
 
@@ -196,6 +196,7 @@ class Agent:
                 self._complain(name, want, text)
                 delay = RETRY_MOST
             else:
+                self.stops.resume_timer(name)
                 if name not in self._starts or name not in self._blocked:
                     self._content(name)
                 continue
@@ -391,7 +392,7 @@ class Agent:
         local = self.local.get(name)
         if local is None or replace(local, pending=False) != started:
             return  # it was replaced or started anew meanwhile
-        if next_step(self.wanted(name), local) is not Step.NOTHING:
+        if next_step(self.wanted(name), local) is not Step.NOTHING and not (local.is_job and ended.result == "done"):
             return  # it is being stopped
         # systemd leaves a timer, path or socket inactive, and not failed, if it does not have the unit that it starts
         lacks_service = ended.result == "failed" and name in self.local.triggers and self.states.is_inactive(name)
@@ -472,7 +473,7 @@ class Agent:
 
     async def drain(self, deadline: float) -> bool:
         """Stop and remove everything; False when that is not done after ``deadline`` seconds."""
-        self.draining = True
+        self.draining = self.stops.shuts_down = True
         for name in list(self.local):
             self._kick(name)
         end = time.monotonic() + deadline
@@ -491,7 +492,7 @@ class Agent:
         local = self.local.get(name)
         if local is not None:
             self.states.on_signal(name, state)
-            self.stops.enforce_fence(name)
+            self.stops.on_state(name)
             if local.pending and not self.states.is_at_rest(name):
                 self._set_local(name, replace(local, pending=False))
         if state.active == "active":

@@ -11,7 +11,10 @@ import time
 from collections.abc import Callable
 
 from ... import etcd as e
-from ..model import Assignment
+from ...common.releases import JOB_FINISH_SECONDS
+from ...common.unit.name import name_timer
+from ..model import LAUNCHED, Assignment
+from .cut_runs import CutRuns
 from .fencing import Fence, stop_in_time
 from .local import LocalUnits
 from .states import AT_REST, Publisher, UnitStates
@@ -25,6 +28,8 @@ RETRY_SECONDS = 0.5
 GATHER_SECONDS, DRAINED_SECONDS = 0.5, 60.0
 #: Seconds after which it stops whatever its dependants do; units of two releases may even depend on each other.
 ORDER_SECONDS = 600.0
+#: Seconds for which a migration that has just finished stays, so that the engine sees it and does not run it again.
+REPORT_SECONDS = 3.0
 
 
 class Stops:
@@ -32,6 +37,8 @@ class Stops:
 
     :param grace: that of the fence, in seconds
     :param wanted: returns what this machine is to make of a unit
+    :param kick: has the agent look at a unit
+    :ivar paused_timers: those that must start no further run until their job has its new content
     :ivar has_faults: whether the machine is sick, so that what leaves it has no time to lose
     """
 
@@ -43,19 +50,61 @@ class Stops:
         fence: Fence,
         grace: float,
         wanted: Callable[[str], Assignment | None],
+        kick: Callable[[str], None],
     ) -> None:
         self._local, self._states, self._publisher, self._fence = local, states, publisher, fence
-        self._wanted = wanted
+        self._wanted, self._kick = wanted, kick
         self.grace = grace
-        self.has_faults = False
+        self.has_faults = self.shuts_down = False
+        self.paused_timers: set[str] = set()
+        self.cuts = CutRuns(publisher.assignments)
+        self._ended: dict[str, float] = {}
+        """When migrations have ended (monotonic)."""
         self._fencing: dict[str, asyncio.Task[None]] = {}
 
     async def await_turn(self, name: str) -> bool:
         """Wait until a unit may be stopped. Returns False if something else is wanted of it by then."""
         want = self._wanted(name)
-        if want is None and self._find_dependants(name):
+        if self._is_running_job(name) and not self._local[name].is_copy_of(want):
+            await self._await_run(name, want)
+        elif want is None and self._find_dependants(name):
             await self._await_dependants(name)
+        if want is None and name in self._ended and self._states.is_inactive(name):
+            await asyncio.sleep(self._ended[name] + REPORT_SECONDS - time.monotonic())
         return self._wanted(name) == want
+
+    def on_state(self, name: str) -> None:
+        """Take note of a signal of systemd about a local unit."""
+        if self._local[name].is_job and self._local[name].job == LAUNCHED and self._states.is_inactive(name):
+            self._ended.setdefault(name, time.monotonic())
+        else:
+            self._ended.pop(name, None)
+        self.enforce_fence(name)
+
+    def _is_running_job(self, name: str) -> bool:
+        return self._local[name].is_job and self._states.get(name, AT_REST).sub in ("start-pre", "start")
+
+    async def _await_run(self, name: str, want: Assignment | None) -> None:
+        """Let a job finish its run, up to the limit."""
+        log.info("unit %s may finish its run for up to %.0f s", name, JOB_FINISH_SECONDS)
+        if (timer := name_timer(name)) in self._local:
+            self.paused_timers.add(timer)
+            self._kick(timer)
+        end = time.monotonic() + JOB_FINISH_SECONDS
+        while self._may_wait(name, want) and not self.shuts_down and time.monotonic() < end:
+            if self._states.is_at_rest(name) or self._states[name].sub.startswith("auto-restart"):
+                return
+            await asyncio.sleep(POLL_SECONDS)
+
+    def resume_timer(self, name: str) -> None:
+        """Let the timer of a job run again, if it was paused."""
+        if (timer := name_timer(name)) in self.paused_timers:
+            self.paused_timers.remove(timer)
+            self._kick(timer)
+
+    def _note_cut(self, name: str) -> None:
+        if self._is_running_job(name):
+            self.cuts.add(name)
 
     def _may_wait(self, name: str, want: Assignment | None) -> bool:
         """Whether a unit's stop may be put off any longer; ``want`` is what it is stopped for."""
@@ -67,14 +116,19 @@ class Stops:
         return not self._states.is_at_rest(name) and self._states[name].sub != "stop-post"
 
     def _find_dependants(self, name: str) -> list[str]:
-        """Return the running units of this machine that should stop before this one."""
+        """Return the running units of this machine that should stop before this one.
+
+        All jobs of its application count: a move waits for them, and the service would be down meanwhile.
+        """
         own = self._local[name]
         if not own.application or not name.endswith(".service") or own.once or not self._has_container(name):
             return []
         return [
             other
             for other, one in self._local.items()
-            if own.service in one.needs.split() and self._has_container(other)
+            if one.application == own.application
+            and (one.is_job or own.service in one.needs.split())
+            and self._has_container(other)
         ]
 
     async def _await_dependants(self, name: str) -> None:
@@ -103,7 +157,9 @@ class Stops:
         if self._is_fenced(name):
             await asyncio.shield(self._begin_fencing(name))
         else:
+            self._note_cut(name)
             await self._states.systemd.stop(self._local.service_of(name))
+        self._ended.pop(name, None)
 
     def enforce_fence(self, name: str) -> None:
         """End a fenced unit that its worker would not end in time.
@@ -120,6 +176,7 @@ class Stops:
     def _begin_fencing(self, name: str) -> asyncio.Task[None]:
         """Return the task that stops a unit and kills it if need be; there is one at a time."""
         if name not in self._fencing:
+            self._note_cut(name)
             work = stop_in_time(self._states.systemd, self._local.service_of(name), self.grace)
             self._fencing[name] = asyncio.create_task(work)
             self._fencing[name].add_done_callback(lambda _task: self._end_fencing(name))

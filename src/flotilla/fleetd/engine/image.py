@@ -60,6 +60,8 @@ class Image:
         self.backups: dict[str, BackupState] = {}
         self.volumes: dict[tuple[str, str], Volume] = {}
         self.snapshots: dict[tuple[str, str], StoredSnapshot] = {}
+        self.cuts: dict[tuple[str, str], str] = {}
+        """When a machine has stopped a job in the middle of a run, as text."""
         self.applications: dict[str, Application] = {}
         self.places: dict[str, dict[str, str]] = {}
         """Below "" what machines are called that are missed when they are gone."""
@@ -79,6 +81,7 @@ class Image:
             "backup": self.backups,
             "volume": self.volumes,
             "snapshot": self.snapshots,
+            "cut": self.cuts,
             "application": self.applications,
             "notices": self.places,
         }

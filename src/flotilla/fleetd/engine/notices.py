@@ -252,6 +252,17 @@ def of_releases(image: Image) -> Iterator[Notice]:
             yield Notice("release", f"{name} {latest.number}", text)
 
 
+def list_cut_runs(image: Image) -> Iterator[Notice]:
+    """Yield a notice for each job that was stopped in the middle of a run within the last day, unless it is removed."""
+    for (machine, name), moment in image.cuts.items():
+        if name in image.units:
+            text = (
+                f"unit {name} was stopped on {image.host_name(machine)} at {moment}, before its run had finished: see"
+                f" 'journalctl -u {name}' there, and repeat it with 'flotilla run' if need be"
+            )
+            yield Notice("unit", f"{name} cut {moment}", text, public=True)
+
+
 def of_backups(image: Image) -> Iterator[Notice]:
     """Replicas whose data are in no backup, also after they were destroyed, and what backups have warned of."""
     for key, backup in image.backups.items():

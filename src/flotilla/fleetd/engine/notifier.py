@@ -166,6 +166,7 @@ class Notifier:
         problems = [
             *n.of_machines(machines, image),
             *n.of_units(image),
+            *n.list_cut_runs(image),
             *n.of_backups(image),
             *n.of_volumes(image),
             *n.of_releases(image),

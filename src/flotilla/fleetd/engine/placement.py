@@ -200,8 +200,10 @@ class Placement:
         return "is being drained" if self.hosts[machine_id].machine.draining else ""
 
     def _is_done(self, unit: Unit, target: Target) -> bool:
-        state = self.snap.states.get((target.machine, unit.name))
-        return unit.revision in {target.done, state.done if state is not None else 0} - {0}
+        holders = self.running.get(unit.name, set())
+        # a migration may finish on a machine that it was told to leave
+        machines = holders if unit.is_job else holders & {target.machine}
+        return unit.revision in {target.done, *(self.snap.states[one, unit.name].done for one in machines)} - {0}
 
     def _fix(self, unit: Unit, machine_id: str) -> None:
         self.fixed[unit.name] = machine_id

@@ -57,6 +57,16 @@ def observe(image: Image, names: Collection[str]) -> Observation:
     return Observation(units, states, machines)
 
 
+def ends_running_job(image: Image, step: Iterable[Action]) -> bool:
+    """Whether a step replaces or removes a job that runs, which its machine lets finish first."""
+    jobs = {
+        one.name: Unit(one.name, one.options).hash
+        for one in step
+        if one.before and Unit(one.name, one.before.options).is_job
+    }
+    return any(one.active == "activating" and jobs.get(one.name, one.hash) != one.hash for one in image.states.values())
+
+
 class FailureDetector:
     """Finds the failures of replicas between one reading of their states and the next.
 

@@ -25,6 +25,7 @@ from ...common.releases import (
     DEPLOYED,
     DEPLOYING,
     FAILED,
+    JOB_FINISH_SECONDS,
     MONITORING,
     ROLLED_BACK,
     ROLLING_BACK,
@@ -50,7 +51,7 @@ from ..model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode
 from ..remote_exec import Request, ask_machine, execute
 from ..tasks import cancel_and_wait
 from . import history, transition
-from .observe import FailureDetector, observe, with_names
+from .observe import FailureDetector, ends_running_job, observe, with_names
 from .store import ReleaseStore
 
 log = logging.getLogger(__name__)
@@ -323,7 +324,12 @@ class Phase:
         self, release: Release, step: Sequence[Action], unplaced: Collection[str], done: Collection[str] = ()
     ) -> Failure | None:
         """Wait for the units of a step, and report progress. ``done`` are the units of earlier steps."""
-        wait = StepWait(step, release.timeout, time.monotonic(), unplaced)
+        wait = StepWait(
+            step,
+            release.timeout + JOB_FINISH_SECONDS * ends_running_job(self._engine.image, step),
+            time.monotonic(),
+            unplaced,
+        )
         wait.trust_order()
         while True:
             revision, begun = self._engine.revision, time.monotonic()

@@ -1,0 +1,81 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What drains and releases do to a job in the middle of its run."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from fakes import FakeMachine, FakeSystemd, put
+from release_cluster import SECONDS
+from shop import Shop
+from support.wait import wait, wait_async
+from test_stale_states import JOB, deploy_job
+
+from flotilla.etcd import op_put
+from flotilla.fleetd.agent import stops
+from flotilla.fleetd.engine.notices import list_cut_runs
+from flotilla.fleetd.systemd import ActiveState, Ended
+
+TIMER = "shop-job.timer"
+RUNNING, OVER = ActiveState("", "activating", "start"), ActiveState("", "inactive", "dead")
+
+
+@pytest.fixture
+def systemd(shop: Shop) -> FakeSystemd:
+    """That of the machine on which the job has begun a run."""
+    deploy_job(shop, 1)
+    (own,) = (one.systemd for one in shop.cluster.machines if JOB in one.agent.local)
+    own.starting.add(JOB)
+    shop.cluster.call(lambda: own.on_state(JOB, RUNNING))
+    wait("the run", SECONDS, lambda: shop.cluster.run(shop.cluster.api.states(unit=JOB))[0].sub == "start")
+    return own
+
+
+def read_notices(shop: Shop) -> list[str]:
+    (engine,) = (one.engine for one in shop.cluster.machines if one.engine.leading)
+    return shop.cluster.call(lambda: [one.text for one in list_cut_runs(engine.image)])
+
+
+def test_a_release_waits_for_a_run_beyond_its_timeout(shop: Shop, systemd: FakeSystemd) -> None:
+    at_the_end = []
+
+    def finish() -> None:
+        at_the_end.append(TIMER in systemd.active)
+        systemd.starting.clear()
+        systemd.on_state(JOB, OVER)
+
+    shop.cluster.call(lambda: shop.cluster.loop.call_later(6, finish))
+    deploy_job(shop, 2, "--wait-timeout=2")
+    assert at_the_end == [False]
+    wait("the timer", SECONDS, lambda: TIMER in systemd.active)
+    assert read_notices(shop) == []
+
+
+@pytest.mark.usefixtures("systemd")
+def test_a_run_that_takes_too_long_is_a_notice(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(stops, "JOB_FINISH_SECONDS", 0.5)
+    deploy_job(shop, 2)
+    (notice,) = wait("the notice", SECONDS, lambda: read_notices(shop))
+    assert JOB in notice
+
+
+async def test_a_migration_that_finishes_during_a_drain_does_not_run_again(pair: list[FakeMachine]) -> None:
+    first, second = pair
+    first.systemd.ends[JOB] = Ended("waits")
+    await put(first, JOB, "[Service]\nType=oneshot\nExecStart=/bin/migrate\n[X-Flotilla]\nGroup=shop\nJob=true\n")
+    await wait_async("its start", SECONDS, lambda: JOB in first.systemd.waiting)
+    first.systemd.starting.add(JOB)
+    first.systemd.on_state(JOB, RUNNING)
+    await wait_async("no fence", SECONDS, lambda: not first.agent.fence.was_just_up)
+    await first.etcd.txn([], [op_put(first.keys.drain(first.id), "{}")])
+    await wait_async("the drain", SECONDS, lambda: first.agent.wanted(JOB) is None)
+    await asyncio.sleep(0.5)
+    assert not first.systemd.calls["stop"]
+    first.systemd.on_state(JOB, OVER)
+    first.systemd.waiting[JOB].set_result(Ended("done"))
+    await wait_async("it has left", SECONDS, lambda: JOB not in first.agent.local)
+    assert (await first.registry.unit_view(JOB)).target.done
+    assert not second.systemd.starts
