@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import threading
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -37,13 +37,14 @@ from flotilla.common.machine_requests import (
     VolumeTask,
 )
 from flotilla.common.network import NO_REPORT, ApplicationNetwork, NetworkReport, Peer
-from flotilla.common.releases import Application
+from flotilla.common.releases import Application, Release
 from flotilla.etcd import op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
 from flotilla.fleetd.files import Cipher, FileStore
-from flotilla.fleetd.model import encode_record
+from flotilla.fleetd.model import UnitState, encode_record
 from flotilla.fleetd.releases import images, rollout
+from flotilla.fleetd.releases.observe import FailureDetector
 from flotilla.fleetd.releases.store import ReleaseStore
 from flotilla.fleetd.remote_exec import Answer, Request, ask_machine, machine_request
 from flotilla.fleetd.systemd import ActiveState
@@ -88,6 +89,10 @@ class ReleaseCluster:
             letter: NetworkReport(subnet=f"198.18.{number}.0/24", service_range="198.19.0.0/16")
             for number, letter in enumerate("abc", 1)
         }
+        self.watches: dict[str, int] = {}
+        """The release of each application that the leader has last begun to monitor."""
+        self.counted: dict[str, int] = {}
+        """The crashes of each replica that it has counted."""
         self.journal = "it says why\n"
         self.machines: list[FakeMachine] = []
         self._url, self._folder = etcd_url, folder
@@ -222,15 +227,39 @@ class ReleaseCluster:
             self.call(machine.systemd.let_reload.clear if held else machine.systemd.let_reload.set)
 
     def crash(self, unit: str) -> None:
-        """End a replica as a crash does; systemd has started it again before its machine has written its state."""
-        (systemd,) = (machine.systemd for machine in self.machines if unit in machine.systemd.active)
+        """End a replica of a monitored release as a crash does, and return when the leader has counted that.
 
-        async def crashed() -> None:
-            systemd.on_state(unit, ActiveState("", "activating", "auto-restart"))
-            systemd.on_state(unit, ActiveState("", "active", "running"))
-            await asyncio.sleep(1)
+        systemd has started it again before its machine has written its state.
+        """
+        (machine,) = (one for one in self.machines if unit in one.systemd.active)
 
-        self.run(crashed())
+        def crash_and_count() -> int:
+            machine.systemd.on_state(unit, ActiveState("", "activating", "auto-restart"))
+            machine.systemd.on_state(unit, ActiveState("", "active", "running"))
+            return machine.agent.state_of(unit).crashes
+
+        # what happens before the leader begins to watch does not count
+        wait(
+            "the leader's watch", SECONDS, lambda: self.watches.get("shop") == self.history().active.number, pause=0.02
+        )
+        count = self.call(crash_and_count)
+        wait("the leader's count", SECONDS, lambda: self.counted.get(unit) == count, pause=0.02)
+
+    def spy_on_monitoring(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        """Keep ``watches`` and ``counted`` up to date."""
+        monitor, detect = rollout.Phase._monitor, FailureDetector.detect
+
+        async def note_watch(phase: rollout.Phase, release: Release) -> None:
+            self.watches[phase._name] = phase._status.number
+            await monitor(phase, release)
+
+        def note_counts(detector: FailureDetector, states: Iterable[UnitState]) -> list[tuple[UnitState, int]]:
+            found = detect(detector, states)
+            self.counted |= {state.name: state.crashes for state, _count in found}
+            return found
+
+        monkeypatch.setattr(rollout.Phase, "_monitor", note_watch)
+        monkeypatch.setattr(FailureDetector, "detect", note_counts)
 
     def kill_leader(self) -> None:
         (leader,) = (machine for machine in self.machines if machine.engine.leading)
@@ -263,6 +292,7 @@ class ReleaseCluster:
 @contextmanager
 def release_cluster(etcd_url: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ReleaseCluster]:
     cluster = ReleaseCluster(etcd_url, folder)
+    cluster.spy_on_monitoring(monkeypatch)
     for module in (rollout, images):
         monkeypatch.setattr(module, "execute", lambda _etcd, _keys, machine, request: cluster.execute(machine, request))
     thread = threading.Thread(target=cluster.loop.run_forever, daemon=True)

@@ -43,6 +43,11 @@ def standing(active: str, sub: str, error: str) -> str:
     return ENDED if active == "inactive" else STARTING
 
 
+def has_failed(active: str, sub: str) -> bool:
+    """Whether systemd's states say that a unit is down after a failure, for good or until its next try."""
+    return standing(active, sub, "") in (FAILED, LOOPING)
+
+
 class Goal(NamedTuple):
     """What one unit shall become: ``state`` inactive, loaded or launched, with the content ``hash`` ("": any).
 

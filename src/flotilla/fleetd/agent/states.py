@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 
 from ... import etcd as e
-from ...common.unit.progress import FAILED, LOOPING, standing
+from ...common.unit.progress import has_failed
 from ..model import Assignment, UnitState, encode_state
 from ..presence import Lease
 from ..rate_limit import RateLimit
@@ -42,10 +42,6 @@ class NotUpError(SystemdError):
 
 class Overtaken(Exception):
     """The assignment changed while it was being acted on; the watch brings the new one."""
-
-
-def _has_failed(state: ActiveState) -> bool:
-    return standing(state.active, state.sub, "") in (FAILED, LOOPING)
 
 
 class UnitStates(dict[str, ActiveState]):
@@ -128,11 +124,11 @@ class UnitStates(dict[str, ActiveState]):
         for name in names:
             state = self.get(name, AT_REST)
             if name.endswith(".service") and (
-                _has_failed(state) or state.active == "activating" or name in self.reasons
+                has_failed(state.active, state.sub) or state.active == "activating" or name in self.reasons
             ):
                 with suppress(SystemdError):  # systemd has forgotten it
                     reason = await self.systemd.reason(name)
-                    if _has_failed(state) and self.get(name) == state:
+                    if has_failed(state.active, state.sub) and self.get(name) == state:
                         self.last_reasons[name] = reason
                     if reason != self.reasons.get(name, "") and self.get(name) == state:
                         self.reasons[name] = reason
@@ -169,13 +165,13 @@ class UnitStates(dict[str, ActiveState]):
             # systemd 252 tells of "inactive" between two tries, too
             if new.active == "active" or (new.active == "inactive" and not old.sub.startswith("auto-restart")):
                 self.last_reasons.pop(name, None)
-            elif _has_failed(new) and name in self.last_reasons:
+            elif has_failed(new.active, new.sub) and name in self.last_reasons:
                 # Until systemd is asked: the state may be written before, and the next write be seconds away.
                 self.reasons[name] = self.last_reasons[name]
             self.on_change(name)
             if new.active in BUSY:
                 self._busy[name] = time.monotonic()
-            if _has_failed(new) or old.active == "reloading":
+            if has_failed(new.active, new.sub) or old.active == "reloading":
                 self.ask_soon(name)
 
 

@@ -18,7 +18,7 @@ from ...common.releases import (
 from ...common.unit import records
 from ...common.unit.actions import Action, Observation, judge
 from ...common.unit.file import serialize
-from ...common.unit.progress import DONE, ENDED
+from ...common.unit.progress import DONE, ENDED, has_failed
 from ..engine.image import Image
 from ..model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 
@@ -85,7 +85,7 @@ class FailureDetector:
             key = state.machine, state.name
             count = state.crashes - self._crashes.get(key, 0)  # below 0 after a restart of the machine's fleetd
             self._crashes[key] = state.crashes
-            if state.active == "failed" or state.sub.startswith("auto-restart") or state.unhealthy:
+            if has_failed(state.active, state.sub) or state.unhealthy:
                 self._down.add(key)
                 count = max(count, int(key not in was_down))
             if count > 0:
