@@ -249,6 +249,7 @@ class Daemon:
         self.engine.leader_jobs.append(VolumeUpkeep(self.engine, self.registry.etcd, self.registry.ask).run)
         self.executor = Executor(self.etcd, keys, self.machine.id, self.agent.local.services)
         self.executor.before_restart = self.agent.volumes.refusal
+        self.executor.after_restart = self.agent.publish_now
         tell = (self.presence.tell_warnings, self.presence.tell_certificates_end)
         self.health = HealthCheck(config, self.etcd, lambda: self.engine.leading, *tell)
         self._unhealthy: tuple[str, ...] = ()
@@ -294,6 +295,7 @@ class Daemon:
         self.presence.tell_recovering(health.recovering)
         self.executor.faults = {kind: text for kind, text in health.faults.items() if kind not in health.recovering}
         self._unhealthy = health.unhealthy
+        self.agent.stops.has_faults = bool(self.executor.faults)
         self.agent.failures.on_unhealthy(health.unhealthy)
 
     def _on_systemd_lost(self) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import json
+from collections.abc import Sequence
 
 from ...common.image_names import is_kept_name
 from ...common.layout import USR
@@ -19,6 +20,7 @@ from ..claims import compute_claims
 from ..data import saved_data, saved_mounts
 from . import command_line as _command_line
 from .files import ClusterFile
+from .stop_order import render_order
 from .unit_file import NO_START_LIMIT, NODE, Sections, own_section, serialize
 
 PROGRAM = f"{USR.library}/replica"
@@ -158,8 +160,8 @@ def _life(service: Service) -> list[tuple[str, str]]:
     ]
 
 
-def render(service: Service, application: str) -> str:
-    """Return the text of the unit file of a service's replicas."""
+def render(service: Service, application: str, needed: Sequence[str] = ()) -> str:
+    """Return the text of the unit file of a service's replicas, which stop before the ``needed`` services."""
     name, grace, spec = service.name, service.stop_timeout, build_spec(service)
     copy = "" if service.alone else ", copy %i"
     spec_path = f"{FILES}/{build_spec_file(spec, application).name}"
@@ -175,6 +177,8 @@ def render(service: Service, application: str) -> str:
     # what a standby machine has to have
     marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
+    marks += [("Job", "true")] if service.ends else []
+    marks += [("Needs", " ".join(needed))] if needed else []
     marks += [("BeforeMove", json.dumps(service.before_move))] if service.before_move else []
     marks += [("File", path) for path in spec.cluster_files]  # fleetd brings a machine the files that a unit names
     kind = [
@@ -192,6 +196,7 @@ def render(service: Service, application: str) -> str:
                 ("Wants", "docker.service"),
                 NO_START_LIMIT,
                 *owner,
+                *render_order(service, needed),
                 *(("Wants", unit) for unit in service.joined_by),
             ],
             "Service": [
@@ -216,5 +221,6 @@ def render(service: Service, application: str) -> str:
 def beside(service: Service) -> Sections:
     """Return the section that places a sidekick on the machine of its replica."""
     if not service.is_global:
-        return {"X-Fleet": [("MachineOf", service.unit("%i")), *_moves(service)]}
+        fence = [option for option in _fleet(service) if option[0] == "OnPartition"] if service.schedule else []
+        return {"X-Fleet": [("MachineOf", service.unit("%i")), *_moves(service), *fence]}
     return {"X-Fleet": [("Global", "true"), *_metadata(service)]}

@@ -22,26 +22,27 @@ from typing import Any
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
 from ...common.layout import installed
-from ...common.unit.file import parse_unit, requirements, runs_once, serialize
+from ...common.unit.file import parse_unit, requirements, serialize
 from ...common.unit.name import is_quadlet
 from ...common.unit.quadlet import pod_of
 from .. import supervisor_client
 from ..files import Cipher, FileError, FileStore
 from ..keys import Keys
-from ..model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState, digest_of
+from ..model import INACTIVE, LAUNCHED, LOADED, Assignment, UnitState
 from ..presence import Lease
 from ..state_files import StateFiles
 from ..systemd import ActiveState, Ended, StopCanceledError, Systemd, SystemdError
 from .assignments import Assignments
 from .failures import Failures
-from .fencing import Fence, stop_in_time
+from .fencing import Fence
 from .files import UnitFiles
 from .installer import Installer
-from .local import GivenUp, Local, LocalUnits, Step, Way, next_step, way_to
+from .local import GivenUp, Local, LocalUnits, Step, Way, choose_way, make_local, next_step
 from .quadlets import Quadlets
 from .relocation import Relocation
 from .starts import awaits, why_not_started
 from .states import AT_REST, NotUpError, Overtaken, Publisher, UnitStates
+from .stops import Stops
 from .volumes import VolumeGuard
 
 log = logging.getLogger(__name__)
@@ -53,7 +54,6 @@ HALT_FIRST = 5.0
 HALT_MOST = 300.0
 """The time doubles up to this when that happens again and again, as with a unit that conflicts with it."""
 TOLD_IN = 0.1  # seconds in which systemd signals a change after a start; without a signal it is asked
-UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 
 
 class Agent:
@@ -75,10 +75,11 @@ class Agent:
         self.systemd = systemd
         self.units_directory = units_directory
         self.relocation = Relocation(installed())
-        self.grace = grace
         self.draining = False
         self.errors: dict[str, str] = {}
         """What keeps units from being as they are wanted."""
+        self._error_revisions: dict[str, int] = {}
+        """The revision of each of these units that has met the error."""
         self.local = LocalUnits(units_directory, state_files)
         self.assignments = Assignments(client, keys, machine_id, self._on_assignment, self._kick_all)
         self.publisher = Publisher(self.assignments, self.state_of)
@@ -86,6 +87,7 @@ class Agent:
         self.failures = Failures(self.wanted, self._restart, self.publisher.changed)
         self.states.on_transition = self.failures.on_state
         self.fence = Fence(state_files, self.publisher, self._on_fence)
+        self.stops = Stops(self.local, self.states, self.publisher, self.fence, grace, self.wanted, self._kick)
         self.installer = Installer(systemd)
         self.volumes = VolumeGuard(self.assignments, client, keys, machine_id, units_directory.parent / "volumes")
         self.quadlets = quadlets or Quadlets(units_directory.parent / "services")
@@ -105,7 +107,7 @@ class Agent:
         self._systemd_up = asyncio.Event()
 
     def jobs(self) -> list[Coroutine[Any, Any, None]]:
-        return [self.assignments.run(), self.publisher.run(), self.fence.run(), self.files.run()]
+        return [self.assignments.run(), self.publisher.run(), self.fence.run(), self.files.run(), self.stops.cuts.run()]
 
     def _set_local(self, name: str, local: Local | None) -> None:
         if name.endswith(".pod"):
@@ -126,11 +128,11 @@ class Agent:
         self.publisher.changed(name)
 
     def wanted(self, name: str) -> Assignment | None:
-        """What is assigned; while the machine may be taken for dead, no more than "loaded" for a fenced unit."""
+        """What is assigned; no more than "loaded" for a unit whose fence is up, and for a paused timer."""
         if self.draining:
             return None
         want, have = self.assignments.wanted.get(name), self.local.get(name)
-        if self.fence.is_up and want is not None and have is not None and have.fenced:
+        if want and have and ((self.fence.is_up and have.fenced) or name in self.stops.paused_timers):
             return replace(want, desired=LOADED)
         return want
 
@@ -146,7 +148,7 @@ class Agent:
 
     def _on_assignment(self, name: str) -> None:
         if name in self.assignments.unusable:
-            self.errors[name] = self.assignments.unusable[name]
+            self.errors[name], self._error_revisions[name] = self.assignments.unusable[name], 0
             self.publisher.changed(name)
         else:
             self._kick_awaiting([name])
@@ -156,6 +158,7 @@ class Agent:
         if names:
             log.warning("%s: %s", reason, ", ".join(sorted(names)))
         for name in names:
+            self.stops.enforce_fence(name)
             self._kick(name)
 
     def _kick_awaiting(self, more: Iterable[str] = ()) -> None:
@@ -180,18 +183,21 @@ class Agent:
         while changed.is_set():
             changed.clear()
             await self._systemd_up.wait()
+            want = self.wanted(name)
             try:
                 await self._converge(name)
             except Overtaken:
                 continue
             except (SystemdError, OSError, e.EtcdError, FileError) as exc:
-                self._complain(name, str(exc))
+                self._complain(name, want, str(exc))
                 delay = RETRY_MOST if isinstance(exc, NotUpError) else delay
             except Exception as exc:  # a worker that ended here would leave its unit as it is, and nobody would know
                 log.exception("unit %s: unexpected error", name)
-                self._complain(name, f"fleetd has an internal error ({type(exc).__name__}): see journalctl -u fleet")
+                text = f"fleetd has an internal error ({type(exc).__name__}): see journalctl -u fleet"
+                self._complain(name, want, text)
                 delay = RETRY_MOST
             else:
+                self.stops.resume_timer(name)
                 if name not in self._starts or name not in self._blocked:
                     self._content(name)
                 continue
@@ -206,11 +212,12 @@ class Agent:
         if name not in self.local and name not in self.assignments.wanted:
             self._changed.pop(name, None)
 
-    def _complain(self, name: str, text: str) -> None:
-        if self.errors.get(name) != text:
+    def _complain(self, name: str, want: Assignment | None, text: str) -> None:
+        revision = want.revision if want else 0
+        if (self.errors.get(name), self._error_revisions.get(name)) != (text, revision):
             given_up = name in self.local and self.local[name].given_up
             log.warning("unit %s: %s%s", name, text, "" if given_up else "; trying again")
-            self.errors[name] = text
+            self.errors[name], self._error_revisions[name] = text, revision
             self.publisher.changed(name)
             self._kick_awaiting()
 
@@ -219,6 +226,7 @@ class Agent:
         if name in self.assignments.unusable:
             return
         self._blocked.pop(name, None)
+        self._error_revisions.pop(name, None)
         if self.errors.pop(name, None) is not None:
             log.info("unit %s: no longer in trouble", name)
             self.publisher.changed(name)
@@ -229,7 +237,7 @@ class Agent:
             if want is None and not self.assignments.known and not self.draining:
                 return
             have = self._check_given_up(name, want, have)
-            way = self._way(want, have)
+            way = choose_way(want, have, self.units_directory, self.states.get(name, AT_REST))
             step = next_step(want, have, way)
             if step is Step.NOTHING:
                 return
@@ -296,20 +304,6 @@ class Agent:
         if pod in self.errors:
             raise NotUpError(f"its pod {pod} does not start: {self.errors[pod]}")
 
-    def _way(self, want: Assignment | None, have: Local | None) -> Way:
-        """How new content would reach the unit now."""
-        if want is None or have is None or have.once or have.is_copy_of(want):
-            return Way.RESTART
-        before = (self.units_directory / want.name).read_text(encoding="utf-8", errors="surrogateescape")
-        if digest_of(before) != have.digest:  # an update was cut off, and nobody knows how far it got
-            way = Way.RELOAD if requirements(want.name, want.options).update_by == "reload" else Way.RESTART
-        else:
-            way = way_to(want.options, parse_unit(before))
-        state = self.states.get(want.name, AT_REST)
-        # what has run to its end and counts as up (RemainAfterExit) has nothing that could replace itself
-        is_up = state.active in ("active", "reloading") and state.sub != "exited"
-        return way if way is Way.REWRITE or (is_up and have.reloads) else Way.RESTART
-
     async def _install(self, want: Assignment, have: Local | None) -> None:
         service = next(iter(await self.quadlets.make(want)), want.name)
         other = self.local.unit_of(service)
@@ -320,7 +314,7 @@ class Agent:
         stale = have is not None or await self.systemd.is_loaded(service)
         await self._write(want, reload=stale)
         self.files.release(want.name, serialize(want.options))
-        self._set_local(want.name, await self._local_of(want))
+        self._set_local(want.name, make_local(want, await self.quadlets.make(want)))
         if want.desired == LOADED:
             await self.states.ask(want.name)
 
@@ -336,11 +330,6 @@ class Agent:
         stale = [part for part in parts if changed[part] and await self.systemd.is_loaded(part.name)]
         install = self.installer.install
         await asyncio.gather(install(own, enable, reload), *(install(part, False, part in stale) for part in parts))
-
-    async def _local_of(self, want: Assignment) -> Local:
-        fenced = requirements(want.name, want.options).on_partition == "stop"
-        services = tuple(await self.quadlets.make(want))
-        return Local(want.digest, want.hash, fenced=fenced, once=runs_once(want.options), services=services)
 
     async def _update(self, want: Assignment, have: Local, way: Way) -> None:
         """Bring new content to a unit that runs on meanwhile; where it does not come up, the old file comes back."""
@@ -362,8 +351,8 @@ class Agent:
             why = f": {told}" if told != status else ""
             raise NotUpError(f"its new version did not come up, and the old one still runs{why}")
         self.files.release(want.name, serialize(want.options))
-        new = replace(await self._local_of(want), job=have.job, revision=want.revision, reloads=have.reloads)
-        self._set_local(want.name, new)
+        new = make_local(want, await self.quadlets.make(want))
+        self._set_local(want.name, replace(new, job=have.job, reloads=have.reloads))
 
     async def _start(self, want: Assignment, have: Local) -> None:
         name = want.name
@@ -404,7 +393,7 @@ class Agent:
         local = self.local.get(name)
         if local is None or replace(local, pending=False) != started:
             return  # it was replaced or started anew meanwhile
-        if next_step(self.wanted(name), local) is not Step.NOTHING:
+        if next_step(self.wanted(name), local) is not Step.NOTHING and not (local.is_job and ended.result == "done"):
             return  # it is being stopped
         # systemd leaves a timer, path or socket inactive, and not failed, if it does not have the unit that it starts
         lacks_service = ended.result == "failed" and name in self.local.triggers and self.states.is_inactive(name)
@@ -429,7 +418,7 @@ class Agent:
         delay = self._start_later(name)
         if ended.result != "canceled" or delay > HALT_FIRST:
             want = self.assignments.wanted.get(name)
-            self._complain(name, why_not_started(name, ended, want.options if want else ()))
+            self._complain(name, want, why_not_started(name, ended, want.options if want else ()))
             self._blocked[name] = self.local.unit_of(ended.culprit)
 
     def _start_later(self, name: str) -> float:
@@ -444,15 +433,14 @@ class Agent:
 
     async def _stop(self, name: str, have: Local, want: Assignment | None) -> None:
         service = self.local.service_of(name)
-        if self.fence.is_up and have.fenced:
-            await stop_in_time(self.systemd, service, self.grace)
-        else:
-            await self.systemd.stop(service)
+        if not await self.stops.await_turn(name):
+            return
+        await self.stops.stop(name)
         if not have.is_copy_of(want):
             for part in self.local.alone(name, running=True):  # they are run again with the next version
                 with suppress(StopCanceledError):  # a unit that has just come needs it
                     await self.systemd.stop(part)
-            if have.services:  # how the old one ended would be told of the new one while its image is built
+            if have.services or have.application:  # how the old one ended would be told of the new one
                 await self.systemd.reset_failed(service)
         self._blocked.pop(name, None)
         self._set_local(name, replace(have, job=LOADED, stopped=not have.is_copy_of(want), done=False))
@@ -488,7 +476,7 @@ class Agent:
 
     async def drain(self, deadline: float) -> bool:
         """Stop and remove everything; False when that is not done after ``deadline`` seconds."""
-        self.draining = True
+        self.draining = self.stops.shuts_down = True
         for name in list(self.local):
             self._kick(name)
         end = time.monotonic() + deadline
@@ -507,6 +495,7 @@ class Agent:
         local = self.local.get(name)
         if local is not None:
             self.states.on_signal(name, state)
+            self.stops.on_state(name)
             if local.pending and not self.states.is_at_rest(name):
                 self._set_local(name, replace(local, pending=False))
         if state.active == "active":
@@ -548,6 +537,7 @@ class Agent:
         """Read the states of all local units anew, after a (re)connection."""
         await self.states.ask(*self.local)
         for name, local in list(self.local.items()):
+            self.stops.enforce_fence(name)
             if local.job != LAUNCHED or local.done or self.states[name].active != "inactive":
                 continue
             if local.pending:
@@ -567,6 +557,12 @@ class Agent:
         for name in {*self.errors, *self.assignments.wanted}:
             self._kick(name)
 
+    async def publish_now(self, name: str) -> None:
+        """Return once etcd has the state that systemd gives a unit now. Raises EtcdError and SystemdError."""
+        if name in self.local:
+            await self.states.ask(name)
+            await self.publisher.flush(name)
+
     async def mend(self, lease: Lease) -> None:
         """Write again what somebody else has overwritten or removed of this machine's states."""
         await self.publisher.mend(lease, {*self.local, *self.errors})
@@ -574,21 +570,16 @@ class Agent:
     def state_of(self, name: str) -> UnitState | None:
         """What others are told of a unit that is here, or that should be and cannot; None for any other."""
         local, want, error = self.local.get(name), self.assignments.wanted.get(name), self.errors.get(name, "")
-        if local is None:
-            if want is None or name not in self.errors:
-                return None
-            return UnitState(name, self.machine_id, want.hash, "error", "failed", "failed", INACTIVE, error=error)
-        seen = self.states.get(name, AT_REST)
-        if not error and seen.load in UNUSABLE and self.states.is_at_rest(name):
-            error = f"systemd cannot use its file ({seen.load})"
-        error = error or self.states.reasons.get(name, "")
-        job = local.job
-        if name in self._blocked:
-            job = LAUNCHED  # as upstream says of all that it has tried to start, and its clients wait for
-        elif name in self._starts and self.states.is_at_rest(name):
-            job = LOADED
-        done = local.revision if local.done else 0
-        digest = local.digest if local.services else ""
-        state = UnitState(name, self.machine_id, local.hash, seen.load, seen.active, seen.sub, job, done, error, digest)
-        last_error = self.states.last_reasons.get(name, "") if seen.active == "activating" and not error else ""
-        return self.failures.add_to(replace(state, given_up=local.given_up is not None, last_error=last_error))
+        if local is not None:
+            state = self.failures.add_to(self.states.describe(name, self.machine_id, want))
+            if name in self._blocked:
+                # as upstream says of all that it has tried to start, and its clients wait for
+                state = replace(state, job=LAUNCHED)
+            elif name in self._starts and self.states.is_at_rest(name):
+                state = replace(state, job=LOADED)
+        elif want is not None and name in self.errors:
+            state = UnitState(name, self.machine_id, want.hash, "error", "failed", "failed", INACTIVE)
+        else:
+            return None
+        revision = self._error_revisions.get(name, 0)
+        return replace(state, error=error, error_revision=revision, last_error="") if error else state

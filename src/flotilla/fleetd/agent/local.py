@@ -11,14 +11,16 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from ...common.unit.file import UnitFileError, parse_unit, requirements, unit_hash
+from ...common.releases import ORDER_SLICE
+from ...common.unit.file import UnitFileError, parse_unit, requirements, runs_once, unit_hash
 from ...common.unit.name import UnitNameError, is_part, is_quadlet, is_template, validate_unit_name
 from ...common.unit.option import UnitOption
 from ...common.unit.quadlet import implied_by, own_options, service_of, triggered
-from ..model import LAUNCHED, LOADED, Assignment, JobState, digest_of
+from ..model import LAUNCHED, LOADED, Assignment, JobState, Unit, digest_of
 from ..state_files import StateFiles
+from ..systemd import ActiveState
 
 log = logging.getLogger(__name__)
 
@@ -61,7 +63,8 @@ def _restarts(option: UnitOption) -> bool:
     """Whether a unit that runs has to end for another value of the option."""
     if MADE_ONCE.fullmatch(option.section):
         return option.name in ("NetworkName", "VolumeName", "ServiceName", "NetworkDeleteOnStop")
-    return option.section not in OF_FLEET and option.name not in READ_LATER
+    is_order = option.section == "Unit" and option.value.startswith(ORDER_SLICE)
+    return not is_order and option.section not in OF_FLEET and option.name not in READ_LATER
 
 
 def way_to(new: Iterable[UnitOption], old: Iterable[UnitOption]) -> Way:
@@ -105,7 +108,7 @@ class Local:
     """Type=oneshot without RemainAfterExit: when it becomes inactive it has run to completion."""
     done: bool = False
     revision: int = 0
-    """The revision of the unit that was started last."""
+    """The revision of the unit that was installed or started last."""
     pending: bool = False
     """systemd was told to start it and has not begun: it waits for other units, or a condition is not met."""
     reloads: bool = False
@@ -113,9 +116,50 @@ class Local:
     services: tuple[str, ...] = ()
     """systemd's units of a Quadlet, its own first, and those of its parts; any other unit is its own."""
     given_up: GivenUp | None = None
+    is_job: bool = False
+    """It is a scheduled job or a migration of an application. The first kind runs while it is only loaded."""
+    application: str = ""
+    service: str = ""
+    """The service of that application which it belongs to."""
+    needs: str = ""
+    """The services that it depends on, with spaces between them."""
 
     def is_copy_of(self, want: Assignment | None) -> bool:
         return want is not None and want.digest == self.digest
+
+
+_FLAGS = ("stopped", "fenced", "once", "done", "pending", "reloads", "is_job")
+
+
+def make_local(want: Assignment, services: Iterable[str]) -> Local:
+    """Return the record of a unit that has just been installed, as these ``services`` if it is a Quadlet."""
+    unit = Unit(want.name, want.options)
+    return Local(
+        want.digest,
+        want.hash,
+        fenced=unit.needs.on_partition == "stop",
+        once=runs_once(want.options),
+        revision=want.revision,
+        services=tuple(services),
+        is_job=unit.is_job,
+        application=unit.application,
+        service=unit.mark("Service"),
+        needs=unit.mark("Needs"),
+    )
+
+
+def choose_way(want: Assignment | None, have: Local | None, directory: Path, state: ActiveState) -> Way:
+    """Return how new content would reach a unit now. Reads its present file in ``directory``."""
+    if want is None or have is None or have.once or have.is_copy_of(want):
+        return Way.RESTART
+    before = (directory / want.name).read_text(encoding="utf-8", errors="surrogateescape")
+    if digest_of(before) != have.digest:  # an update was cut off, and nobody knows how far it got
+        way = Way.RELOAD if requirements(want.name, want.options).update_by == "reload" else Way.RESTART
+    else:
+        way = way_to(want.options, parse_unit(before))
+    # what has run to its end and counts as up (RemainAfterExit) has nothing that could replace itself
+    is_up = state.active in ("active", "reloading") and state.sub != "exited"
+    return way if way is Way.REWRITE or (is_up and have.reloads) else Way.RESTART
 
 
 def check_runnable(name: str) -> None:
@@ -211,13 +255,14 @@ class LocalUnits(dict[str, Local]):
         except UnitNameError:
             return
         job: JobState = LAUNCHED if record.get("job") == LAUNCHED else LOADED
-        flags = {flag: record.get(flag) is True for flag in ("stopped", "fenced", "once", "done", "pending", "reloads")}
+        plain: dict[str, Any] = {flag: record.get(flag) is True for flag in _FLAGS}
+        plain |= {key: str(record.get(key, "")) for key in ("application", "service", "needs")}
         revision, services = record.get("revision"), record.get("services")
         names = tuple(map(str, services)) if isinstance(services, list) else ()
         count = revision if isinstance(revision, int) else 0
         failed = record.get("given_up")
         given_up = GivenUp(*failed) if isinstance(failed, list) and list(map(type, failed)) == [str, int, str] else None
-        self._enter(name, Local(digest, unit_digest, job, revision=count, services=names, given_up=given_up, **flags))
+        self._enter(name, Local(digest, unit_digest, job, revision=count, services=names, given_up=given_up, **plain))
 
     def _adopt(self, path: Path) -> None:
         """One file that systemd cannot run would make it refuse every question about units that names it too.

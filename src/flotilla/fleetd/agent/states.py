@@ -12,8 +12,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 
 from ... import etcd as e
-from ...common.unit.progress import FAILED, LOOPING, standing
-from ..model import UnitState, encode_state
+from ...common.unit.progress import has_failed
+from ..model import Assignment, UnitState, encode_state
 from ..presence import Lease
 from ..rate_limit import RateLimit
 from ..systemd import ActiveState, Systemd, SystemdError
@@ -32,6 +32,7 @@ STATE_BURST = 4  # changes of one unit's state that are written at once, beside 
 STATE_RATE = 0.5  # after them, so many a second: a unit that crashes for ever must not keep etcd busy
 SLOW = 10.0  # seconds after which a service that still starts or reloads may have said what is wrong
 BUSY = ("activating", "reloading")
+UNUSABLE = ("bad-setting", "error", "masked")  # load states of units that systemd does not start
 AT_REST = ActiveState("loaded", "inactive", "dead")
 
 
@@ -41,10 +42,6 @@ class NotUpError(SystemdError):
 
 class Overtaken(Exception):
     """The assignment changed while it was being acted on; the watch brings the new one."""
-
-
-def _has_failed(state: ActiveState) -> bool:
-    return standing(state.active, state.sub, "") in (FAILED, LOOPING)
 
 
 class UnitStates(dict[str, ActiveState]):
@@ -75,6 +72,23 @@ class UnitStates(dict[str, ActiveState]):
 
     def is_inactive(self, name: str) -> bool:
         return self.get(name, AT_REST).active == "inactive"
+
+    def describe(self, name: str, machine: str, want: Assignment | None) -> UnitState:
+        """Return the state of a unit that is installed here. Its error is of that content, whatever is wanted now."""
+        local, seen, error = self._local[name], self.get(name, AT_REST), self.reasons.get(name, "")
+        if seen.load in UNUSABLE and self.is_at_rest(name):
+            error = f"systemd cannot use its file ({seen.load})"
+        revision = want.revision if want and local.is_copy_of(want) else local.revision
+        return UnitState(
+            *(name, machine, local.hash, seen.load, seen.active, seen.sub),
+            job=local.job,
+            done=local.revision if local.done else 0,
+            error=error,
+            error_revision=revision if error else 0,
+            digest=local.digest if local.services else "",
+            given_up=local.given_up is not None,
+            last_error=self.last_reasons.get(name, "") if seen.active == "activating" and not error else "",
+        )
 
     def forget(self, name: str) -> None:
         self.pop(name, None)
@@ -110,11 +124,11 @@ class UnitStates(dict[str, ActiveState]):
         for name in names:
             state = self.get(name, AT_REST)
             if name.endswith(".service") and (
-                _has_failed(state) or state.active == "activating" or name in self.reasons
+                has_failed(state.active, state.sub) or state.active == "activating" or name in self.reasons
             ):
                 with suppress(SystemdError):  # systemd has forgotten it
                     reason = await self.systemd.reason(name)
-                    if _has_failed(state) and self.get(name) == state:
+                    if has_failed(state.active, state.sub) and self.get(name) == state:
                         self.last_reasons[name] = reason
                     if reason != self.reasons.get(name, "") and self.get(name) == state:
                         self.reasons[name] = reason
@@ -151,13 +165,13 @@ class UnitStates(dict[str, ActiveState]):
             # systemd 252 tells of "inactive" between two tries, too
             if new.active == "active" or (new.active == "inactive" and not old.sub.startswith("auto-restart")):
                 self.last_reasons.pop(name, None)
-            elif _has_failed(new) and name in self.last_reasons:
+            elif has_failed(new.active, new.sub) and name in self.last_reasons:
                 # Until systemd is asked: the state may be written before, and the next write be seconds away.
                 self.reasons[name] = self.last_reasons[name]
             self.on_change(name)
             if new.active in BUSY:
                 self._busy[name] = time.monotonic()
-            if _has_failed(new) or old.active == "reloading":
+            if has_failed(new.active, new.sub) or old.active == "reloading":
                 self.ask_soon(name)
 
 
@@ -171,6 +185,7 @@ class Publisher:
         self.lease: Lease | None = None
         self._changed: set[str] = set()
         self._has_changed = asyncio.Event()
+        self._writing = asyncio.Lock()
         self._limits: dict[str, RateLimit] = {}
         self._starting = 0
         """Units that are being installed or started just now."""
@@ -234,7 +249,7 @@ class Publisher:
                 continue
             names, wait = self.due()
             try:
-                await e.write(self.etcd, [self._operation(name, lease) for name in names])
+                await self._write(names, lease)
                 delay = 0.2
             except e.EtcdError as exc:
                 self._changed.update(names)
@@ -243,6 +258,16 @@ class Publisher:
                 delay = min(delay * 2, 5.0)
             if self._changed and wait:
                 asyncio.get_running_loop().call_later(wait, self._has_changed.set)
+
+    async def flush(self, name: str) -> None:
+        """Write a unit's state now, whatever its rate limit says. Raises EtcdError."""
+        if self.lease is None:
+            raise e.Unreachable("the machine is not registered in etcd")
+        await self._write([name], self.lease)
+
+    async def _write(self, names: Iterable[str], lease: Lease) -> None:
+        async with self._writing:  # or an older state could arrive after a newer one
+            await e.write(self.etcd, [self._operation(name, lease) for name in names])
 
     async def _gather(self) -> None:
         """Wait a moment for more that is to be told, the longer while units are being started."""

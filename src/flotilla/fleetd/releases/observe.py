@@ -18,7 +18,7 @@ from ...common.releases import (
 from ...common.unit import records
 from ...common.unit.actions import Action, Observation, judge
 from ...common.unit.file import serialize
-from ...common.unit.progress import DONE, ENDED
+from ...common.unit.progress import DONE, ENDED, has_failed
 from ..engine.image import Image
 from ..model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 
@@ -32,13 +32,20 @@ def _record(image: Image, unit: Unit) -> records.Unit:
     return records.Unit(unit.name, unit.options, unit.desired, state.job if state else INACTIVE, target.machine, reason)
 
 
+def _pick_error(state: UnitState, unit: Unit | None) -> str:
+    """Return a state's error, or "" if it is about an earlier revision: a busy machine is late to try the new one."""
+    return "" if unit and 0 < state.error_revision < unit.revision else state.error
+
+
 def observe(image: Image, names: Collection[str]) -> Observation:
     """Return what the API would say of these units, and of all machines."""
     units = {name: _record(image, image.units[name]) for name in names if name in image.units}
     launched = {name for name, unit in units.items() if unit.desired_state == LAUNCHED}
     states = [
         records.UnitState(
-            *(name, machine, state.hash, state.load, state.active, state.sub, state.error, state.digest),
+            *(name, machine, state.hash, state.load, state.active, state.sub),
+            error=_pick_error(state, image.units.get(name)),
+            digest=state.digest,
             unstarted=state.job == LOADED and name in launched,
         )
         for (machine, name), state in image.states.items()
@@ -48,6 +55,16 @@ def observe(image: Image, names: Collection[str]) -> Observation:
         records.Machine(one.id, one.ip, one.metadata, one.draining, name=one.name) for one in image.machines().values()
     ]
     return Observation(units, states, machines)
+
+
+def ends_running_job(image: Image, step: Iterable[Action]) -> bool:
+    """Whether a step replaces or removes a job that runs, which its machine lets finish first."""
+    jobs = {
+        one.name: Unit(one.name, one.options).hash
+        for one in step
+        if one.before and Unit(one.name, one.before.options).is_job
+    }
+    return any(one.active == "activating" and jobs.get(one.name, one.hash) != one.hash for one in image.states.values())
 
 
 class FailureDetector:
@@ -68,7 +85,7 @@ class FailureDetector:
             key = state.machine, state.name
             count = state.crashes - self._crashes.get(key, 0)  # below 0 after a restart of the machine's fleetd
             self._crashes[key] = state.crashes
-            if state.active == "failed" or state.sub.startswith("auto-restart") or state.unhealthy:
+            if has_failed(state.active, state.sub) or state.unhealthy:
                 self._down.add(key)
                 count = max(count, int(key not in was_down))
             if count > 0:
