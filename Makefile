@@ -187,6 +187,10 @@ test-compose: venv apt-lists base ## ten well-known applications by their compos
 test-replicas: venv apt-lists base ## replicas beside real docker compose, through crashes, reboots and a failing supervisor, with docker and podman
 	$(BIN)/pytest -v tests/replicas
 
+.PHONY: test-upgrade
+test-upgrade: venv apt-lists base ## site.yml of a copy with a higher version restarts no container
+	$(BIN)/pytest -v tests/upgrade
+
 .PHONY: test-network
 test-network: venv apt-lists base ## names, isolation, routes, NAT and faults of the network, with docker and podman: about ten minutes
 	$(BIN)/pytest -v tests/network

@@ -190,7 +190,9 @@ def test_an_application_of_docker_compose_is_taken_over(shop: Shop, lab: Lab) ->
     db = {**IDLE, "command": web, "volumes": ["./rows:/rows", "data:/named", "/anonymous"], "ports": ["8071:80"]}
     assert "--adopt" in shop.deploy({"db": db}, fails=True)
     assert "/opt/shop/rows is copied to the volume shop_rows" in shop.deploy({"db": db}, "--adopt", "--dry-run")
+    hostname = lab.on(host, "docker exec shop-db-1 hostname").strip()
     shop.deploy({"db": db}, "--adopt")
+    assert shop.sh("db", "hostname").strip() == hostname
     assert shop.sh("db", "cat /rows/id /named/id /anonymous/id; stat -c %u /rows").split() == [
         *("rows", "named", "anonymous", "70")
     ]

@@ -202,6 +202,7 @@ class ForeignContainer:
     :ivar project: the name of the project for which docker compose has made it, or ""
     :ivar service: its name in that project
     :ivar mounts: the volume or path at each of its folders
+    :ivar number: among the containers of its service
     """
 
     name: str
@@ -210,6 +211,8 @@ class ForeignContainer:
     service: str = ""
     running: bool = False
     mounts: Mapping[str, str] = field(default_factory=dict)
+    number: str = "1"
+    hostname: str = ""
 
 
 class Call(Generic[R_co]):

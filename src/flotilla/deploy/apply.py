@@ -28,7 +28,7 @@ from .errors import RefusedError
 from .follow import Observer, await_network, await_standby, check_unlocked, follow, local_author, submit
 from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
 from .render import backup, files
-from .takeover import Takeover, plan_takeover, taking_over
+from .takeover import Takeover, keep_hostnames, plan_takeover, taking_over
 
 #: How many machines fetch an image at a time, for each one that has it.
 COPIES_PER_SOURCE = 3
@@ -289,14 +289,16 @@ class _Run:
         (pins, described), state, options = resolved, self._state, self._options
         known = Known(state, {name: stored.name for name, stored in self._stored_files.items()}, pins)
         deployment, warnings = self._application.deployment(state, described)
-        plan, errors = plan_release(deployment, known, options.policy), list[str]()
+        plan, errors = plan_release(keep_hostnames(deployment, state), known, options.policy), list[str]()
         if request := preflight.request_for(deployment, plan, state, options.probe_image):
             reports = self._cluster.ask(request)
             self._takeover = plan_takeover(deployment, state, reports, options.policy.adopt)
+            adopted = reports if self._takeover else ()
             if self._takeover:
                 reports = self._takeover.after(reports)
                 self._other_changes += self._takeover.lines()
             deployment, warnings = self._application.deployment(state, described, reports)
+            deployment = keep_hostnames(deployment, state, adopted)
             plan = plan_release(deployment, replace(known, reports=reports), options.policy)
             errors = preflight.errors(deployment, plan.release, state, reports)
         if errors := [*plan.errors, *options.check(plan), *errors]:

@@ -75,6 +75,20 @@ def _copies(deployment: Deployment, report: MachineReport) -> Iterator[tuple[str
                 yield source, mount.source
 
 
+def keep_hostnames(deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport] = ()) -> Deployment:
+    """Return the deployment with the host names of the containers that it takes over now, or has taken over.
+
+    Programs such as RabbitMQ find their data by it.
+    """
+    before = Deployment.from_json(state.release.description) or Deployment("")
+    names = {one.name: dict(one.adopted_hostnames) for one in before.services}
+    for one in (container for report in reports for container in report.get(ListResources).containers):
+        if one.project == deployment.name and one.service and one.hostname:
+            names.setdefault(service_name(deployment.name, one.service), {})[one.number] = one.hostname
+    services = [replace(one, adopted_hostnames=names.get(one.name, {})) for one in deployment.services]
+    return replace(deployment, services=services)
+
+
 def plan_takeover(
     deployment: Deployment, state: ClusterState, reports: Sequence[MachineReport], adopt: bool
 ) -> Takeover | None:

@@ -294,7 +294,7 @@ class Daemon:
         self.presence.tell_faults(health.faults, "vitals")
         self.presence.tell_recovering(health.recovering)
         self.executor.faults = {kind: text for kind, text in health.faults.items() if kind not in health.recovering}
-        self._unhealthy = health.unhealthy
+        self._unhealthy = (*health.unhealthy, *health.paused)
         self.agent.stops.has_faults = bool(self.executor.faults)
         self.agent.failures.on_unhealthy(health.unhealthy)
 

@@ -103,6 +103,8 @@ def _foreign(containers: Sequence[Mapping[str, Any]]) -> Iterator[ForeignContain
                 labels.get("com.docker.compose.service", "") if is_service else "",
                 bool(known["State"]["Running"]),
                 {mount["Destination"]: mount.get("Name") or mount["Source"] for mount in known["Mounts"]},
+                labels.get("com.docker.compose.container-number", "1"),
+                known["Config"].get("Hostname", ""),
             )
 
 

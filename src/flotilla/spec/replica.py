@@ -40,6 +40,7 @@ class ReplicaSpec:
     """A changed spec replaces a service's containers, so it holds nothing of placement or of their number.
 
     :ivar name: of the replica, such as ``shop-web-%i``; that of its container too, unless ``config`` has one
+    :ivar hostnames: by the numbers of replicas, those that differ from the one in ``config``
     :ivar pull: missing, always or never
     :ivar stop_timeout: seconds between the stop signal and SIGKILL
     :ivar ready_ports: without a health check it is up when it listens on one of these, or without any has run a moment
@@ -53,6 +54,7 @@ class ReplicaSpec:
     image: str
     config: ContainerConfig = field(default_factory=ContainerConfig)
     files: Sequence[PlacedFile] = ()
+    hostnames: Mapping[str, str] = field(default_factory=dict)
     pull: str = "missing"
     stop_timeout: int = 10
     ready_ports: Sequence[int] = ()

@@ -365,6 +365,8 @@ class Service:
     """The unit of the replica whose namespaces it joins; empty without ``namespaces``."""
     joined_by: Sequence[str] = ()
     """The units that run all the time in the namespaces of its first replica."""
+    adopted_hostnames: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """By the numbers of replicas, the host names that they had when they were taken over from docker compose."""
     affinity: str = ""
     """Units with the same word prefer one machine."""
     backup_file: str = ""

@@ -303,3 +303,8 @@ class Containers:
     def unhealthy(self) -> tuple[str, ...]:
         """The units whose containers fail their health checks."""
         return tuple(sorted({one.unit for one in self.leases.values() if one.state == UNHEALTHY and not one.paused}))
+
+    @property
+    def paused(self) -> tuple[str, ...]:
+        """The units whose containers are paused."""
+        return tuple(sorted({one.unit for one in self.leases.values() if one.state == UNHEALTHY and one.paused}))

@@ -384,7 +384,7 @@ class Supervisor:
         told, due = None, 0.0
         while True:
             changed, faults = self._health_changed, self._vitals.faults
-            health = Health(faults, self._vitals.recovering, self._containers.unhealthy)
+            health = Health(faults, self._vitals.recovering, self._containers.unhealthy, self._containers.paused)
             if health != told or time.monotonic() >= due:
                 told, due = health, time.monotonic() + HEARTBEAT
                 writer.write(json.dumps(codec.encode(health)).encode() + b"\n")

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from ..common.layout import installed
-from ..common.unit.name import expand
+from ..common.unit.name import expand, instance_of
 from ..fleetd.docker_api import is_podman
 from ..node import subfolders
 from ..spec.container import ContainerConfig, Mount, map_texts
@@ -63,7 +63,7 @@ def resolve_texts(spec: ReplicaSpec, unit: str, machine: str) -> ReplicaSpec:
         variables |= parse_variables(_read_text(path, "environment_files"))
     config = map_texts(spec.config, lambda text: reveal_secrets(text, variables))
     plain = {name: value for name, value in variables.items() if not name.startswith(SECRET_PREFIX)}
-    hostname = config.hostname and config.hostname[:64]  # the kernel's limit
+    hostname = config.hostname and spec.hostnames.get(instance_of(unit), config.hostname)[:64]  # the kernel's limit
     return replace(spec, config=replace(config, environment={**plain, **config.environment}, hostname=hostname))
 
 

@@ -19,11 +19,13 @@ class Health:
     :ivar faults: by kind, the words that follow the machine's name, with a hint behind a colon
     :ivar recovering: those kinds that are not seen now, and have not been gone for long enough
     :ivar unhealthy: units whose containers have been up, and fail their health checks now
+    :ivar paused: units whose containers somebody has paused; they get no requests, and are not restarted
     """
 
     faults: Mapping[str, str] = field(default_factory=dict)
     recovering: tuple[str, ...] = ()
     unhealthy: tuple[str, ...] = ()
+    paused: tuple[str, ...] = ()
 
 
 def cause(text: str) -> str:

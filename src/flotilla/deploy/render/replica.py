@@ -66,6 +66,7 @@ def build_spec(service: Service) -> ReplicaSpec:
         image=service.pinned_image or service.image,
         config=dataclasses.replace(service.config, labels=labels, hostname=_choose_hostname(service)),
         files=service.placed_files,
+        hostnames={} if service.config.hostname else service.adopted_hostnames,
         pull="never" if is_kept_name(service.pinned_image) else pull,
         stop_timeout=service.stop_timeout,
         ready_ports=_list_ready_ports(service),
