@@ -48,7 +48,9 @@ def grown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     machine.write("rows")
     machine.call("save")
     machine.more = [f"{tmp_path}/new:/new"]
-    machine.call("prepare")
+    # an update in place runs no "prepare"
+    machine.configure(sources={"/data": str(machine.data), "/new": f"{tmp_path}/new"})
+    (tmp_path / "new").mkdir()
     return machine
 
 

@@ -74,8 +74,6 @@ class Record:
     """Whether the replica was stopped here, and no backup has succeeded since."""
     restored_by_hand: bool = False
     """Whether a person has had them restored since their last backup."""
-    sources: dict[str, str] = field(default_factory=dict)
-    """The volume or folder of the machine behind each folder of the container that is saved."""
     loss: str = ""
     """A warning about the volumes that a restore has left empty."""
     loss_until: float = 0.0
@@ -141,7 +139,7 @@ def _is_made_by(made: datetime, moment: datetime) -> bool:
 
 
 def find_left_out(backup: Backup, sources: Mapping[str, str]) -> dict[str, str]:
-    """Return those of ``Record.sources`` that a backup does not have, as they were mounted after it was made."""
+    """Return those of ``Replica.sources`` that a backup does not have, as they were mounted after it was made."""
     saved = [source for folder, source in sources.items() if folder in (backup.folders or sources)]
     return {folder: source for folder, source in sources.items() if not any(covers(one, source) for one in saved)}
 
@@ -274,6 +272,8 @@ class Replica:
         """What to save while the container is stopped, and to restore: as ``Record.folders``, with links resolved."""
         self.copied: dict[str, str] = {}
         """What to save while the container runs."""
+        self.sources = {_expand(key, unit): _expand(one, unit) for key, one in self.settings.get("sources", {}).items()}
+        """The volume or folder of the machine behind each of ``folders``. ``Record`` lags behind after an update."""
         self.places: list[str] = []
         self.names: list[str] = []
         """Of the volumes and folders that are saved as a whole."""
@@ -296,8 +296,8 @@ class Replica:
         self.places = list(folders.values())
         self.names = sorted({source for source in sources.values() if is_folder(source) or "/" not in source})
         data = {folder: place for folder, place in folders.items() if folder not in holders}
-        saved = {folder: sources[folder] for folder in self.folders}
-        self.keep(container=self.container, folders=data, sources=saved, **({"lost": True} if lost else {}))
+        self.sources = {folder: sources[folder] for folder in self.folders}
+        self.keep(container=self.container, folders=data, **({"lost": True} if lost else {}))
 
     def keep(self, **changes: Any) -> None:
         """Change this machine's record."""
@@ -384,14 +384,14 @@ class Replica:
         :arg known: all backups, the oldest first
         :arg is_old: whether what is there was the replica's some time ago only
         """
-        said = describe_restore(backup, self.record.sources, datetime.now(UTC))
+        said = describe_restore(backup, self.sources, datetime.now(UTC))
         tell(f"restores {said}")
         notify(f"STATUS=restores {said}\n{GOES_ON}")
         self.keep(restore=backup.id)
         if self.record.removed != backup.id and any(map(children, self.folders.values())):
             self.save(self.folders, known, REPLACED, *([OLD] if is_old else []))
         self.keep(removed=backup.id)
-        left_out = find_left_out(backup, self.record.sources)
+        left_out = find_left_out(backup, self.sources)
         folders = {folder: place for folder, place in self.folders.items() if folder not in left_out}
         for place in folders.values():
             _empty(Path(place), {Path(other) for other in self.folders.values()})
@@ -412,6 +412,11 @@ class Replica:
         if names:
             tell(loss)
             self.state(warning=loss)
+
+
+def _expand(text: str, unit: str) -> str:
+    """Return a path of the settings as systemd hands it to the unit's commands."""
+    return "%".join(expand(part, unit) for part in text.split("%%"))
 
 
 def _empty(folder: Path, volumes: Collection[Path]) -> None:

@@ -368,14 +368,14 @@ def restore(session: Session, task: VolumeTask) -> VolumeReport:
     if (backup := replica.chosen(backups, until)) is None:
         first = f"the oldest is {replica.described(backups[0], now)}" if backups else "there is none at all"
         raise CtlError(f"has no such backup of {own.unit}: {first}")
-    if task.name in replica.find_left_out(backup, own.record.sources).values():
+    if task.name in replica.find_left_out(backup, own.sources).values():
         raise CtlError(
             f"cannot restore {task.name}, which {own.unit} did not mount at the same path in"
             f" {replica.described(backup, now)}: choose a later backup with --time"
         )
     if task.final:
         own.keep(restore=backup.id)
-    return VolumeReport(task.name, text=replica.describe_restore(backup, own.record.sources, now))
+    return VolumeReport(task.name, text=replica.describe_restore(backup, own.sources, now))
 
 
 def expect_restore(task: VolumeTask) -> VolumeReport:

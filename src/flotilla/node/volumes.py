@@ -372,11 +372,11 @@ def _find(replica: Replica, moment: str) -> None:
     if backup is None:
         first = f"the oldest is {described(backups[0], datetime.now(UTC))}" if backups else "there is none at all"
         raise CtlError(f"{replica.unit} has no backup until {until:%Y-%m-%d %H:%M:%S %Z}: {first}")
-    left_out = find_left_out(backup, replica.record.sources)
+    left_out = find_left_out(backup, replica.sources)
     folders = [folder for folder in replica.record.folders if folder not in left_out]
-    told = describe_restore(backup, replica.record.sources, datetime.now(UTC))
+    told = describe_restore(backup, replica.sources, datetime.now(UTC))
     refusal = judge_restore(replica.session, replica.unit, local_machine_id())
-    if left_out and not folders:
+    if left_out and left_out == replica.sources:
         refusal = f"{replica.unit} has none of its volumes in {told}: give a later volume_time"
     out(json.dumps({"id": backup.id, "told": told, "folders": folders, "is_there": is_there, "refusal": refusal}))
 

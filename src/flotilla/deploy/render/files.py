@@ -92,6 +92,11 @@ def backup_file(application: str, service: Service) -> ClusterFile | None:
         "before": backup.before,
         "copies": {key: str(value) for key, value in backup.copies.items()},
         "keep_seconds": backup.keep_seconds,
+        "sources": {
+            one.target.rstrip("/"): f"{one.source}/{one.subfolder}".rstrip("/")
+            for one in saved_mounts(service)
+            if one.target.rstrip("/") not in {str(copy).rstrip("/") for copy in backup.copies.values()}
+        },
         "volume_options": {
             one.source: [reveal_secrets(text.replace("%%", "%"), service.secret_environment) for text in one.options]
             for one in saved_mounts(service)
