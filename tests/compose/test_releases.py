@@ -166,9 +166,9 @@ def test_a_service_in_the_network_of_another_follows_its_updates_and_crashes(lab
             project.flotilla(verb, "vpn")
         assert lab.get(PORT).strip() == "rows"
     (host,) = running(lab, "shop-vpn")
-    before = lab.on(host, "docker kill shop-vpn-1 >/dev/null; docker ps --quiet --filter name=shop-web")
-    now = "docker ps --quiet --filter name=shop-web"
-    wait("a new container", 60, lambda: lab.on(host, now) not in (before, ""))
+    started = "docker inspect --format={{.State.StartedAt}} shop-web-1"
+    before = lab.on(host, f"{started}; docker kill shop-vpn-1 >/dev/null")
+    wait("its next start", 60, lambda: lab.on(host, started) != before)
     project.serves("rows")
 
 

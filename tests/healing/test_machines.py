@@ -65,11 +65,12 @@ def test_nothing_moves_when_most_machines_have_the_fault(shop: Application, lab:
 
 def test_an_unhealthy_replica_is_restarted_unless_that_is_switched_off(shop: Application, lab: Lab) -> None:
     check = {"test": ["CMD", "test", "!", "-e", "/tmp/sick"], "interval": "1s", "retries": 2}
-    shop.deploy({name: app(name, healthcheck=check) for name in "ab"}, ours={"b": {"restart_unhealthy": False}})
+    services = {name: app(name, healthcheck=check, tmpfs=["/tmp"]) for name in "ab"}
+    shop.deploy(services, ours={"b": {"restart_unhealthy": False}})
     for name in "ab":
         shop.run(name, "touch /tmp/sick")
     host = shop.host("a")
-    wait("a new container", 60, lambda: lab.on(host, "docker exec shop-a-1 ls -a /tmp", check=False) == ".\n..\n")
+    wait("its restart", 60, lambda: lab.on(host, "docker exec shop-a-1 ls -a /tmp", check=False) == ".\n..\n")
     time.sleep(5)
     assert shop.run("b", "ls /tmp") == "sick"
 

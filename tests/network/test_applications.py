@@ -156,7 +156,7 @@ def test_applications_and_networks_are_kept_apart(make: Make, lab: Lab) -> None:
 def test_connections_go_to_healthy_replicas_and_a_crash_is_noticed(make: Make, lab: Lab) -> None:
     shop = make("shop")
     check = {"test": ["CMD", "test", "!", "-e", "/tmp/sick"], "interval": "1s", "retries": 1}
-    api = peer("api", healthcheck=check, scale=3)
+    api = peer("api", healthcheck=check, scale=3, tmpfs=["/tmp"])
     api["command"] = ["sh", "-c", f"echo began; NAME=$$(hostname) exec python3 -IS {PEER} serve 7000"]
     shop.deploy({"api": api, "client": peer("client")}, ours={"api": {"restart_unhealthy": False}})
 
@@ -175,7 +175,7 @@ def test_connections_go_to_healthy_replicas_and_a_crash_is_noticed(make: Make, l
     hosts = [shop.host("api", number) for number in (1, 2, 3)]
     for number, host in enumerate(hosts, 1):
         lab.on(host, f"docker kill shop-api-{number}")
-    wait("three new replicas", 90, lambda: len(answering() - {"-", *names}) == 3)
+    wait("all three again", 90, lambda: answering() == set(names))
     logs = shop.flotilla("logs", "api")
     assert (logs.count("began"), logs.count("ended with 137")) == (6, 3), logs
 

@@ -209,3 +209,12 @@ def test_frames_of_output_may_be_cut_anywhere() -> None:
     for cut in range(len(data)):
         first, rest = split_frames(data[:cut])
         assert first + split_frames(rest + data[cut:])[0] == [(1, b"a\n"), (2, b"b")]
+
+
+def test_a_damaged_container_keeps_no_other_down_and_only_a_person_discards_one(machine: Machine) -> None:
+    machine.create("other-1", {"Labels": {}, "Env": ["BROKEN=json"]})
+    assert run_to_end(machine, spec := machine.write_spec(EXIT="0")) == 0
+    machine.containers["c2"]["Config"]["Env"].append("BROKEN=start")
+    assert run_to_end(machine, spec) == 1
+    assert "docker rm web-1" in machine.await_event("ERRNO=5")
+    assert not machine.list_events("remove")

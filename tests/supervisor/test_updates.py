@@ -134,3 +134,15 @@ def test_an_update_that_systemd_ends_is_taken_back(machine: Machine, is_stopped:
     else:
         machine.await_event("up c1", 2)
         require_only(machine, main, "c1")
+
+
+def test_the_old_container_starts_again_though_the_new_one_cannot_be_removed(machine: Machine) -> None:
+    start(machine)
+    assert update(machine, "stop-first", EXIT="3", BROKEN="DELETE") == os.EX_UNAVAILABLE
+    assert machine.containers["c1"]["State"]["Running"]
+
+
+def test_stopping_first_also_waits_for_the_container_of_the_update_before(machine: Machine) -> None:
+    start(machine)
+    assert update(machine, "start-first", LISTEN=HTTP) == update(machine, "stop-first", LISTEN=HTTP, MORE="1") == 0
+    assert machine.list_events("stop c1", "start c3") == ["stop c1", "start c3"]

@@ -4,7 +4,8 @@
 """A machine in a folder: the real script of units and the real supervisor, over an engine that is played.
 
 A container's variables say how it behaves: EXIT (at once, with this code), LISTEN (entries of /proc/net/tcp), HEALTH
-(what the engine says), CHECK (the exit status of its health check), and REFUSE (why it does not start).
+(what the engine says), CHECK (the exit status of its health check), REFUSE (why it does not start), and BROKEN
+(a request that fails).
 """
 
 from __future__ import annotations
@@ -178,6 +179,8 @@ class Machine(socketserver.ThreadingUnixStreamServer):
         if not (known := next((one for one in self.containers.values() if name in (one["Id"], one["Name"])), None)):
             return 404, {"message": "no such container"}
         variables = dict(one.split("=", 1) for one in known["Config"].get("Env", ()))
+        if variables.get("BROKEN") == verb:
+            return 500, {"message": "its layer is damaged"}
         if kind == "exec" or verb in ("exec", "json"):
             return 200, {**known, "ExitCode": int(variables.get("CHECK", 1))}
         return self._start(known, variables) if verb == "start" else self._change(known, verb, query)

@@ -145,7 +145,7 @@ def test_nothing_starts_without_its_data_until_a_person_says_so(shop: Shop, lab:
     assert os.stat(tmp_path / "saved/file").st_uid == 70
     wait("its marker", 60, lambda: shop.in_volume(first, "cat ../flotilla.json"))
     shop.flotilla("stop")
-    lab.on(first, "docker volume rm shop_data")
+    lab.on(first, "docker rm shop-db-1; docker volume rm shop_data")
     assert "has had data on this machine, and is gone" in shop.flotilla("start", fails=True)
     assert "is gone" in lab.on(first, "fleetctl restart shop-db@1.service 2>&1 || :")
     assert not lab.on(first, "docker volume ls --quiet")
@@ -245,7 +245,7 @@ def test_modules_and_backups(shop: Shop, lab: Lab) -> None:
     shop.flotilla("volume", "restore", "--yes", "data")
     assert shop.sh("db", "cat /d/file") == "saved"
     shop.flotilla("stop")
-    lab.on(target, "docker volume rm shop_data")
+    lab.on(target, "docker rm shop-db-1; docker volume rm shop_data")
     shop.flotilla("start", fails=True)
     shop.flotilla("volume", "restore", "--yes", "data")
     assert shop.sh("db", "cat /d/file") == "saved"

@@ -223,6 +223,13 @@ def _stop_containers(_context: Context, call: calls.StopContainers) -> None:
 def _restore_containers(context: Context, call: calls.RestoreContainers) -> None:
     with context.collect_error():
         for name in (one for one in _find_foreign(call.containers) if one.endswith(REPLACED)):
+            # the failed release may have left a stopped replica under the old name
+            ours = (
+                "--filter=label=flotilla.unit",
+                f"--filter=name=^{name.removesuffix(REPLACED).replace('.', '[.]')}$",
+            )
+            if ids := output("docker", "ps", "--all", "--quiet", *ours).split():
+                run("docker", "rm", "--volumes", *ids)  # the supervisor may be faster; one that stays is refused below
             output("docker", "rename", name, name.removesuffix(REPLACED))
         if names := _find_foreign(call.start):
             output("docker", "start", "--", *names)

@@ -259,7 +259,8 @@ class Storage:
         """Remove what keeps the engine from removing a volume: stopped replicas, and a link."""
         ended = ("--filter=label=flotilla", "--filter=status=exited", "--filter=status=created")
         if ids := output("docker", "ps", "--all", "--quiet", f"--filter=volume={self.name}", *ended).split():
-            run("docker", "rm", *ids)  # they may go with another of their volumes; one that stays is refused below
+            # they may go with another of their volumes; one that stays is refused below
+            run("docker", "rm", "--volumes", *ids)
         if self.subvolume and self.path:
             if output("docker", "ps", "--all", "--quiet", f"--filter=volume={self.name}").strip():
                 raise CtlError(f"cannot remove {self.name}, which a container has mounted: remove that first")

@@ -23,7 +23,7 @@ from ..fleetd.docker_api import is_podman
 from ..fleetd.model import encode_record
 from ..spec.container import ContainerConfig, Mount
 from . import host
-from .engine import Engine
+from .engine import Engine, RefusalError
 from .inspection import LEASE_LABEL, SERVICE_LABEL, UNIT_LABEL, Inspection
 from .network import checks, leases, rules
 from .network.leases import Lease, Leases
@@ -104,6 +104,8 @@ class Containers:
         """The containers that have joined the network, running or not, by id."""
         self.is_listed = asyncio.Event()
         """Set once ``known`` is complete."""
+        self.damaged: set[str] = set()
+        """The ids of those that the engine has refused to describe."""
         self.has_no_engine = False
         self.on_running: Callable[[str], None] = lambda _unit: None
         """Is called with the unit of each container that is seen to have started."""
@@ -194,6 +196,7 @@ class Containers:
         """Take and return what the engine says of a container, by id; None if it is gone. Raises OSError."""
         async with self._looking.setdefault(container, asyncio.Lock()):  # an older answer must not replace a newer one
             known = await self._engine.inspect(container)
+        self.damaged.discard(container)
         before = self.known.pop(container, None)
         if known is None:
             if lease := self.find_lease(container):
@@ -218,10 +221,23 @@ class Containers:
     def find_lease(self, container: str) -> Lease | None:
         return next((one for one in self.leases.values() if one.container == container), None)
 
+    async def _refresh_if_readable(self, container: str) -> None:
+        try:
+            await self.refresh(container)
+        except RefusalError as error:  # one that a power cut has damaged must not hide all others
+            log.warning("cannot inspect the container %s: %s", container[:12], error)
+            self.damaged.add(container)
+
+    async def retry_damaged(self) -> None:
+        """Ask again for the containers that the engine has refused to describe: an exit may have been missed."""
+        for container in list(self.damaged):
+            with suppress(OSError):  # it has been logged
+                await self.refresh(container)
+
     async def _list_all(self) -> None:
         had = {*self.known, *(one.container for one in self.leases.values())} - {""}
         for container in had.union(await self._engine.containers()):
-            await self.refresh(container)
+            await self._refresh_if_readable(container)
         self.is_listed.set()
         self.wake(*list(self._changes))
 
@@ -232,7 +248,7 @@ class Containers:
             try:
                 async for container in self._engine.events():
                     if container:
-                        await self.refresh(container)
+                        await self._refresh_if_readable(container)
                         continue
                     self._on_engine()
                     await self._list_all()

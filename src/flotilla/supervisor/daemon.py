@@ -19,6 +19,7 @@ import socket
 import sys
 import time
 from collections.abc import Awaitable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
@@ -423,7 +424,7 @@ class Supervisor:
         if action == "create":
             return {"container": await self._factory.create_one_off(codec.decode(OneOff, request["one_off"]))}
         if action == "outdated":
-            return {"units": self._replicas.list_outdated()}
+            return {"units": await self._replicas.list_outdated()}
         if action == "release":
             await self._replicas.release(request["unit"])
         return {"engine_fault": self._vitals.has_no_engine}
@@ -458,6 +459,8 @@ class Supervisor:
     async def run(self, sockets: Sequence[socket.socket]) -> None:
         """Work until SIGTERM. Containers, tunnels, rules and the proxy stay as they are then."""
         stop = asyncio.Event()
+        # a file server that hangs keeps a thread for each start that has asked it, and other replicas need some too
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(max_workers=1024))
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
         for path in (LASTING / "peers.json", RUNTIME / "records.json"):
             self._registry.restore(path)

@@ -31,7 +31,7 @@ SLOW_SECONDS = 900.0
 # inspected; its issues 10120 and 17341 report the same of lists of containers and of networks.
 READ_RETRY_SECONDS = (0.1, 0.5)
 # "died" and "remove" are podman's words
-_EVENTS = ["start", "die", "died", "destroy", "remove", "pause", "unpause", "rename", "health_status"]
+_EVENTS = ["create", "start", "die", "died", "destroy", "remove", "pause", "unpause", "rename", "health_status"]
 
 
 def _gateway_options(info: Json) -> dict[str, str]:

@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import hashlib
 import json
+import logging
 import os
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
@@ -27,6 +28,7 @@ from .images import Images
 from .inspection import DIGEST_LABEL, JOINS_LABEL, LEASE_LABEL, NAME_LABEL, UNIT_LABEL, Inspection
 from .network.leases import derive_mac
 
+log = logging.getLogger(__name__)
 #: Seconds for which one request to create or start keeps others waiting.
 TURN_SECONDS = 3.0
 #: What podman's API accepts and ignores.
@@ -114,7 +116,8 @@ class Factory:
         await self.containers.await_listing()
         spec = await asyncio.to_thread(resolve.resolve_texts, spec, unit, self._machine)
         spec = replace(spec, config=merge_configs(hosts, spec.config, self._share_namespaces(spec)))
-        if refusal := required_volumes.find_refusal(unit, [one.source for one in spec.config.volumes], host.locate):
+        sources = [one.source for one in spec.config.volumes]
+        if sources and (refusal := await asyncio.to_thread(required_volumes.find_refusal, unit, sources, host.locate)):
             raise OSError(refusal)
         if is_podman() and (ignored := [key for key in NOT_IN_PODMAN if getattr(spec.config, key)]):
             raise OSError(f"podman's API ignores {ignored[0]}: remove the key, or use a machine with docker")
@@ -143,7 +146,7 @@ class Factory:
                 await self.remove(one)
             return await self._create_replica(wanted, image, "")
         for one in (one for one in own if one is not kept):
-            await self.remove(one)
+            await self.remove_leftover(one)
         await self.rename(kept, kept.labels[NAME_LABEL])
         await resolve.provide_mounts(spec, self.engine, self._mounting)
         await self.network.join(spec.service, wanted.unit, spec.network_mode, kept.labels[LEASE_LABEL])
@@ -252,3 +255,10 @@ class Factory:
                 await self.remove(guest)
         await self.engine.remove(container.id)
         await self.containers.refresh(container.id)
+
+    async def remove_leftover(self, container: Inspection) -> None:
+        """Remove a stopped container that is in nobody's way. A refusal is only logged."""
+        try:
+            await self.remove(container)
+        except RefusalError as error:
+            log.warning("cannot remove the container %s: %s", container.name, error)

@@ -73,6 +73,10 @@ class Inspection:
         return unit if is_named and re.fullmatch(r"\w[^/]*\.service", unit) else ""
 
     @property
+    def has_run(self) -> bool:
+        return bool(self.started_at) and not self.started_at.startswith("0001-")
+
+    @property
     def retired_name(self) -> str:
         """Its name between an update that has replaced it, and its removal."""
         return f"{self.labels.get(NAME_LABEL)}.old-{self.id[:8]}"

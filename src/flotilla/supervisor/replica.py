@@ -14,6 +14,7 @@ from ..spec.replica import ReplicaSpec
 from . import files, host, update
 from .calls import Call
 from .containers import is_alive
+from .engine import RefusalError
 from .factory import Factory, read_spec
 from .inspection import NAME_LABEL, Inspection
 from .readiness import Readiness
@@ -105,7 +106,13 @@ class Replica:
             await asyncio.to_thread(files.commit, copied)
         self.own.record = Record(call.id, container.id, container.started_at, 0, spec.config.env_file, resolved_at)
         self.own.save()
-        await self._await_up(call, spec, await self.own.start(container, call))
+        try:
+            started = await self.own.start(container, call)
+        except RefusalError as error:
+            # its files may be somebody's data, so only a person discards it
+            hint = f"; if the container is damaged, discard it with 'docker rm {container.name}'"
+            raise OSError(f"{error}{hint * container.has_run}") from None
+        await self._await_up(call, spec, started)
 
     async def _resume_start(self, call: Call) -> None:
         await self._containers.is_listed.wait()

@@ -68,6 +68,7 @@ class Replicas:
                 self._stop_if_unwanted(unit)
             for unit in {*self._replicas, *(one.unit for one in containers.known.values())} - {""}:
                 await self.release(unit)
+            await containers.retry_damaged()
             files.remove_unused_joined()
             await asyncio.sleep(SWEEP_SECONDS)
 
@@ -104,9 +105,10 @@ class Replicas:
             del self._replicas[replica.own.unit]
             self._away_since.pop(replica.own.unit, None)
 
-    def list_outdated(self) -> list[str]:
+    async def list_outdated(self) -> list[str]:
         """Return the running units of which a file with variables has changed since it was read."""
         records = {unit: one.own.record for unit, one in self._replicas.items() if one.is_wanted}
-        return sorted(
+        changed = (
             unit for unit, one in records.items() if any(_has_changed(path, one.resolved_at) for path in one.env_files)
         )
+        return await asyncio.to_thread(lambda: sorted(changed))

@@ -81,8 +81,9 @@ class UnitContainers:
 
     def save(self, **changes: Any) -> None:
         """Change the record. Raises OSError."""
-        self.record = replace(self.record, **changes)
-        write_atomic(self.folder / "record", json.dumps(codec.encode(self.record)), 0o600)
+        record = replace(self.record, **changes)
+        write_atomic(self.folder / "record", json.dumps(codec.encode(record)), 0o600)
+        self.record = record
 
     def list_all(self) -> list[Inspection]:
         return self.factory.containers.list_of(self.unit)

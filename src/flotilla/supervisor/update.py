@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import os
 import time
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
@@ -60,8 +61,10 @@ async def _replace_container(own: UnitContainers, main: Call, call: Call) -> Non
         new, copied = await _bring_up(own, wanted.spec, pending, main)
         own.save(container=new.id, pid=new.pid, update=None)
         await asyncio.to_thread(files.commit, copied)
-    own.save(env_files=wanted.spec.config.env_file, resolved_at=resolved_at)
-    await asyncio.wait([retire_others(own)])  # its failure is none of the update
+    # The new version runs, so nothing may fail the update any more, or hold it up until systemd does.
+    with suppress(OSError):  # at worst the next deployment restarts it for its variables
+        own.save(env_files=wanted.spec.config.env_file, resolved_at=resolved_at)
+    await asyncio.wait([retire_others(own)], timeout=max(deadline - time.monotonic(), SPARE_SECONDS / 4))
 
 
 async def _begin(own: UnitContainers, wanted: Wanted, pending: PendingUpdate, order: str) -> PendingUpdate:
@@ -90,8 +93,8 @@ async def _bring_up(
     """Start the new container, and return it with the files copied for it once it gets connections."""
     if not (new := own.find(pending.container)):
         raise NotUpError("was removed")
-    if pending.stops_first:
-        await own.stop(own.record.container)
+    if pending.stops_first:  # that of the update before may still be within its grace
+        await asyncio.gather(*(own.stop(one.id) for one in own.list_all() if one.id != new.id))
     if (copied := pending.copied) is None:
         own.save(update=replace(pending, copied=(copied := await own.copy_files(spec, new, main))))
     new = own.adopt(new.id) if new.pid else await own.start(new, main)
@@ -110,7 +113,7 @@ async def discard(own: UnitContainers) -> None:
     if pending := own.record.update:
         await own.stop(pending.container)
         if new := own.find(pending.container):
-            await own.factory.remove(new)
+            await own.factory.remove_leftover(new)
         own.save(update=replace(pending, copied=()))
         await asyncio.to_thread(files.undo, pending.copied or ())
 
@@ -146,7 +149,8 @@ async def _hand_over_name(own: UnitContainers) -> None:
             own.spawn("retire", other.id, partial(_retire, own, other))
             await own.factory.rename(other, other.retired_name)
         elif not own.is_busy("retire", other.id):
-            await own.stop(other.id)  # for its last output
+            if (own.folder / "running" / other.id).exists():
+                await own.stop(other.id)  # for its last output
             await own.factory.remove(other)
     if current := own.find(own.record.container):
         await own.factory.rename(current, current.labels[NAME_LABEL])
