@@ -15,7 +15,9 @@
   strategy: linear
   tasks:
     - name: Check for renamed variables
-      ansible.builtin.import_tasks: ../roles/service/tasks/renamed.yml
+      ansible.builtin.include_role:
+        name: flotilla.cluster.service
+        tasks_from: renamed
 
     - name: Inspect the machines
       flotilla.cluster.host_info:

@@ -16,7 +16,9 @@
   become: true
   tasks:
     - name: Check for renamed variables
-      ansible.builtin.import_tasks: ../roles/service/tasks/renamed.yml
+      ansible.builtin.include_role:
+        name: flotilla.cluster.service
+        tasks_from: renamed
 
     - name: Validate and plan the Quadlets
       flotilla.cluster.decision:

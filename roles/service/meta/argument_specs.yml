@@ -84,7 +84,7 @@ argument_specs:
         description: Whether the play succeeds although a replica that was waiting for its machine before still does.
         type: bool
         default: false
-  # keys: written by `make docs` from src/flotilla/deploy/spec
+  # keys: written by `make docs` from src/flotilla/spec
   service_list:
     short_description: Keys of a service in service_list
     description: >-

@@ -16,6 +16,7 @@ from support.wait import wait_async
 from flotilla.common.unit.file import parse_unit
 from flotilla.deploy.render.units import units_of
 from flotilla.fleetd.fence_command import fence
+from flotilla.fleetd.files import FileStore
 from flotilla.fleetd.model import Assignment
 from flotilla.fleetd.systemd import ActiveState
 from flotilla.spec.deployment import Deployment
@@ -27,6 +28,12 @@ API = Service(name="api", image="api", after=("db",), replicas=0)
 WORKER = Service(name="worker", image="worker", after=("api",))
 
 
+@pytest.fixture(autouse=True)
+def _without_specs(monkeypatch: pytest.MonkeyPatch) -> None:
+    """No supervisor reads the specs that the units name."""
+    monkeypatch.setattr(FileStore, "read", AsyncMock(return_value=[]))
+
+
 def assign(*services: Service) -> list[Assignment]:
     units = (one for one in units_of(Deployment("shop", services)) if one.state != "inactive")
     return [Assignment(one.name, tuple(parse_unit(one.content)), one.state, revision=1) for one in units]
@@ -35,6 +42,7 @@ def assign(*services: Service) -> list[Assignment]:
 async def deploy(folder: Path, *services: Service) -> Rig:
     rig = Rig(folder)
     await rig.list(*assign(*services))
+    assert rig.agent.errors == {}
     return rig
 
 
