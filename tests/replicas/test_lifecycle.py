@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
@@ -195,3 +196,25 @@ def test_each_line_of_output_is_in_the_journal_once(project: Project, more: dict
     project.on(f"systemctl kill -s STOP {SUPERVISOR}; docker kill --signal=HUP {WEB}; sleep 1; {KILL_SUPERVISOR}")
     wait("the line that the supervisor has missed", 60, lambda: "20001" in project.read_journal(UNIT))
     assert [int(line) for line in project.read_journal(UNIT) if line.isdigit()] == list(range(1, 20002))
+
+
+def test_a_shutdown_stops_dependants_first_and_their_folders_are_there_after_it(project: Project) -> None:
+    project.write({"site/page": "text"})
+    db = polite("db", "echo more >>/site/page", user="nobody", volumes=["./site:/site"])
+    web = polite("web", "echo row >>/part/rows", depends_on=["db"], volumes=["./site/part:/part", "/tmp/new:/new"])
+    ours = {"db": {"constraints": {"machine_id": project.lab.machine_id(project.host)}}}  # web follows its data
+    project.write({"compose.yaml": json.dumps({"services": {"db": db, "web": web}, "x-flotilla": ours})})
+    project.up()
+    project.lab.stop(project.host)
+    project.lab.revive()
+    for unit in ("shop-db@1.service", UNIT):
+        project.await_state(unit, "active")
+    lines = project.read_journal(f"{UNIT} -u shop-db@1.service")
+    steps = [line.split("@")[0] for line in lines if line.startswith(("ended", "Stopping shop-db"))]
+    assert steps == ["ended web", "Stopping shop-db", "ended db"]
+    assert project.on("docker exec shop-db-1 cat /site/page /site/part/rows").split() == [
+        "textmore",
+        "more",
+        "row",
+        "row",
+    ]

@@ -125,11 +125,14 @@ async def _mount_subfolder(mount: Mount, root: str) -> str:
     return str(path)
 
 
-def _check_path(mount: Mount) -> None:
+def _provide_path(mount: Mount) -> None:
     # a socket or a secret that is missing must not become a folder
     is_required = mount.must_exist or mount.source.startswith(("/run/", "/var/run/", "/dev/") if is_podman() else _OURS)
     if is_required and not os.path.lexists(host.locate(mount.source)):
         raise OSError(f"this machine has no {mount.source}, which volumes names: create it, or correct the path")
+    # docker makes a missing folder at each start, podman only when it creates the container
+    if is_podman() and not os.path.lexists(path := host.locate(mount.source)):
+        path.mkdir(0o755, parents=True, exist_ok=True)
 
 
 async def provide_mounts(spec: ReplicaSpec, engine: Engine, lock: asyncio.Lock) -> list[Mount]:
@@ -141,7 +144,7 @@ async def provide_mounts(spec: ReplicaSpec, engine: Engine, lock: asyncio.Lock) 
     for mount in spec.config.volumes:
         if mount.source.startswith("/"):
             mounts.append(replace(mount, source=installed().relocated(mount.source)))
-            await asyncio.to_thread(_check_path, mounts[-1])
+            await asyncio.to_thread(_provide_path, mounts[-1])
             continue
         if mount.source and (mount.subfolder or mount.options or mount.driver != "local"):
             async with lock:
