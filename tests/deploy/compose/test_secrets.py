@@ -114,8 +114,9 @@ def test_under_selinux_only_our_own_mounts_are_relabelled(
         assert resolve.relabel(Mount(source, "/a", True)) == Mount(source, "/a", True, flags=expected)
 
 
-@pytest.mark.usefixtures("root")
-async def test_a_missing_folder_is_left_to_podman_and_a_missing_secret_is_not(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_missing_folder_is_made_for_podman_and_a_missing_secret_is_not(
+    root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def provide(*mounts: Mount) -> list[Mount]:
         spec = ReplicaSpec(service="a", name="a", image="x", config=ContainerConfig(volumes=mounts))
         return await resolve.provide_mounts(spec, mock.Mock(), asyncio.Lock())
@@ -123,6 +124,7 @@ async def test_a_missing_folder_is_left_to_podman_and_a_missing_secret_is_not(mo
     monkeypatch.setattr(resolve, "is_podman", lambda: True)
     harmless = [Mount("/a/b", "/b", read_only=True), Mount("", "/anonymous")]
     assert await provide(*harmless) == harmless
-    for mount in (Mount("/run/secret", "/s"), Mount("/a/b", "/b", must_exist=True)):
+    assert (root / "a/b").is_dir()
+    for mount in (Mount("/run/secret", "/s"), Mount("/a/c", "/b", must_exist=True)):
         with pytest.raises(OSError, match=f"this machine has no {mount.source}, "):
             await provide(mount)
