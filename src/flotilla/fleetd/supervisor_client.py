@@ -9,8 +9,8 @@ import asyncio
 import json
 import os
 import time
-from collections.abc import Callable
-from contextlib import closing, suppress
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, closing, suppress
 
 from ..common import codec
 from ..common.network import CONTROL_SOCKET, NetworkReport
@@ -23,16 +23,20 @@ SILENT = "has a supervisor that does not answer: see 'journalctl -u flotilla-sup
 _LINE_MAX = 2**24
 
 
+@asynccontextmanager
+async def _send(path: str, **request: str) -> AsyncIterator[asyncio.StreamReader]:
+    """Send a request to the socket at this path, and give the stream of its answers. Raises OSError."""
+    reader, writer = await asyncio.open_unix_connection(path, limit=_LINE_MAX)
+    with closing(writer):
+        writer.write(json.dumps(request).encode() + b"\n")
+        yield reader
+
+
 async def report(path: str = CONTROL_SOCKET) -> NetworkReport:
     """Return the report once the service has applied what etcd holds now; if it does not answer, that is its error."""
     try:
-        async with asyncio.timeout(SECONDS):
-            reader, writer = await asyncio.open_unix_connection(path, limit=_LINE_MAX)
-            try:
-                writer.write(b'{"action": "report"}\n')
-                return codec.decode(NetworkReport, json.loads(await reader.readline()))
-            finally:
-                writer.close()
+        async with asyncio.timeout(SECONDS), _send(path, action="report") as reader:
+            return codec.decode(NetworkReport, json.loads(await reader.readline()))
     except (OSError, ValueError) as error:
         why = getattr(error, "strerror", None) or "no answer"
         hint = "see 'journalctl -u flotilla-supervisor' there, or run site.yml"
@@ -50,9 +54,7 @@ async def read_health() -> Health | None:
             while True:
                 # it restarts
                 with suppress(OSError, ValueError):
-                    reader, writer = await asyncio.open_unix_connection(CONTROL_SOCKET, limit=_LINE_MAX)
-                    with closing(writer):
-                        writer.write(b'{"action": "health"}\n')
+                    async with _send(CONTROL_SOCKET, action="health") as reader:
                         # exact, or {"error": ...} would be read as a machine without unhealthy units
                         return codec.decode(Health, json.loads(await reader.readline()), is_exact=True)
                 await asyncio.sleep(0.2)
@@ -65,9 +67,7 @@ async def follow_health(tell: Callable[[Health], None], path: str = CONTROL_SOCK
     while True:
         # it restarts or hangs
         with suppress(OSError, ValueError):
-            reader, writer = await asyncio.open_unix_connection(path, limit=_LINE_MAX)
-            with closing(writer):
-                writer.write(b'{"action": "health"}\n')
+            async with _send(path, action="health") as reader:
                 while True:
                     async with asyncio.timeout(SILENCE):
                         health = codec.decode(Health, json.loads(await reader.readline()))
@@ -85,8 +85,5 @@ async def release(unit: str) -> None:
     """Have the container removed that was kept for a unit which is no longer installed, if the unit has left."""
     if os.path.exists(f"/run/flotilla/replicas/{unit}"):  # noqa: ASYNC240 (in memory)
         with suppress(OSError):  # the supervisor finds it by itself, a little later
-            async with asyncio.timeout(RELEASE_SECONDS):
-                reader, writer = await asyncio.open_unix_connection(CONTROL_SOCKET)
-                with closing(writer):
-                    writer.write(json.dumps({"action": "release", "unit": unit}).encode() + b"\n")
-                    await reader.readline()
+            async with asyncio.timeout(RELEASE_SECONDS), _send(CONTROL_SOCKET, action="release", unit=unit) as reader:
+                await reader.readline()

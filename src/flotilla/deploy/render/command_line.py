@@ -23,17 +23,12 @@ def word(text: str) -> str:
     return '"' + text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n") + '"'
 
 
-def _joined(parts: t.Iterable[str], end: str) -> str:
-    """Parts of a line with blanks between them, continued wherever it would be too long."""
+def command(words: t.Iterable[str]) -> str:
+    """Return the value of ``ExecStart=`` for these arguments, continued wherever a line would be too long."""
     lines: list[str] = []
-    for text in parts:
+    for text in map(word, words):
         if lines and len(f"{lines[-1]} {text}".encode()) <= _MAX:
             lines[-1] += f" {text}"
         else:
             lines.append(text)
-    return end.join(lines)
-
-
-def command(words: t.Iterable[str]) -> str:
-    """Return the value of ``ExecStart=`` for these arguments."""
-    return _joined((word(text) for text in words), " \\\n")
+    return " \\\n".join(lines)
