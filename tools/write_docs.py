@@ -27,8 +27,8 @@ sys.path.append(str(ROOT / "src"))
 from flotilla.cli.fleetctl.commands import COMMANDS, GLOBAL_FLAGS  # noqa: E402
 from flotilla.cli.fleetctl.help import usage, value_of  # noqa: E402
 from flotilla.client.flags import Flag  # noqa: E402
-from flotilla.deploy.compose import extension  # noqa: E402
-from flotilla.deploy.compose.keys import KEYS  # noqa: E402
+from flotilla.compose import extension  # noqa: E402
+from flotilla.compose.keys import KEYS  # noqa: E402
 from flotilla.spec.keys import keys_of  # noqa: E402
 from flotilla.spec.proxy import Proxy  # noqa: E402
 from flotilla.spec.service import Service  # noqa: E402

@@ -24,8 +24,8 @@ from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.application import Application, Sources
 from ...src.flotilla.deploy.apply import Options, Outcome, apply
 from ...src.flotilla.deploy.follow import Observer
-from ...src.flotilla.deploy.plan import Policy, ReleasePlan, differs
-from ...src.flotilla.deploy.render.replica import build_spec
+from ...src.flotilla.plan.release import Policy, ReleasePlan, differs
+from ...src.flotilla.plan.render.replica import build_spec
 from ...src.flotilla.spec.deployment import Deployment
 from ..plugin_utils import _variables
 from ..plugin_utils._build import build_on_host

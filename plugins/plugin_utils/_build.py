@@ -12,8 +12,8 @@ from . import _package  # noqa: F401  # pylint: disable=unused-import
 
 # isort: split
 from ...src.flotilla.client.errors import CtlError
+from ...src.flotilla.compose.context import Context
 from ...src.flotilla.deploy.build import build_script, note_script
-from ...src.flotilla.deploy.compose.context import Context
 from ...src.flotilla.spec.deployment import Build
 
 

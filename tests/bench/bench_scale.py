@@ -30,10 +30,18 @@ from support.etcd import EtcdProcess  # noqa: E402
 from flotilla.common.unit.file import parse_unit  # noqa: E402
 from flotilla.etcd import MAX_TXN_OPS, Etcd, op_put  # noqa: E402
 from flotilla.fleetd.api.registry import Registry  # noqa: E402
+from flotilla.fleetd.cluster.keys import Keys  # noqa: E402
+from flotilla.fleetd.cluster.model import (  # noqa: E402
+    Machine,
+    Unit,
+    UnitState,
+    decode_assignment,
+    encode_machine,
+    encode_state,
+    encode_unit,
+)
 from flotilla.fleetd.engine.engine import Engine  # noqa: E402
-from flotilla.fleetd.keys import Keys  # noqa: E402
-from flotilla.fleetd.model import Machine, Unit, UnitState, decode_assignment, encode_machine, encode_state, encode_unit  # noqa: E402
-from flotilla.fleetd.state_files import StateFiles  # noqa: E402
+from flotilla.fleetd.runtime.state_files import StateFiles  # noqa: E402
 
 UNIT = """[Unit]
 Description=one of many

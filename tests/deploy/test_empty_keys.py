@@ -15,7 +15,7 @@ import yaml
 from support.compose_files import Files
 from support.planning import StillCluster, service_plan
 
-from flotilla.deploy.compose.extension import IN_COMPOSE
+from flotilla.compose.extension import IN_COMPOSE
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.git_compose import deploy_compose
 from flotilla.spec.keys import keys_of

@@ -11,8 +11,8 @@ import typing as t
 import pytest
 from support.planning import service_plan
 
-from flotilla.deploy import claims
-from flotilla.deploy.stored import claims_of
+from flotilla.plan import claims
+from flotilla.plan.stored import claims_of
 
 WEB = {"name": "web", "image": "example/web:1"}
 

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from flotilla.common.network import ApplicationNetwork, RouteOptions
-from flotilla.deploy.render import files, units
-from flotilla.deploy.render import proxy as render
 from flotilla.fleetd.releases import transition
+from flotilla.plan.render import files, units
+from flotilla.plan.render import proxy as render
 from flotilla.spec.deployment import Deployment, read_descriptions
 from flotilla.spec.proxy import Proxy
 

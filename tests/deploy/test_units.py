@@ -18,10 +18,10 @@ from write_docs import options_of
 from flotilla.common.machine_requests import ForeignContainer
 from flotilla.common.network import Route
 from flotilla.common.unit import file as _unit_file
-from flotilla.deploy import ports
-from flotilla.deploy.render import command_line as _command_line
-from flotilla.deploy.render.replica import build_spec, render
-from flotilla.deploy.render.units import service_units
+from flotilla.plan import ports
+from flotilla.plan.render import command_line as _command_line
+from flotilla.plan.render.replica import build_spec, render
+from flotilla.plan.render.units import service_units
 from flotilla.spec.container import ContainerConfig, Mount, Port
 from flotilla.spec.deployment import read_descriptions
 from flotilla.spec.proxy import Proxy

@@ -12,7 +12,7 @@ import pytest
 from support.compose_files import Files
 from support.planning import Planned, StillCluster, after, service_plan
 
-from flotilla.deploy.plan import ReleasePlan, plan_scale
+from flotilla.plan.release import ReleasePlan, plan_scale
 from flotilla.spec.deployment import Deployment
 
 WEB: dict[str, Any] = {"name": "web", "image": "x"}

@@ -16,14 +16,14 @@ from flotilla.common.unit.name import UNIT_TYPES
 from flotilla.etcd import KV, Etcd, EtcdError, Json, RangeResult, TxnResult
 from flotilla.fleetd.agent.agent import Agent
 from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.clock import now
-from flotilla.fleetd.cluster_guard import ClusterGuard
+from flotilla.fleetd.cluster.cluster_guard import ClusterGuard
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import Assignment, JobState, Machine, encode_assignment
+from flotilla.fleetd.cluster.presence import Lease, Presence
 from flotilla.fleetd.engine.engine import Engine
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.model import Assignment, JobState, Machine, encode_assignment
-from flotilla.fleetd.presence import Lease, Presence
-from flotilla.fleetd.state_files import StateFiles
-from flotilla.fleetd.systemd import ActiveState, Ended, SystemdError
+from flotilla.fleetd.host.systemd import ActiveState, Ended, SystemdError
+from flotilla.fleetd.runtime.clock import now
+from flotilla.fleetd.runtime.state_files import StateFiles
 
 ME = "a" * 32
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"

@@ -17,8 +17,8 @@ from pathlib import Path
 
 from flotilla.etcd import KV, Compacted, EtcdError, Json, RangeResult, TxnResult, Unreachable, WatchEvent, prefix_end
 from flotilla.etcd.client import Cluster
-from flotilla.fleetd.files import Cipher, FileStore
-from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.cluster.files import Cipher, FileStore
+from flotilla.fleetd.cluster.keys import Keys
 
 
 def _key(request: Json, name: str = "key") -> str:

@@ -13,9 +13,9 @@ from unittest import mock
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import EtcdError
 from flotilla.fleetd.api.registry import Event, UnitView
+from flotilla.fleetd.cluster.model import JobState, Machine, Target, Unit, UnitState
+from flotilla.fleetd.cluster.remote_exec import Answer, Request
 from flotilla.fleetd.engine.rebalance import Move
-from flotilla.fleetd.model import JobState, Machine, Target, Unit, UnitState
-from flotilla.fleetd.remote_exec import Answer, Request
 from flotilla.fleetd.volumes.store import VolumeStore
 
 MACHINES = tuple(

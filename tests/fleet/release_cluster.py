@@ -52,13 +52,13 @@ from flotilla.common.releases import Application, Release
 from flotilla.etcd import op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.files import Cipher, FileStore
-from flotilla.fleetd.model import UnitState, encode_record
+from flotilla.fleetd.cluster.files import Cipher, FileStore
+from flotilla.fleetd.cluster.model import UnitState, encode_record
+from flotilla.fleetd.cluster.remote_exec import Answer, Request, ask_machine, machine_request
+from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.releases import images, rollout
 from flotilla.fleetd.releases.observe import FailureDetector
 from flotilla.fleetd.releases.store import ReleaseStore
-from flotilla.fleetd.remote_exec import Answer, Request, ask_machine, machine_request
-from flotilla.fleetd.systemd import ActiveState
 from flotilla.fleetd.volumes.upkeep import VolumeUpkeep
 
 T = TypeVar("T")

@@ -14,8 +14,7 @@ from typing import Any
 from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import Json, op_delete, op_put, write
 from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.engine import notices
-from flotilla.fleetd.model import (
+from flotilla.fleetd.cluster.model import (
     JobState,
     Machine,
     Target,
@@ -26,7 +25,8 @@ from flotilla.fleetd.model import (
     encode_target,
     encode_unit,
 )
-from flotilla.fleetd.remote_exec import Answer, Request
+from flotilla.fleetd.cluster.remote_exec import Answer, Request
+from flotilla.fleetd.engine import notices
 
 DAY = 86400
 FILE = """[Unit]

@@ -30,8 +30,8 @@ from support.wait import wait, wait_async
 
 from flotilla.client.errors import CtlError
 from flotilla.etcd import EtcdError
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.services import Announcement, AnnouncementError, ServiceRegistry, check
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.services import Announcement, AnnouncementError, ServiceRegistry, check
 from flotilla.node import follow
 from flotilla.node.announce import Place, whereabouts
 from flotilla.node.follow import parse, render, services_of

@@ -18,9 +18,9 @@ from support.wait import wait_async
 from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import Etcd, op_put
+from flotilla.fleetd.cluster.model import JobState, Unit
 from flotilla.fleetd.daemon import metrics_of
 from flotilla.fleetd.engine.notifier import Notifier
-from flotilla.fleetd.model import JobState, Unit
 
 SLEEP = "[Service]\nExecStart=/bin/sleep infinity\n"
 TTL = 2
@@ -328,8 +328,8 @@ async def test_an_engine_that_was_paused_writes_nothing(cluster: Cluster) -> Non
     await wait_async("another leader", 15, lambda: cluster.leaders() not in ([], [leader]))
     zombie.etcd = cluster.etcd
     zombie._epoch = epoch
+    from flotilla.fleetd.cluster.model import Target
     from flotilla.fleetd.engine.snapshot import Change
-    from flotilla.fleetd.model import Target
 
     await zombie._apply([Change("u.service", Target("", "zombie"), unassign=(image.targets["u.service"].machine,))])
     view = await cluster.machines[cluster.leaders()[0]].registry.unit_view("u.service")
@@ -339,7 +339,7 @@ async def test_an_engine_that_was_paused_writes_nothing(cluster: Cluster) -> Non
 
 
 def test_options_survive_the_way_through_etcd() -> None:
-    from flotilla.fleetd.model import Unit, decode_unit, encode_unit
+    from flotilla.fleetd.cluster.model import Unit, decode_unit, encode_unit
 
     unit = Unit("u.service", (UnitOption("Service", "ExecStart", '/bin/echo ä \\\n\t"x"'),), "loaded")
     assert decode_unit("k", "u.service", encode_unit(unit)) == unit

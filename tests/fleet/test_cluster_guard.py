@@ -16,8 +16,8 @@ from support.etcd import EtcdProcess
 from support.wait import wait_async
 
 from flotilla.etcd import Etcd, EtcdError, op_put
-from flotilla.fleetd.cluster_guard import Known, accept, known_of, refusal
-from flotilla.fleetd.state_files import StateFiles
+from flotilla.fleetd.cluster.cluster_guard import Known, accept, known_of, refusal
+from flotilla.fleetd.runtime.state_files import StateFiles
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from support.wait import wait_async
 from flotilla.cli.fleetctl.main import main
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.remote_exec import Answer, Request
+from flotilla.fleetd.cluster.remote_exec import Answer, Request
 
 WEB = "[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nConflicts=web@*.service\n"
 

@@ -24,7 +24,7 @@ from flotilla.cli.node import VERBS
 from flotilla.client import wait
 from flotilla.common.unit import progress, relocation
 from flotilla.fleetd.api.app import make_app, make_runner
-from flotilla.fleetd.systemd import ActiveState, Ended
+from flotilla.fleetd.host.systemd import ActiveState, Ended
 
 A, B = "a" * 32, "b" * 32
 UNIT = "u.service"

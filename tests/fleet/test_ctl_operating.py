@@ -32,10 +32,10 @@ from flotilla.client import api as ctl_client
 from flotilla.client import wait
 from flotilla.common.unit import records
 from flotilla.common.unit.file import parse_unit
-from flotilla.fleetd import remote_exec
+from flotilla.fleetd.cluster import remote_exec
+from flotilla.fleetd.cluster.model import Target, Unit
+from flotilla.fleetd.cluster.remote_exec import Answer, Request
 from flotilla.fleetd.engine.rebalance import Move
-from flotilla.fleetd.model import Target, Unit
-from flotilla.fleetd.remote_exec import Answer, Request
 
 # -- drain ---------------------------------------------------------------------
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 
-from flotilla.fleetd.model import UnitState
+from flotilla.fleetd.cluster.model import UnitState
 from flotilla.fleetd.releases.observe import FailureDetector
 
 

@@ -26,8 +26,8 @@ from flotilla.client.applications import Cluster
 from flotilla.common.machine_requests import Image
 from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link
 from flotilla.common.unit import actions
+from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.releases import rollout
-from flotilla.fleetd.systemd import ActiveState
 
 MIGRATION = "migrate: {image: 'migrate:%s', deploy: {mode: replicated-job}}"
 

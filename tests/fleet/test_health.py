@@ -22,9 +22,9 @@ from flotilla.common.certificate import read_certificate
 from flotilla.common.config import Config, Window
 from flotilla.common.limits import Certificate, Disk, Limits, certificate_findings
 from flotilla.etcd import Status, Unreachable
-from flotilla.fleetd import health
-from flotilla.fleetd.metrics import Metrics
-from flotilla.fleetd.model import decode_machine, encode_machine
+from flotilla.fleetd.cluster.model import decode_machine, encode_machine
+from flotilla.fleetd.maintenance import health
+from flotilla.fleetd.runtime.metrics import Metrics
 
 GIB = 2**30
 

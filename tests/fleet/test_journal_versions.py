@@ -18,8 +18,8 @@ from ctl_runner import F2, Ctl, running
 from support import debian
 
 from flotilla.common.unit.option import UnitOption
-from flotilla.fleetd.model import Target, Unit
-from flotilla.fleetd.remote_exec import Request, run
+from flotilla.fleetd.cluster.model import Target, Unit
+from flotilla.fleetd.cluster.remote_exec import Request, run
 
 BOTH = "libacl1 libaudit1 libblkid1 libc6 libcap2 libcap-ng0 libcrypt1 libmount1 libpam0g libpcre2-8-0 libseccomp2"
 BOTH += " libselinux1 libsystemd-shared libzstd1"

@@ -15,7 +15,8 @@ import pytest
 from flotilla.common import codec
 from flotilla.common import machine_calls as calls
 from flotilla.common.machine_requests import SLOW_SECONDS, Image, MachineReport, MachineRequest
-from flotilla.fleetd import remote_exec, supervisor_client
+from flotilla.fleetd.cluster import remote_exec
+from flotilla.fleetd.host import supervisor_client
 
 HEALTH = MachineRequest.of(calls.ListUnhealthyUnits())
 

@@ -20,13 +20,8 @@ from world import A, B, C, unit
 
 from flotilla.cli.fleetctl.main import main
 from flotilla.etcd import KV, op_delete, op_put
-from flotilla.fleetd import member
-from flotilla.fleetd.engine import notices as n
-from flotilla.fleetd.engine import notifier
-from flotilla.fleetd.engine.engine import Engine
-from flotilla.fleetd.engine.image import Image
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.model import (
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import (
     Assignment,
     Machine,
     Target,
@@ -37,8 +32,13 @@ from flotilla.fleetd.model import (
     encode_target,
     encode_unit,
 )
-from flotilla.fleetd.presence import Lease, Presence
-from flotilla.fleetd.state_files import StateFiles
+from flotilla.fleetd.cluster.presence import Lease, Presence
+from flotilla.fleetd.engine import notices as n
+from flotilla.fleetd.engine import notifier
+from flotilla.fleetd.engine.engine import Engine
+from flotilla.fleetd.engine.image import Image
+from flotilla.fleetd.maintenance import member
+from flotilla.fleetd.runtime.state_files import StateFiles
 
 KEYS = Keys("/t/")
 ASSIGNED = Assignment("u.service", unit("u.service").options, "launched")

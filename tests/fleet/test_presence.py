@@ -13,7 +13,7 @@ from fakes import SLEEP, TTL, FakeMachine, active, put
 from support.wait import wait_async
 
 from flotilla import etcd as e
-from flotilla.fleetd import presence
+from flotilla.fleetd.cluster import presence
 
 
 async def test_a_late_answer_does_not_make_the_next_renewal_late(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -32,7 +32,7 @@ from flotilla.common.unit.quadlet import (
 )
 from flotilla.common.unit.records import Unit, UnitState
 from flotilla.common.unit.resources import quadlet_warnings, usage_of
-from flotilla.fleetd.remote_exec import Answer
+from flotilla.fleetd.cluster.remote_exec import Answer
 
 
 def options(text: str) -> Options:

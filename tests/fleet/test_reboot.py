@@ -24,12 +24,12 @@ from flotilla.common.backups import BackupState
 from flotilla.common.config import ConfigError, Window, read
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import Unreachable, op_delete, op_put
-from flotilla.fleetd import os_updates, reboot
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.model import Machine, Unit, encode_backup, encode_unit
-from flotilla.fleetd.os_updates import OsUpdates
-from flotilla.fleetd.reboot import LOCK, OWN_DRAIN, Members, Rebooter, Situation, next_step
-from flotilla.fleetd.state_files import StateFiles
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import Machine, Unit, encode_backup, encode_unit
+from flotilla.fleetd.maintenance import os_updates, reboot
+from flotilla.fleetd.maintenance.os_updates import OsUpdates
+from flotilla.fleetd.maintenance.reboot import LOCK, OWN_DRAIN, Members, Rebooter, Situation, next_step
+from flotilla.fleetd.runtime.state_files import StateFiles
 
 SUNDAY = datetime.datetime(2026, 12, 20)
 

@@ -15,10 +15,10 @@ from support.etcd import EtcdProcess
 
 from flotilla.common.machine_requests import MachineRequest
 from flotilla.etcd import Etcd, EtcdError, op_put
-from flotilla.fleetd import remote_exec
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.rate_limit import RateLimit
-from flotilla.fleetd.remote_exec import Answer, Executor, Request, RequestError, command, execute, run
+from flotilla.fleetd.cluster import remote_exec
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.remote_exec import Answer, Executor, Request, RequestError, command, execute, run
+from flotilla.fleetd.runtime.rate_limit import RateLimit
 
 ME = "a" * 32
 JOURNALCTL = """#!/bin/sh

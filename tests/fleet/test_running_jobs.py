@@ -17,7 +17,7 @@ from test_stale_states import JOB, deploy_job
 from flotilla.etcd import op_put
 from flotilla.fleetd.agent import stops
 from flotilla.fleetd.engine.notices import list_cut_runs
-from flotilla.fleetd.systemd import ActiveState, Ended
+from flotilla.fleetd.host.systemd import ActiveState, Ended
 
 TIMER = "shop-job.timer"
 RUNNING, OVER = ActiveState("", "activating", "start"), ActiveState("", "inactive", "dead")

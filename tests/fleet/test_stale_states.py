@@ -15,9 +15,9 @@ from shop import Shop
 from support.wait import wait, wait_async
 
 from flotilla.common.unit.progress import GRACE, REFUSED
-from flotilla.fleetd.remote_exec import Executor, Request, execute
-from flotilla.fleetd.systemd import ActiveState
-from flotilla.fleetd.tasks import cancel_and_wait
+from flotilla.fleetd.cluster.remote_exec import Executor, Request, execute
+from flotilla.fleetd.host.systemd import ActiveState
+from flotilla.fleetd.runtime.tasks import cancel_and_wait
 
 JOB = "shop-job.service"
 

@@ -13,8 +13,8 @@ from unittest.mock import Mock
 import pytest
 from dbus_fast import Message, Variant
 
-from flotilla.fleetd import systemd
-from flotilla.fleetd.systemd import (
+from flotilla.fleetd.host import systemd
+from flotilla.fleetd.host.systemd import (
     CASCADE,
     MANAGER,
     MANAGER_PATH,

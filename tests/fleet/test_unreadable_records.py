@@ -13,7 +13,7 @@ from fakes import FakeMachine, active, put
 from support.wait import wait_async
 
 from flotilla.etcd import op_delete, op_put
-from flotilla.fleetd.model import RecordError
+from flotilla.fleetd.cluster.model import RecordError
 
 GARBAGE = "\x00\x01not a record{"
 

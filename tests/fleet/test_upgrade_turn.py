@@ -17,10 +17,11 @@ import pytest
 from memory_etcd import MemoryEtcd, Server
 
 from flotilla.etcd import Unreachable, op_delete, op_put
-from flotilla.fleetd import daemon, health, main, upgrade_turn
-from flotilla.fleetd.model import Machine
-from flotilla.fleetd.reboot import LOCK, Members
-from flotilla.fleetd.upgrade_turn import LONGEST, NoTurnError, give_turn, prepare, take_turn
+from flotilla.fleetd import daemon, main
+from flotilla.fleetd.cluster.model import Machine
+from flotilla.fleetd.maintenance import health, upgrade_turn
+from flotilla.fleetd.maintenance.reboot import LOCK, Members
+from flotilla.fleetd.maintenance.upgrade_turn import LONGEST, NoTurnError, give_turn, prepare, take_turn
 
 A, B = Machine("a", "10.0.0.1"), Machine("b", "10.0.0.2")
 

@@ -28,7 +28,7 @@ from flotilla.common.releases import ClusterState, Release
 from flotilla.deploy.git import check_settings
 from flotilla.etcd import KV
 from flotilla.fleetd.api import app
-from flotilla.fleetd.model import decode_all, decode_machine
+from flotilla.fleetd.cluster.model import decode_all, decode_machine
 from flotilla.spec.deployment import Deployment
 
 LATER = Version("99.0.0", PROTOCOL + 1)

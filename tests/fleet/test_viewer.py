@@ -20,14 +20,14 @@ from flotilla.cli.fleetctl.main import main as fleetctl
 from flotilla.common.backups import BackupState
 from flotilla.common.releases import FAILED, Application, ReleaseStatus, ServiceProgress
 from flotilla.common.volumes import StoredSnapshot, Volume
-from flotilla.deploy.compose.extension import IN_COMPOSE
+from flotilla.compose.extension import IN_COMPOSE
 from flotilla.etcd import op_put
 from flotilla.fleetd.api import app, connections, viewer
 from flotilla.fleetd.api.access import Client, Role
+from flotilla.fleetd.cluster.model import Machine, UnitState, encode_record
 from flotilla.fleetd.engine import notices
 from flotilla.fleetd.engine.image import Image
 from flotilla.fleetd.exported_metrics import metrics_of
-from flotilla.fleetd.model import Machine, UnitState, encode_record
 from flotilla.spec.keys import keys_of
 from flotilla.spec.proxy import Proxy
 from flotilla.spec.service import Service

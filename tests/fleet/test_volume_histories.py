@@ -29,18 +29,18 @@ from flotilla.common.unit.file import parse_unit, requirements, serialize
 from flotilla.common.unit.name import expand
 from flotilla.common.volumes import BACKUP, STANDBY, MovePlan, StoredSnapshot, Volume
 from flotilla.deploy.application import Sources
-from flotilla.deploy.plan import ReleasePlan, plan_rollback
-from flotilla.deploy.stored import claims_of
 from flotilla.etcd import KV, WatchEvent
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import Machine, Target, Unit, encode_machine
 from flotilla.fleetd.engine.image import Image
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.model import Machine, Target, Unit, encode_machine
 from flotilla.fleetd.volumes.leader import WorkError
 from flotilla.fleetd.volumes.standby import choose_standby, may_fail_over
 from flotilla.fleetd.volumes.store import aborted, moved, moving
 from flotilla.fleetd.volumes.users import RefusedError, Users
 from flotilla.node.storage import Marker, Storage
 from flotilla.node.volume_tasks import require_current
+from flotilla.plan.release import ReleasePlan, plan_rollback
+from flotilla.plan.stored import claims_of
 
 machines = st.sampled_from([A, B, C])
 mounts = st.lists(st.sampled_from(["rows", "files", "logs", "/srv/shop"]), max_size=2, unique=True)

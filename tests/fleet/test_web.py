@@ -27,7 +27,7 @@ from support.wait import wait
 
 from flotilla.cli.fleetctl import web
 from flotilla.cli.fleetctl.main import main
-from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.cluster.keys import Keys
 
 HOST, ORIGIN = {"host": "127.0.0.1:80"}, {"origin": "http://127.0.0.1:80"}
 SECRET = {"authorization": "Bearer s"}

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field, replace
 from flotilla.common.backups import BackupState
 from flotilla.common.unit.option import UnitOption
 from flotilla.common.volumes import Volume
+from flotilla.fleetd.cluster.model import Assignment, JobState, Machine, Target, Unit, UnitState
 from flotilla.fleetd.engine.scheduler import plan
 from flotilla.fleetd.engine.snapshot import Change, Snapshot
-from flotilla.fleetd.model import Assignment, JobState, Machine, Target, Unit, UnitState
 
 A, B, C = "a" * 32, "b" * 32, "c" * 32
 

@@ -29,7 +29,7 @@ from fakes import FakeMachine
 from flotilla import etcd as e
 from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import EtcdError
-from flotilla.fleetd.keys import Keys
+from flotilla.fleetd.cluster.keys import Keys
 
 pytestmark = pytest.mark.etcd
 

@@ -27,10 +27,10 @@ from flotilla.common.releases import Application, Change, ReleaseStatus
 from flotilla.etcd import op_delete, op_put
 from flotilla.fleetd.api.app import make_app, make_runner
 from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import encode_record
+from flotilla.fleetd.cluster.remote_exec import Answer
 from flotilla.fleetd.engine.notices import Notice
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.model import encode_record
-from flotilla.fleetd.remote_exec import Answer
 
 ROOT = Path(__file__).resolve().parents[2]
 LIVE = "document.querySelector('body[data-live]') !== null"

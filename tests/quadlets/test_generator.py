@@ -22,7 +22,7 @@ from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.quadlet import Options, quadlet_options, refusals, services, sources, with_parts
 from flotilla.fleetd.agent.quadlets import Quadlets
 from flotilla.fleetd.agent.states import NotUpError
-from flotilla.fleetd.model import Assignment
+from flotilla.fleetd.cluster.model import Assignment
 
 ROOT = Path(__file__).resolve().parents[2]
 OUTPUT = ROOT / "tests/output/quadlets"

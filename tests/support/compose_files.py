@@ -12,8 +12,8 @@ from typing import Any
 
 from flotilla.common import codec
 from flotilla.common.machine_requests import Image
+from flotilla.compose.project import read_project
 from flotilla.deploy.application import Sources
-from flotilla.deploy.compose.project import read_project
 from flotilla.spec.container import ContainerConfig
 from flotilla.spec.deployment import Build, read_descriptions
 from flotilla.spec.proxy import Proxy

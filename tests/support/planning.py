@@ -27,8 +27,8 @@ from flotilla.deploy.application import Application, Sources
 from flotilla.deploy.apply import Options, apply
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.follow import Observer
-from flotilla.deploy.plan import Policy, ReleasePlan
-from flotilla.deploy.stored import options_of
+from flotilla.plan.release import Policy, ReleasePlan
+from flotilla.plan.stored import options_of
 from flotilla.spec.replica import ReplicaSpec
 
 #: A real version is a hash with the cluster's key.

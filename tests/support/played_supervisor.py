@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from flotilla.common.network import NetworkService, NetworkSettings
-from flotilla.fleetd.model import Target, Unit
+from flotilla.fleetd.cluster.model import Target, Unit
 from flotilla.node import required_volumes
 from flotilla.spec.container import ContainerConfig
 from flotilla.supervisor import calls, engine, host, readiness, replicas, resolve, update

@@ -36,8 +36,8 @@ STARTS_PROGRAMS = {
     "plugins/plugin_utils/_plan/controller.py": {"ssh-keygen"},
     "src/flotilla/deploy/build.py": set(),  # only the command and the git job start a build from there
     "src/flotilla/deploy/checkout.py": set(),  # without git a release has no commit
-    "src/flotilla/deploy/compose/install.py": {"docker compose"},
-    "src/flotilla/deploy/compose/program.py": {"docker compose"},
+    "src/flotilla/compose/install.py": {"docker compose"},
+    "src/flotilla/compose/program.py": {"docker compose"},
 }
 """Files that start programs on the controller by ``subprocess`` or the lookup ``pipe``, and those programs."""
 FOR_MOLECULE = ("plugins/plugin_utils/_localhosts/", "plugins/plugin_utils/_molecule/")
@@ -59,7 +59,7 @@ def imports(path: Path) -> set[str]:
 
 ON_CONTROLLER = (
     *ROOT.glob("plugins/**/*.py"),
-    *ROOT.glob("src/flotilla/deploy/**/*.py"),
+    *(path for name in ("compose", "deploy", "plan") for path in ROOT.glob(f"src/flotilla/{name}/**/*.py")),
     *ROOT.glob("src/flotilla/spec/*.py"),
 )
 IMPORTS = {str(path.relative_to(ROOT)): imports(path) for path in ON_CONTROLLER}

@@ -16,9 +16,16 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 FLEET = ROOT / "src/flotilla"
 #: The folders of the package, from the top down. Each imports only those of later layers.
-LAYERS = (("cli",), ("supervisor",), ("deploy", "node", "fleetd"), ("spec",), ("client", "etcd"), ("common",))
-#: The files of fleetd that build on its folders, whereas those beside them are what the folders build on.
-ON_TOP = (FLEET / "fleetd/main.py", FLEET / "fleetd/daemon.py", FLEET / "fleetd/exported_metrics.py")
+LAYERS = (
+    ("cli",),
+    ("supervisor",),
+    ("deploy", "node", "fleetd"),
+    ("compose",),
+    ("plan",),
+    ("spec",),
+    ("client", "etcd"),
+    ("common",),
+)
 
 
 def imported(path: Path) -> Iterator[Path]:
@@ -67,7 +74,7 @@ def test_no_circle(folder: str) -> None:
 
 def test_no_circle_between_folders() -> None:
     assert circle(ROOT / "plugins", package) == []
-    assert circle(FLEET, lambda path: path if path in ON_TOP or path.parent.name == "deploy" else path.parent) == []
+    assert circle(FLEET, lambda path: path if path.parent.name == "plan" else path.parent) == []
 
 
 def test_imports_run_downwards() -> None:

@@ -32,7 +32,11 @@ from .secrets import LENGTH, directory
 PROGRAMS: dict[str, dict[str, tuple[str, ...]]] = {
     "collection": {
         "": ("..", "meta/*.yml", "playbooks/**/*.yml", "plugins/**/*.py", "roles/**/*.*[!c]"),
-        "src/flotilla/": ("../src/flotilla", "__init__.py", "client/*.py", "deploy/**/*.py", "spec/*.py"),
+        "src/flotilla/": (
+            "../src/flotilla",
+            "__init__.py",
+            *(f"{name}/**/*.py" for name in ("client", "compose", "deploy", "plan", "spec")),
+        ),
     },
     "fleet": {
         "": ("../src", "flotilla/**/*.*[!c]"),

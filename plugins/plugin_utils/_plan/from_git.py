@@ -17,10 +17,10 @@ from ...module_utils._common.unit.records import FILES
 from .. import _package  # noqa: F401  # pylint: disable=unused-import
 
 # isort: split
-from ....src.flotilla.deploy.compose.install import is_current
+from ....src.flotilla.compose.install import is_current
 from ....src.flotilla.deploy.git_compose import JobVariables
-from ....src.flotilla.deploy.render import command_line as _command_line
-from ....src.flotilla.deploy.render.unit_file import NODE
+from ....src.flotilla.plan.render import command_line as _command_line
+from ....src.flotilla.plan.render.unit_file import NODE
 from ....src.flotilla.spec import keys
 from .fleet import installed_version
 from .hosts import Cluster, Controller, Host

@@ -12,15 +12,15 @@ from dataclasses import dataclass, field, replace
 
 from ..common.machine_requests import Image, MachineReport
 from ..common.releases import ClusterState
+from ..compose.install import ComposeError
+from ..compose.project import ComposeProject, read_project
+from ..plan.data import with_image_volumes
+from ..plan.validation import name_errors, validate
 from ..spec.deployment import Deployment, read_descriptions
 from ..spec.proxy import Proxy
 from ..spec.service import Service
 from .checkout import commit_of
-from .compose.install import ComposeError
-from .compose.project import ComposeProject, read_project
-from .data import with_image_volumes
 from .errors import RefusedError
-from .validation import name_errors, validate
 
 
 @dataclass(frozen=True)

@@ -20,14 +20,15 @@ from ..common.image_names import is_kept_name, kept_name
 from ..common.machine_calls import CheckBackups, FetchImages, InspectImages, ListOutdatedUnits, PullImages
 from ..common.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
 from ..common.releases import DEPLOYING, ClusterState, ImagePin, ReleaseStatus
+from ..plan import network, preflight
+from ..plan.release import Known, Policy, ReleasePlan, https_hosts, plan_release
+from ..plan.render import backup, files
 from ..spec.deployment import Build, Deployment
-from . import images, network, preflight
+from . import images
 from .application import Application
 from .build import Builder
 from .errors import RefusedError
 from .follow import Observer, await_network, await_standby, check_unlocked, follow, local_author, submit
-from .plan import Known, Policy, ReleasePlan, https_hosts, plan_release
-from .render import backup, files
 from .takeover import Takeover, keep_hostnames, plan_takeover, taking_over
 
 #: How many machines fetch an image at a time, for each one that has it.

@@ -15,8 +15,8 @@ from ..client.errors import CtlError
 from ..client.ssh import no_program
 from ..common.layout import OPT, USR
 from ..common.releases import ClusterMachine
+from ..compose.context import Context
 from ..spec.deployment import Build
-from .compose.context import Context
 
 #: Builds an image, on the given machine if it can choose. Raises CtlError.
 Builder = Callable[[Build, ClusterMachine], None]

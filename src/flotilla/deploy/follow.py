@@ -21,9 +21,9 @@ from ..common.network import ApplicationNetwork
 from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
 from ..common.unit.faults import NETWORK
 from ..common.volumes import STANDBY_RETRY
+from ..plan.release import ReleasePlan
+from ..plan.render.files import ClusterFile
 from .errors import RefusedError, ReleaseFailedError
-from .plan import ReleasePlan
-from .render.files import ClusterFile
 
 #: Seconds for which the cluster may be unreachable while a release is followed, as when a leader has died.
 PATIENCE = 60.0

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from ..client.applications import Cluster
 from ..client.session import tell
+from ..plan.release import Policy, ReleasePlan
 from ..spec import keys
 from ..spec.keys import key
 from .application import Application, Sources
@@ -19,7 +20,6 @@ from .apply import Options, apply
 from .build import run_build
 from .errors import RefusedError
 from .follow import Observer
-from .plan import Policy, ReleasePlan
 
 _VARIABLES_HINT = (
     "in the repository's .env, or in service_compose_variables of git_variables and run from_git.yml again"

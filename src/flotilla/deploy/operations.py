@@ -12,13 +12,13 @@ from ..client.applications import Cluster
 from ..common.machine_calls import ListResources
 from ..common.machine_requests import MachineRequest
 from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
+from ..plan.release import ReleasePlan, plan_removal, plan_rollback, plan_scale
+from ..plan.stored import all_claims
+from ..plan.validation import MOST_REPLICAS
 from ..spec.deployment import Deployment
 from .apply import Options, Outcome
 from .errors import RefusedError, ReleaseFailedError
 from .follow import Observer, await_network, await_standby, check_unlocked, follow, local_author, submit, until_ended
-from .plan import ReleasePlan, plan_removal, plan_rollback, plan_scale
-from .stored import all_claims
-from .validation import MOST_REPLICAS
 
 
 def _carry_out(

@@ -23,9 +23,9 @@ from ..common.machine_calls import ListResources, RemoveContainers, RestoreConta
 from ..common.machine_requests import COPY, Call, MachineReport, MachineRequest, VolumeTask
 from ..common.releases import ROLLED_BACK, ClusterState
 from ..common.volumes import is_folder
+from ..compose.report import service_name
+from ..plan.data import local_mounts
 from ..spec.deployment import Deployment
-from .compose.report import service_name
-from .data import local_mounts
 from .errors import RefusedError, ReleaseFailedError
 
 

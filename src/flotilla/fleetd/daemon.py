@@ -29,32 +29,33 @@ from ..common.config import Config, ConfigError, Login, load, logins
 from ..common.sd_notify import notify
 from ..common.unit.faults import SYSTEMD, Health
 from ..common.volumes import POOL_FOLDER
-from . import member, supervisor_client
 from .agent.agent import Agent
 from .api.access import NO_TLS
 from .api.app import make_app, make_runner
 from .api.connections import TlsSite
 from .api.registry import Registry
-from .cluster_guard import ClusterGuard, accept
+from .cluster.cluster_guard import ClusterGuard, accept
+from .cluster.files import Cipher, FileStore
+from .cluster.keys import Keys
+from .cluster.model import Machine
+from .cluster.presence import LeaseLost, Presence, booted
+from .cluster.remote_exec import Executor
+from .cluster.services import LEASE_SECONDS, ServiceRegistry
 from .engine.engine import Engine
 from .engine.notifier import Notifier
 from .exported_metrics import metrics_of
-from .files import Cipher, FileStore
-from .health import HealthCheck, watch_replicas
-from .keys import Keys
-from .model import Machine
-from .os_updates import OsUpdates
-from .presence import LeaseLost, Presence, booted
-from .reboot import Members, Rebooter
+from .host import supervisor_client
+from .host.systemd import ActiveState, Ended, Systemd, SystemdError
+from .maintenance import member
+from .maintenance.health import HealthCheck, watch_replicas
+from .maintenance.os_updates import OsUpdates
+from .maintenance.reboot import Members, Rebooter
+from .maintenance.upgrade_turn import NoTurnError, give_turn, prepare
 from .releases.images import ImageCopies
 from .releases.rollout import Rollouts
 from .releases.store import ReleaseStore
-from .remote_exec import Executor
-from .services import LEASE_SECONDS, ServiceRegistry
-from .state_files import StateFiles
-from .systemd import ActiveState, Ended, Systemd, SystemdError
-from .tasks import cancel_and_wait
-from .upgrade_turn import NoTurnError, give_turn, prepare
+from .runtime.state_files import StateFiles
+from .runtime.tasks import cancel_and_wait
 from .volumes.upkeep import VolumeUpkeep
 
 log = logging.getLogger(__name__)

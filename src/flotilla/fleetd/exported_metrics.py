@@ -8,11 +8,11 @@ from __future__ import annotations
 from .. import etcd as e
 from ..common.unit import faults
 from .agent.agent import Agent
+from .cluster.presence import Presence
 from .engine.engine import Engine
 from .engine.notices import KINDS
 from .engine.notifier import Notifier
-from .metrics import Metrics
-from .presence import Presence
+from .runtime.metrics import Metrics
 
 
 def metrics_of(engine: Engine, agent: Agent, presence: Presence, client: e.Etcd, notifier: Notifier) -> Metrics:

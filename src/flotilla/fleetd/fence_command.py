@@ -15,9 +15,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from ..common.unit.name import name_timer
-from .clock import now, trusted_until
-from .model import LAUNCHED, LOADED
-from .state_files import StateFiles
+from .cluster.model import LAUNCHED, LOADED
+from .runtime.clock import now, trusted_until
+from .runtime.state_files import StateFiles
 
 log = logging.getLogger(__name__)
 

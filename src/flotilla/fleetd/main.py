@@ -16,7 +16,7 @@ from pathlib import Path
 from .. import __version__
 from ..common.config import ConfigError, load
 from . import fence_command
-from .state_files import StateFiles
+from .runtime.state_files import StateFiles
 
 log = logging.getLogger("flotilla.fleetd.main")
 

@@ -19,8 +19,8 @@ from weakref import WeakValueDictionary
 from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..common.network import UNHEALTHY, NetworkService, NetworkSettings
-from ..fleetd.docker_api import is_podman
-from ..fleetd.model import encode_record
+from ..fleetd.cluster.model import encode_record
+from ..fleetd.host.docker_api import is_podman
 from ..spec.container import ContainerConfig, Mount
 from . import host
 from .engine import Engine, RefusalError

@@ -42,9 +42,9 @@ from ..common.network import (
 )
 from ..common.sd_notify import notify
 from ..common.unit.faults import NETWORK, Health
-from ..fleetd.files import Cipher, FileStore
-from ..fleetd.model import Target, Unit, decode_target, decode_unit
-from ..fleetd.supervisor_client import HEARTBEAT
+from ..fleetd.cluster.files import Cipher, FileStore
+from ..fleetd.cluster.model import Target, Unit, decode_target, decode_unit
+from ..fleetd.host.supervisor_client import HEARTBEAT
 from ..spec.container import ContainerConfig
 from ..spec.replica import OneOff
 from .containers import Containers

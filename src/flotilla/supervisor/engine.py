@@ -17,7 +17,7 @@ from urllib.parse import quote
 import aiohttp
 
 from ..common.network import BRIDGE, ENGINE_NETWORK, GATEWAY_MODE, MESH, Peer
-from ..fleetd.docker_api import SOCKET, is_podman
+from ..fleetd.host.docker_api import SOCKET, is_podman
 from ..spec.container import Mount
 from .inspection import JOINS_LABEL, LEASE_LABEL, Inspection, parse_inspection
 from .network.system import succeeds

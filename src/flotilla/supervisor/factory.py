@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from ..fleetd.docker_api import is_podman
+from ..fleetd.host.docker_api import is_podman
 from ..node import required_volumes
 from ..spec.container import ContainerConfig, merge_configs
 from ..spec.replica import OneOff, ReplicaSpec

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from .. import etcd as e
 from ..common.unit.records import FILES
-from ..fleetd.model import INACTIVE, Target, Unit
+from ..fleetd.cluster.model import INACTIVE, Target, Unit
 from . import calls, files, host
 from .factory import Factory
 from .replica import Replica

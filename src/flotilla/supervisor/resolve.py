@@ -16,7 +16,7 @@ from typing import Any
 
 from ..common.layout import installed
 from ..common.unit.name import expand, instance_of
-from ..fleetd.docker_api import is_podman
+from ..fleetd.host.docker_api import is_podman
 from ..node import subfolders
 from ..spec.container import ContainerConfig, Mount, map_texts
 from ..spec.replica import SECRET_PREFIX, ReplicaSpec, reveal_secrets

@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from ..fleetd.files import is_versioned
+from ..fleetd.cluster.files import is_versioned
 from ..spec.replica import BY_PORTS, STOP_FIRST, ReplicaSpec
 from . import files
 from .calls import Call

@@ -15,10 +15,10 @@ import typing as t
 
 import pytest
 
-from flotilla.deploy.compose import builds
-from flotilla.deploy.compose.context import Context
-from flotilla.deploy.compose.report import Project, Report
-from flotilla.deploy.compose.source import Source
+from flotilla.compose import builds
+from flotilla.compose.context import Context
+from flotilla.compose.report import Project, Report
+from flotilla.compose.source import Source
 
 
 def packed(folder: pathlib.Path, **more: t.Any) -> list[str]:

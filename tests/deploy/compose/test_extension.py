@@ -14,7 +14,7 @@ import yaml
 from support.commands import ROOT
 from support.compose_files import Files
 
-from flotilla.deploy.compose.extension import IN_COMPOSE
+from flotilla.compose.extension import IN_COMPOSE
 
 SCHEMA = jsonschema.Draft7Validator(json.loads((ROOT / "docs/x-flotilla.schema.json").read_text()))
 

@@ -21,9 +21,9 @@ from support.planning import after, report, service_plan
 
 from flotilla.common.machine_requests import Image, Listener
 from flotilla.common.volumes import Volume
-from flotilla.deploy.compose import install
-from flotilla.deploy.compose.keys import KEYS, above
-from flotilla.fleetd.files import check as check_file
+from flotilla.compose import install
+from flotilla.compose.keys import KEYS, above
+from flotilla.fleetd.cluster.files import check as check_file
 from flotilla.spec.container import ContainerConfig, Mount, Port, Ulimit
 
 

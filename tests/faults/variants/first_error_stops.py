@@ -11,7 +11,7 @@ import asyncio
 def apply() -> None:
     from flotilla.etcd import EtcdError
     from flotilla.fleetd.agent import agent
-    from flotilla.fleetd.systemd import SystemdError
+    from flotilla.fleetd.host.systemd import SystemdError
 
     async def work_on_all(self: agent.Agent) -> None:
         while True:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 def apply() -> None:
     from flotilla import etcd as e
-    from flotilla.fleetd import presence
+    from flotilla.fleetd.cluster import presence
 
     keep = presence.Presence._hold
 

@@ -22,8 +22,7 @@ from flotilla.fleetd.agent import agent as agents
 from flotilla.fleetd.agent import states
 from flotilla.fleetd.agent.local import Local, Step, Way, next_step, way_to
 from flotilla.fleetd.agent.states import GATHER_STATES
-from flotilla.fleetd.clock import now
-from flotilla.fleetd.model import (
+from flotilla.fleetd.cluster.model import (
     Assignment,
     JobState,
     UnitState,
@@ -32,8 +31,9 @@ from flotilla.fleetd.model import (
     encode_assignment,
     encode_state,
 )
-from flotilla.fleetd.presence import Lease
-from flotilla.fleetd.systemd import MANAGER, MANAGER_PATH, ActiveState, Ended, Systemd
+from flotilla.fleetd.cluster.presence import Lease
+from flotilla.fleetd.host.systemd import MANAGER, MANAGER_PATH, ActiveState, Ended, Systemd
+from flotilla.fleetd.runtime.clock import now
 
 TEXT = "[Service]\nExecStart=/bin/true\n"
 

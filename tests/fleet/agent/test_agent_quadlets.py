@@ -16,9 +16,9 @@ from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.quadlet import Options, quadlet_options, with_parts
 from flotilla.fleetd.agent import quadlets
 from flotilla.fleetd.agent.quadlets import Quadlets
+from flotilla.fleetd.cluster.model import Assignment, JobState
 from flotilla.fleetd.fence_command import fence
-from flotilla.fleetd.model import Assignment, JobState
-from flotilla.fleetd.systemd import Ended
+from flotilla.fleetd.host.systemd import Ended
 
 GENERATOR = r"""#!/bin/sh
 if [ "$1" = -version ]; then echo 5.4.2; exit; fi

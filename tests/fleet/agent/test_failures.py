@@ -13,8 +13,8 @@ import pytest
 from flotilla.common.releases import SECTION
 from flotilla.common.unit.file import parse_unit
 from flotilla.fleetd.agent import failures
-from flotilla.fleetd.model import Assignment, UnitState
-from flotilla.fleetd.systemd import ActiveState
+from flotilla.fleetd.cluster.model import Assignment, UnitState
+from flotilla.fleetd.host.systemd import ActiveState
 
 NAME = "web@1.service"
 REPLICA = f"[Service]\nExecStart=/bin/x\n[{SECTION}]\nGroup=shop\n"

@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 from support.commands import ROOT
 
-from flotilla.fleetd.clock import now
 from flotilla.fleetd.fence_command import fence, must_fence
 from flotilla.fleetd.main import main
-from flotilla.fleetd.state_files import StateFiles
+from flotilla.fleetd.runtime.clock import now
+from flotilla.fleetd.runtime.state_files import StateFiles
 
 
 @pytest.mark.parametrize(

@@ -14,11 +14,11 @@ from fakes import Rig
 from support.wait import wait_async
 
 from flotilla.common.unit.file import parse_unit
-from flotilla.deploy.render.units import units_of
+from flotilla.fleetd.cluster.files import FileStore
+from flotilla.fleetd.cluster.model import Assignment
 from flotilla.fleetd.fence_command import fence
-from flotilla.fleetd.files import FileStore
-from flotilla.fleetd.model import Assignment
-from flotilla.fleetd.systemd import ActiveState
+from flotilla.fleetd.host.systemd import ActiveState
+from flotilla.plan.render.units import units_of
 from flotilla.spec.deployment import Deployment
 from flotilla.spec.service import Service
 

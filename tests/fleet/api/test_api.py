@@ -29,9 +29,9 @@ from flotilla.fleetd.api import answers, app, handlers, streams
 from flotilla.fleetd.api.access import Role, client_of
 from flotilla.fleetd.api.connections import Connections
 from flotilla.fleetd.api.registry import Event
-from flotilla.fleetd.metrics import Metrics
-from flotilla.fleetd.model import JobState, Target, Unit, UnitState
-from flotilla.fleetd.services import ServiceRegistry
+from flotilla.fleetd.cluster.model import JobState, Target, Unit, UnitState
+from flotilla.fleetd.cluster.services import ServiceRegistry
+from flotilla.fleetd.runtime.metrics import Metrics
 
 HELLO = [{"section": "Service", "name": "ExecStart", "value": "/bin/sleep infinity"}]
 JSON = ("application/json",)

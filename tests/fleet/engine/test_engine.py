@@ -19,7 +19,9 @@ from world import A, B, C
 from flotilla.common.unit.file import parse_unit
 from flotilla.etcd import op_put, prefix_end
 from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.cluster_guard import ClusterGuard, accept
+from flotilla.fleetd.cluster.cluster_guard import ClusterGuard, accept
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import Machine, Target, encode_machine, encode_target
 from flotilla.fleetd.engine import engine as engines
 from flotilla.fleetd.engine.engine import (
     PAUSE,
@@ -31,9 +33,7 @@ from flotilla.fleetd.engine.engine import (
     return_wait,
     takeover_limit,
 )
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.model import Machine, Target, encode_machine, encode_target
-from flotilla.fleetd.state_files import StateFiles
+from flotilla.fleetd.runtime.state_files import StateFiles
 
 
 @pytest.mark.parametrize(

@@ -12,9 +12,9 @@ import pytest
 
 from flotilla.common.unit.file import parse_unit
 from flotilla.common.volumes import Volume
+from flotilla.fleetd.cluster.model import Assignment, Machine, Target, Unit, UnitState, decode_target, encode_target
 from flotilla.fleetd.engine.scheduler import plan
 from flotilla.fleetd.engine.snapshot import Snapshot
-from flotilla.fleetd.model import Assignment, Machine, Target, Unit, UnitState, decode_target, encode_target
 
 NAME = "web@1.service"
 REPLICA = "[Unit]\nAfter=docker.service\nAfter=flotilla-supervisor.service\n[Service]\nExecStart=/bin/x\n"

@@ -14,14 +14,8 @@ from flotilla.common.unit.file import parse_unit
 from flotilla.common.unit.name import is_part, is_template
 from flotilla.common.unit.quadlet import quadlet_options, sources
 from flotilla.fleetd.agent.local import Way, way_to
+from flotilla.fleetd.cluster.model import JobState, Machine, Unit, decode_machine, encode_machine
 from flotilla.fleetd.engine.rebalance import rebalance
-from flotilla.fleetd.model import (
-    JobState,
-    Machine,
-    Unit,
-    decode_machine,
-    encode_machine,
-)
 from flotilla.fleetd.volumes.store import moved
 
 

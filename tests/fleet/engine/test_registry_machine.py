@@ -36,10 +36,8 @@ from flotilla.common.unit.glob import glob_match
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import EtcdError
 from flotilla.fleetd.api.registry import Registry
-from flotilla.fleetd.engine import engine as engines
-from flotilla.fleetd.engine import scheduler
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.model import (
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import (
     LAUNCHED,
     Assignment,
     JobState,
@@ -52,7 +50,9 @@ from flotilla.fleetd.model import (
     encode_machine,
     encode_state,
 )
-from flotilla.fleetd.presence import LeaseLost
+from flotilla.fleetd.cluster.presence import LeaseLost
+from flotilla.fleetd.engine import engine as engines
+from flotilla.fleetd.engine import scheduler
 
 T = TypeVar("T")
 

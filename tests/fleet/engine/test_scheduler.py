@@ -15,9 +15,9 @@ from world import A, B, C, World, unit, world
 
 from flotilla.common.unit.glob import glob_match
 from flotilla.common.unit.option import UnitOption
+from flotilla.fleetd.cluster.model import JobState, Machine, Target, Unit
 from flotilla.fleetd.engine.rebalance import rebalance
 from flotilla.fleetd.engine.scheduler import plan
-from flotilla.fleetd.model import JobState, Machine, Target, Unit
 
 
 def test_spreads_to_the_least_loaded_then_the_lowest_id() -> None:

@@ -17,11 +17,11 @@ from support.wait import wait_async
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import MAX_TXN_BYTES, MAX_TXN_OPS, op_put
 from flotilla.fleetd.api.handlers import BODY_MAX
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import Assignment, Target, Unit, encode_unit
 from flotilla.fleetd.engine.image import Image
 from flotilla.fleetd.engine.snapshot import Change
 from flotilla.fleetd.engine.transactions import Write, batches, writes_of
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.model import Assignment, Target, Unit, encode_unit
 
 LINE = UnitOption("Service", "Environment", "X" * 1000)
 

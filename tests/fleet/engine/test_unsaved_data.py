@@ -18,10 +18,10 @@ from flotilla.common.unit import records, relocation
 from flotilla.common.unit.option import UnitOption
 from flotilla.etcd import op_put
 from flotilla.fleetd.api.registry import Registry
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import Machine, Unit, UnitState, encode_state
 from flotilla.fleetd.engine import notices
 from flotilla.fleetd.engine.image import Image
-from flotilla.fleetd.keys import Keys
-from flotilla.fleetd.model import Machine, Unit, UnitState, encode_state
 
 DB, SAVER, PROXY = "db@1.service", "db-backup@1.service", "names.service"
 RUNS, FAILED = BackupState(unsaved_on=A, revision=1), BackupState(unsaved_on=A, error="locked", revision=2)

@@ -366,7 +366,7 @@ def _digests(session: Session, plans: Sequence[ChangePlan]) -> dict[str, str]:
     """What machines will have of Quadlets that get a new version of a part, by which alone they may restart."""
     if not any(plan.write is not None and plan.stored is not None and is_part(plan.name) for plan in plans):
         return {}
-    from ...fleetd.model import digest_of  # takes long to load
+    from ...fleetd.cluster.model import digest_of  # takes long to load
 
     contents = {unit.name: unit.options for unit in session.client.units()}
     contents.update((plan.name, tuple(plan.options)) for plan in plans)

@@ -15,7 +15,7 @@ from ...client.session import Session, out
 from ...common.unit.name import is_part, is_quadlet
 from ...common.unit.progress import DONE, WAITING, Goal, progress
 from ...common.unit.records import Machine, Unit, UnitState
-from ...fleetd import model
+from ...fleetd.cluster import model
 from ...fleetd.engine.host import Host
 from .remote import find
 

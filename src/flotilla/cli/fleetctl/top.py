@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from ...client.errors import CtlError, UsageError
 from ...client.session import Session, err
 from ...common.volumes import size_text
-from ...fleetd.usage import MACHINE
+from ...fleetd.host.usage import MACHINE
 from .table import Column, Columns, fields_of, plain, to_text
 from .watch import watch
 

@@ -22,8 +22,8 @@ from ...deploy.apply import Options, Outcome, apply
 from ...deploy.build import run_build
 from ...deploy.follow import Observer
 from ...deploy.images import found_on, is_pinned
-from ...deploy.plan import Policy
-from ...deploy.stored import claims_of
+from ...plan.release import Policy
+from ...plan.stored import claims_of
 from ...spec.deployment import Build
 from ..fleetctl.table import to_json
 from .context import Context, confirm

@@ -25,9 +25,9 @@ from ...common.unit.name import instance_of, is_template, template_of
 from ...common.unit.progress import Goal
 from ...deploy import operations
 from ...deploy.follow import await_network
-from ...deploy.ordering import group_by_level
-from ...deploy.render.replica import build_spec
-from ...deploy.stored import claims_of, options_of
+from ...plan.ordering import group_by_level
+from ...plan.render.replica import build_spec
+from ...plan.stored import claims_of, options_of
 from ...spec import order
 from ...spec.container import ContainerConfig
 from ...spec.deployment import Deployment

@@ -14,7 +14,7 @@ from ...client.session import out
 from ...common.releases import ReleaseStatus, Replica, StoredUnit
 from ...common.unit.name import is_template
 from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
-from ...deploy.stored import claims_of
+from ...plan.stored import claims_of
 from ..fleetctl.table import render, to_json
 from .context import Context, short_name
 

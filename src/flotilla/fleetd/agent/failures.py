@@ -13,8 +13,8 @@ from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, replace
 
 from ...common.unit.file import runs_once
-from ..model import LAUNCHED, Assignment, Unit, UnitState
-from ..systemd import ActiveState, SystemdError
+from ..cluster.model import LAUNCHED, Assignment, Unit, UnitState
+from ..host.systemd import ActiveState, SystemdError
 
 log = logging.getLogger(__name__)
 

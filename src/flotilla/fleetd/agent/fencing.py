@@ -11,9 +11,9 @@ import math
 from collections.abc import Callable
 
 from ... import etcd as e
-from ..clock import now, trusted_until
-from ..state_files import StateFiles
-from ..systemd import Systemd
+from ..host.systemd import Systemd
+from ..runtime.clock import now, trusted_until
+from ..runtime.state_files import StateFiles
 from .states import Publisher
 
 log = logging.getLogger(__name__)

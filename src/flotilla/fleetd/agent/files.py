@@ -12,8 +12,8 @@ from pathlib import Path
 
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
-from ..files import File, FileError, FileStore, is_versioned, references
-from ..systemd import SystemdError
+from ..cluster.files import File, FileError, FileStore, is_versioned, references
+from ..host.systemd import SystemdError
 
 log = logging.getLogger(__name__)
 

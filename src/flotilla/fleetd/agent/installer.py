@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 
-from ..systemd import Systemd
+from ..host.systemd import Systemd
 
 GATHER = 0.005  # seconds in which unit files that come together are handed to systemd in one call
 

@@ -18,9 +18,9 @@ from ...common.unit.file import UnitFileError, parse_unit, requirements, runs_on
 from ...common.unit.name import UnitNameError, is_part, is_quadlet, is_template, validate_unit_name
 from ...common.unit.option import UnitOption
 from ...common.unit.quadlet import implied_by, own_options, service_of, triggered
-from ..model import LAUNCHED, LOADED, Assignment, JobState, Unit, digest_of
-from ..state_files import StateFiles
-from ..systemd import ActiveState
+from ..cluster.model import LAUNCHED, LOADED, Assignment, JobState, Unit, digest_of
+from ..host.systemd import ActiveState
+from ..runtime.state_files import StateFiles
 
 log = logging.getLogger(__name__)
 

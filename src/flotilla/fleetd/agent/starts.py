@@ -11,8 +11,8 @@ from collections.abc import Collection, Iterable
 from ...common.unit.name import is_quadlet
 from ...common.unit.option import UnitOption
 from ...common.unit.quadlet import service_of, triggered
-from ..model import Assignment, Unit
-from ..systemd import Ended
+from ..cluster.model import Assignment, Unit
+from ..host.systemd import Ended
 
 
 def why_not_started(name: str, ended: Ended, options: Collection[UnitOption]) -> str:

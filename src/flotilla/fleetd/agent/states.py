@@ -13,10 +13,10 @@ from contextlib import contextmanager, suppress
 
 from ... import etcd as e
 from ...common.unit.progress import has_failed
-from ..model import Assignment, UnitState, encode_state
-from ..presence import Lease
-from ..rate_limit import RateLimit
-from ..systemd import ActiveState, Systemd, SystemdError
+from ..cluster.model import Assignment, UnitState, encode_state
+from ..cluster.presence import Lease
+from ..host.systemd import ActiveState, Systemd, SystemdError
+from ..runtime.rate_limit import RateLimit
 from .assignments import Assignments
 from .local import LocalUnits
 

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from ... import etcd as e
 from ...common.releases import JOB_FINISH_SECONDS
 from ...common.unit.name import name_timer
-from ..model import LAUNCHED, Assignment
+from ..cluster.model import LAUNCHED, Assignment
 from .cut_runs import CutRuns
 from .fencing import Fence, stop_in_time
 from .local import LocalUnits

@@ -17,9 +17,9 @@ from ...common.machine_requests import CHECK, MachineRequest, VolumeTask
 from ...common.unit.file import requirements
 from ...common.unit.resources import data_of
 from ...common.volumes import overlaps
-from ..keys import Keys
-from ..model import Assignment, Unit, decode_volume
-from ..remote_exec import ask_this_machine
+from ..cluster.keys import Keys
+from ..cluster.model import Assignment, Unit, decode_volume
+from ..cluster.remote_exec import ask_this_machine
 from .assignments import Assignments
 from .states import NotUpError
 

@@ -26,12 +26,12 @@ from ... import __version__
 from ...common import protocol
 from ...common.unit.name import quote
 from ...etcd import EtcdError
+from ..cluster.files import FileStore
+from ..cluster.model import RecordError
+from ..cluster.services import ServiceRegistry
 from ..engine.notices import Notice
-from ..files import FileStore
-from ..metrics import CONTENT_TYPE as METRICS_TYPE
-from ..metrics import Metrics
-from ..model import RecordError
-from ..services import ServiceRegistry
+from ..runtime.metrics import CONTENT_TYPE as METRICS_TYPE
+from ..runtime.metrics import Metrics
 from . import viewer
 from .access import NO_TLS, ORGANIZATION, Role, needed
 from .answers import ApiError, json_answer

@@ -29,8 +29,8 @@ from ...common.releases import (
 )
 from ...common.unit.file import check_options, check_requirements, parse_unit
 from ...common.unit.name import quote, validate_unit_name
-from ..files import File, FileError, FileStore
-from ..model import JOB_STATES, Machine
+from ..cluster.files import File, FileError, FileStore
+from ..cluster.model import JOB_STATES, Machine
 from ..releases import history
 from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
 from .answers import ApiError, json_answer

@@ -11,7 +11,7 @@ import binascii
 from aiohttp import web
 
 from ...common.unit.name import quote
-from ..files import File, FileError, FileStore
+from ..cluster.files import File, FileError, FileStore
 from .answers import ApiError, json_answer
 from .connections import CONNECTION
 from .handlers import read_body

@@ -15,9 +15,9 @@ from ...common.backups import BACKUP_FIELDS
 from ...common.network import is_access_log
 from ...common.unit.file import unit_hash
 from ...common.unit.name import is_machine_id, quote
+from ..cluster.model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError, encode_backup
+from ..cluster.remote_exec import Request, RequestError, command
 from ..engine.notices import Notice, show
-from ..model import INACTIVE, LAUNCHED, LOADED, JobState, RecordError, encode_backup
-from ..remote_exec import Request, RequestError, command
 from ..volumes.users import RefusedError
 from . import schema
 from .answers import ApiError, has_reason, json_answer, machine_json, page_answer, state_json, unit_json

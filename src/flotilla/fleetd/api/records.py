@@ -17,9 +17,9 @@ from ...common.unit.option import UnitOption
 from ...common.unit.progress import standing
 from ...common.unit.records import Unit
 from ...etcd import KV, WatchEvent
+from ..cluster.keys import Keys
+from ..cluster.model import decode_machine, decode_record
 from ..engine import notices
-from ..keys import Keys
-from ..model import decode_machine, decode_record
 from .answers import Json, filled, machine_json
 
 

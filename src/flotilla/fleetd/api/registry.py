@@ -17,10 +17,8 @@ from ... import etcd as e
 from ...common.backups import BackupState
 from ...common.machine_requests import MachineReport, MachineRequest
 from ...common.unit.option import UnitOption
-from ..engine.image import Image
-from ..engine.rebalance import Move, rebalance
-from ..keys import Keys
-from ..model import (
+from ..cluster.keys import Keys
+from ..cluster.model import (
     JobState,
     Machine,
     RecordError,
@@ -32,7 +30,9 @@ from ..model import (
     encode_backup,
     encode_unit,
 )
-from ..remote_exec import Answer, Request, ask_machine, execute
+from ..cluster.remote_exec import Answer, Request, ask_machine, execute
+from ..engine.image import Image
+from ..engine.rebalance import Move, rebalance
 from ..volumes.store import VolumeStore
 
 PART = 500  # keys that are read together by who wants them all and keeps none

@@ -17,9 +17,9 @@ from aiohttp import hdrs, web
 
 from ...common.unit.name import quote
 from ...etcd import EtcdError, WatchEvent
-from ..remote_exec import Answer
-from ..services import Announcement, AnnouncementError, ServiceRegistry, check
-from ..tasks import cancel_and_wait
+from ..cluster.remote_exec import Answer
+from ..cluster.services import Announcement, AnnouncementError, ServiceRegistry, check
+from ..runtime.tasks import cancel_and_wait
 from . import viewer
 from .access import Role
 from .answers import ApiError

@@ -23,11 +23,11 @@ from typing import Any
 
 from ... import etcd as e
 from ...common.unit.file import requirements
-from ..clock import now
-from ..keys import Keys
-from ..model import Target
-from ..presence import Lease, LeaseLost, Presence
-from ..state_files import StateFiles
+from ..cluster.keys import Keys
+from ..cluster.model import Target
+from ..cluster.presence import Lease, LeaseLost, Presence
+from ..runtime.clock import now
+from ..runtime.state_files import StateFiles
 from .image import Image
 from .scheduler import plan
 from .snapshot import Change

@@ -15,7 +15,7 @@ from dataclasses import replace
 
 from ...common.unit.faults import MEMORY, SYSTEMD, cause
 from ...common.unit.file import runs_once
-from ..model import LAUNCHED, NOT_FAILED, Failed, Machine, Target, Unit
+from ..cluster.model import LAUNCHED, NOT_FAILED, Failed, Machine, Target, Unit
 from .host import Host, group_of
 from .snapshot import Snapshot
 

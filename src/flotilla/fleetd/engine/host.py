@@ -18,7 +18,7 @@ from ...common.unit.glob import glob_match
 from ...common.unit.name import instance_of, template_of
 from ...common.unit.records import BUILT, NO_IMAGE
 from ...common.volumes import size_text
-from ..model import Machine
+from ..cluster.model import Machine
 
 
 def group_of(name: str) -> str:

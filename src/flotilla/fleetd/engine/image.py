@@ -14,8 +14,8 @@ from ... import etcd as e
 from ...common.backups import BackupState
 from ...common.releases import Application
 from ...common.volumes import StoredSnapshot, Volume
-from ..keys import OF_MACHINES, Keys
-from ..model import (
+from ..cluster.keys import OF_MACHINES, Keys
+from ..cluster.model import (
     Assignment,
     Machine,
     RecordError,

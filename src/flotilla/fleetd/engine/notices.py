@@ -20,7 +20,7 @@ from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
 from ...common.volumes import time_text
-from ..model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
+from ..cluster.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .image import Image
 
 KINDS = ("command", "etcd", "machine", "release", "unit")

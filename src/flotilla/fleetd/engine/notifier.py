@@ -21,8 +21,8 @@ from pathlib import Path
 
 from ... import etcd as e
 from ...common.atomic_file import write_atomic
-from ..clock import now
-from ..presence import Presence
+from ..cluster.presence import Presence
+from ..runtime.clock import now
 from . import notices as n
 from .engine import Engine
 

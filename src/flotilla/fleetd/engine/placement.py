@@ -17,7 +17,7 @@ from ...common.unit.glob import glob_match
 from ...common.unit.quadlet import triggered
 from ...common.unit.records import HAS_RUN, KEPT, MOVING
 from ...common.volumes import Home
-from ..model import INACTIVE, Failed, Target, Unit
+from ..cluster.model import INACTIVE, Failed, Target, Unit
 from . import unsaved
 from .healing import MOST_MACHINES, Healing, without_common_faults
 from .host import Host, counted, group_of

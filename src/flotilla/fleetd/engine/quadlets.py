@@ -24,7 +24,7 @@ from ...common.unit.quadlet import Options, contents_of, implied_by, references,
 from ...common.unit.records import CANNOT
 from ...common.unit.resources import Resource, bundle, data_of, providers_of, usage_of
 from ...common.volumes import outermost
-from ..model import INACTIVE, Assignment, Machine, Target, Unit
+from ..cluster.model import INACTIVE, Assignment, Machine, Target, Unit
 from .host import group_of, release_order
 from .snapshot import Snapshot
 from .volumes import Homes

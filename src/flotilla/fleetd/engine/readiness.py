@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ..model import LAUNCHED, Unit, UnitState
+from ..cluster.model import LAUNCHED, Unit, UnitState
 from .host import group_of
 from .snapshot import Snapshot
 

@@ -16,7 +16,7 @@ from dataclasses import replace
 from ...common.unit.claim import collision
 from ...common.unit.file import Requirements, requirements
 from ...common.unit.glob import glob_match
-from ..model import INACTIVE, Assignment, Target, Unit
+from ..cluster.model import INACTIVE, Assignment, Target, Unit
 from .host import group_of, images_of
 from .placement import Placement
 from .readiness import coming_up, is_up

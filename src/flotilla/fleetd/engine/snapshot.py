@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from ...common.backups import BackupState
 from ...common.volumes import Volume
-from ..model import Assignment, Machine, Target, Unit, UnitState
+from ..cluster.model import Assignment, Machine, Target, Unit, UnitState
 
 
 @dataclass(frozen=True)

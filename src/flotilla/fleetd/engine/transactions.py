@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 
 from ... import etcd as e
-from ..model import Assignment, encode_assignment, encode_record, encode_target
+from ..cluster.model import Assignment, encode_assignment, encode_record, encode_target
 from .image import Image
 from .snapshot import Change
 

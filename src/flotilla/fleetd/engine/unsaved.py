@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from ...common.backups import BackupState
 from ...common.unit.records import KEPT
-from ..model import INACTIVE, Target, Unit
+from ..cluster.model import INACTIVE, Target, Unit
 from .snapshot import Snapshot
 
 

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from ...common.volumes import Home, Volume, VolumeIndex, covers, overlaps
-from ..model import INACTIVE, Target, Unit
+from ..cluster.model import INACTIVE, Target, Unit
 from .host import Host, group_of
 from .snapshot import Change, Snapshot
 

@@ -16,10 +16,10 @@ from ...common.machine_calls import FetchImages
 from ...common.machine_requests import ImageFetch, MachineRequest
 from ...common.releases import image_label
 from ...common.unit.records import BUILT
+from ..cluster.keys import Keys
+from ..cluster.remote_exec import ask_machine, execute
 from ..engine.engine import Engine
 from ..engine.image import Image
-from ..keys import Keys
-from ..remote_exec import ask_machine, execute
 
 log = logging.getLogger(__name__)
 

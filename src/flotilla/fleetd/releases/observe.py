@@ -19,8 +19,8 @@ from ...common.unit import records
 from ...common.unit.actions import Action, Observation, judge
 from ...common.unit.file import serialize
 from ...common.unit.progress import DONE, ENDED, has_failed
+from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 from ..engine.image import Image
-from ..model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 
 _text_of = lru_cache(1024)(serialize)
 

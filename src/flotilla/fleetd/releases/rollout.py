@@ -47,10 +47,10 @@ from ...common.unit.actions import (
     steps,
 )
 from ...common.unit.file import parse_unit
+from ..cluster.model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
+from ..cluster.remote_exec import Request, ask_machine, execute
 from ..engine.engine import Engine
-from ..model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
-from ..remote_exec import Request, ask_machine, execute
-from ..tasks import cancel_and_wait
+from ..runtime.tasks import cancel_and_wait
 from . import history, transition
 from .observe import FailureDetector, ends_running_job, observe, with_names
 from .store import ReleaseStore

@@ -24,10 +24,10 @@ from ...common.releases import (
     certificates_group,
 )
 from ...common.unit.records import BUILT
+from ..cluster.files import FileStore, is_versioned
+from ..cluster.model import LAUNCHED, decode_all, decode_record, encode_record
 from ..engine.image import Image
 from ..engine.notices import missed
-from ..files import FileStore, is_versioned
-from ..model import LAUNCHED, decode_all, decode_record, encode_record
 from ..volumes.store import record_volumes
 from . import history, observe
 

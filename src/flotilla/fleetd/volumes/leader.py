@@ -20,8 +20,8 @@ from ...common.machine_requests import RECEIVE_SNAPSHOT, SEND_SNAPSHOT, MachineR
 from ...common.network import Peer
 from ...common.reserved_ports import REPLICA_PORTS
 from ...common.volumes import StoredSnapshot, Volume
+from ..cluster.model import RecordError, decode_record, encode_record
 from ..engine.engine import Engine
-from ..model import RecordError, decode_record, encode_record
 from .store import Ask
 from .users import Protected
 

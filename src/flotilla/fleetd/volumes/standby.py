@@ -18,10 +18,10 @@ from ...common.machine_requests import CHECK, DROP_SNAPSHOTS, ENTER_POOL, Machin
 from ...common.unit.faults import DISK, KINDS, NETWORK, SYSTEMD
 from ...common.unit.file import requirements, runs_once
 from ...common.volumes import STANDBY, MovePlan, StoredSnapshot
+from ..cluster.model import LAUNCHED
 from ..engine.healing import widespread
 from ..engine.host import counted
 from ..engine.image import Image
-from ..model import LAUNCHED
 from .leader import Leader, WorkError, generations
 from .store import moving, write_records
 from .users import Protected, RefusedError, Users

@@ -29,9 +29,9 @@ from ...common.volumes import (
     is_folder,
     old_copy_name,
 )
+from ..cluster.keys import Keys
+from ..cluster.model import encode_record
 from ..engine.image import Image
-from ..keys import Keys
-from ..model import encode_record
 from .users import RefusedError, Users
 
 log = logging.getLogger(__name__)

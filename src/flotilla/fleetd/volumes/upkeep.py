@@ -21,7 +21,7 @@ from ...common.machine_requests import INSPECT, MARK, MachineRequest, VolumeRepo
 from ...common.unit.faults import DISK
 from ...common.volumes import STANDBY_RETRY, Volume
 from ..engine.engine import Engine
-from ..tasks import cancel_and_wait
+from ..runtime.tasks import cancel_and_wait
 from .leader import Leader, WorkError
 from .moves import Move
 from .standby import OVERDUE, Standbys, fault_of, is_overdue, may_fail_over, needless

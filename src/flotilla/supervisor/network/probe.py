@@ -17,7 +17,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from ...common.network import Link, Peer
-from ...fleetd.tasks import cancel_and_wait
+from ...fleetd.runtime.tasks import cancel_and_wait
 
 #: Sizes of packets that are tried below that of the interface. Each is that of a common link, less a tunnel or two.
 SIZES = (1400, 1380, 1360, 1340, 1320, 1280, 1240, 1200, 1100, 1000, 576)

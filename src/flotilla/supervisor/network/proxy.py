@@ -20,7 +20,7 @@ from pathlib import Path
 from ...common.atomic_file import write_atomic
 from ...common.network import CERTIFICATES, Route, certificate_file
 from ...common.releases import certificates_group
-from ...fleetd.files import File
+from ...fleetd.cluster.files import File
 from . import haproxy
 from .haproxy import ADMIN_SOCKET, Configuration, Served, server_name
 from .system import CommandError, run

@@ -24,10 +24,10 @@ from ...common.atomic_file import write_atomic
 from ...common.config import Config, ConfigError, logins
 from ...common.network import ApplicationNetwork, Endpoints, NetworkSettings, Peer
 from ...common.unit.faults import NETWORK
-from ...fleetd import services
-from ...fleetd.keys import Keys
-from ...fleetd.model import RecordError, decode_all, decode_machine, encode_record
-from ...fleetd.tasks import cancel_and_wait
+from ...fleetd.cluster import services
+from ...fleetd.cluster.keys import Keys
+from ...fleetd.cluster.model import RecordError, decode_all, decode_machine, encode_record
+from ...fleetd.runtime.tasks import cancel_and_wait
 from . import checks
 from .view import View
 

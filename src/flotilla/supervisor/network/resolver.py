@@ -25,7 +25,7 @@ import dns.reversename
 import dns.rrset
 
 from ...common.network import Endpoint
-from ...fleetd.rate_limit import RateLimit
+from ...fleetd.runtime.rate_limit import RateLimit
 from . import names, queries
 from .view import View
 

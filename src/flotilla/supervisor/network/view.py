@@ -19,7 +19,7 @@ from ...common.network import (
     Peer,
     names_for,
 )
-from ...fleetd.services import Announcement
+from ...fleetd.cluster.services import Announcement
 from .checks import is_within
 
 

@@ -1,0 +1,435 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Running a few commands on another machine, by way of etcd: status, journal, restart, usage, volumes, machine.
+
+Machines reach each other through etcd anyway, with mutual TLS and nothing more to open. The client writes
+``ask/<machine>/<id>`` under a short lease; the machine answers in ``answer/<machine>/<id>/<number>`` under the same
+lease. When the client goes away, the lease ends, and with it request, answer, and whatever was still running for it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import codecs
+import json
+import logging
+import math
+import secrets
+import time
+from asyncio.subprocess import DEVNULL, PIPE, STDOUT
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import aclosing, suppress
+from dataclasses import asdict, dataclass, replace
+from typing import Any
+
+from ... import etcd as e
+from ...common import codec
+from ...common.journal import build_journal_command
+from ...common.layout import installed
+from ...common.machine_calls import (
+    CheckBackups,
+    InspectImages,
+    ListUnhealthyUnits,
+    ReportNetwork,
+    decode_report,
+    decode_request,
+    encode_request,
+)
+from ...common.machine_requests import MachineReport, MachineRequest
+from ...common.network import is_access_log
+from ...common.unit.name import UnitNameError, validate_unit_name
+from ...common.unit.quadlet import restart_command, service_of
+from ..host import docker_api, supervisor_client, usage
+from ..host.systemd import SystemdError
+from ..runtime.rate_limit import RateLimit
+from ..runtime.tasks import cancel_and_wait
+from .files import Cipher, FileError, FileStore
+from .keys import Keys
+from .presence import Lease
+
+log = logging.getLogger(__name__)
+
+OUTPUTS = (
+    *("short", "short-iso", "short-precise", "short-monotonic", "short-unix"),
+    *("cat", "json", "verbose", "export", "with-unit"),
+)
+LEASE_SECONDS = 15
+CHUNK = 256 * 1024  # bytes of text in one answer; etcd takes requests of 1.5 MiB
+GATHER = 0.1
+FIRST_ANSWER_SECONDS = 10.0
+ANSWER_MOST = 4 * 2**20  # bytes of an answer after which it is cut; a followed journal has no end
+JOURNALS_BURST = 4 * ANSWER_MOST
+JOURNALS_RATE = 16 * 1024
+"""Bytes of journals that a machine puts into etcd at once, and then a second: so much for all who follow one, and again
+for all who ask for a part. They are deleted when they were read, but etcd keeps what was deleted for an hour, and when
+it is full nothing in the cluster can change any more."""
+
+
+@dataclass(frozen=True)
+class Request:
+    """``what`` is status, journal, restart, or usage, volumes or machine, which name no unit.
+
+    For machine, ``body`` is a :class:`~..common.machine_requests.MachineRequest` in JSON.
+
+    ``lines`` and ``output`` are journalctl's; ``follow`` never ends. ``since`` and ``until`` limit a journal,
+    in seconds since the epoch; 0: no limit.
+    """
+
+    what: str
+    unit: str
+    lines: int = 10
+    output: str = "short"
+    follow: bool = False
+    since: int = 0
+    until: int = 0
+    body: str = ""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """A piece of text; the last piece has the exit status of what was run."""
+
+    text: str
+    code: int | None = None
+
+
+class RequestError(ValueError):
+    """A request that no machine will take."""
+
+
+def _outside_sandbox(seconds: int, *words: str) -> list[str]:
+    """Return the call that runs ``node`` as a unit of its own, as podman does not work in fleetd's sandbox."""
+    # without the default dependencies it also starts during a shutdown, for the last copy of volumes
+    properties = (f"--property={one}" for one in (f"RuntimeMaxSec={seconds}", "DefaultDependencies=no"))
+    return ["systemd-run", "--quiet", "--collect", "--pipe", *properties, installed().node, *words]
+
+
+def machine_request(request: Request) -> MachineRequest:
+    """Return the body of a request for ``machine``. Raises :class:`RequestError`."""
+    try:
+        return decode_request(json.loads(request.body))
+    except ValueError as exc:
+        raise RequestError(f"not a request for a machine: {exc}") from None
+
+
+def _machine_input(request: Request, files: Mapping[str, str]) -> bytes:
+    """Return the input of ``node machine-request``."""
+    return json.dumps({"request": json.loads(request.body), "files": files}).encode()
+
+
+def command(request: Request, service: str = "") -> list[str]:
+    """The program to run; raises :class:`RequestError` for anything but the few allowed ones.
+
+    ``service`` is what systemd calls the unit, "": the same.
+    """
+    if request.what == "usage":
+        return ["systemctl", "show"]  # of what, the machine knows: see usage.py
+    if request.what == "volumes":
+        return _outside_sandbox(8, "volumes", "unsaved")
+    if request.what == "machine":
+        return _outside_sandbox(machine_request(request).seconds, "machine-request")
+    try:
+        validate_unit_name(request.unit)
+    except UnitNameError as exc:
+        raise RequestError(str(exc)) from None
+    if request.what == "status":
+        return ["systemctl", "status", "--full", "--no-pager", "--", service or request.unit]
+    if request.what == "restart":
+        return restart_command(request.unit, service or request.unit)
+    if request.what != "journal":
+        raise RequestError(f"a machine cannot be asked for {request.what!r}; allowed are status, journal and restart")
+    if request.output not in OUTPUTS:
+        raise RequestError(f"journal output {request.output!r} is unknown; allowed are {', '.join(OUTPUTS)}")
+    if not 0 <= request.lines <= 100_000:
+        raise RequestError(f"the number of journal lines is {request.lines}; allowed are 0 to 100000")
+    which = f"--identifier={request.unit}" if is_access_log(request.unit) else f"--unit={service or request.unit}"
+    return build_journal_command(which, request.lines, request.output, request.since, request.until, request.follow)
+
+
+def read_request(record: Mapping[str, Any]) -> tuple[Request, int]:
+    """A request and its lease out of what etcd holds."""
+    try:
+        request = Request(
+            what=str(record["what"]),
+            unit=str(record["unit"]),
+            lines=int(record.get("lines", 10)),
+            output=str(record.get("output", "short")),
+            follow=record.get("follow") is True,
+            since=int(record.get("since", 0)),
+            until=int(record.get("until", 0)),
+            body=str(record.get("body", "")),
+        )
+        return request, int(record["lease"])
+    except (KeyError, TypeError, ValueError) as exc:
+        raise RequestError(f"not a request: {exc!r}") from None
+
+
+def cut(size: int, wait: float) -> str:
+    """Why an answer of ``size`` bytes so far ends here, if it does; ``wait``: until journals may be read again."""
+    if size >= ANSWER_MOST:
+        why = f"an answer has at most {ANSWER_MOST // 2**20} MiB: ask for fewer lines"
+    elif wait:
+        why = f"more of this machine's journals was read than etcd should carry: ask again in {math.ceil(wait)} s"
+    else:
+        return ""
+    return f"\n-- cut here, {why}, or go over ssh (fleetctl journal --ssh) --\n"
+
+
+async def _answer_in_fleetd(request: MachineRequest) -> MachineReport | None:
+    """Return the report on a request that needs no process; None for any other."""
+    match request.calls:
+        case [ReportNetwork()]:
+            return MachineReport().with_result(ReportNetwork, await supervisor_client.report())
+        case [ListUnhealthyUnits()]:
+            if health := await supervisor_client.read_health():
+                return MachineReport().with_result(ListUnhealthyUnits, health.unhealthy)
+            return MachineReport(errors=(supervisor_client.SILENT,))
+        case [InspectImages(names)] if (images := await docker_api.inspect_images(names)) is not None:
+            return MachineReport().with_result(InspectImages, images)
+    return None
+
+
+class Executor:
+    """Runs what this machine is asked to."""
+
+    def __init__(
+        self, client: e.Etcd, keys: Keys, machine_id: str, services: Callable[[], Mapping[str, str]] = dict
+    ) -> None:
+        """``services`` gives what systemd calls the units that are here."""
+        self._services = services
+        self.before_restart: Callable[[str], Awaitable[str]] | None = None
+        """Returns why the unit with this name must not be restarted, or ""."""
+        self.after_restart: Callable[[str], Awaitable[None]] | None = None
+        """Brings the state of the unit with this name up to date in etcd."""
+        self.faults: Mapping[str, str] = {}
+        self.etcd = client
+        self.keys = keys
+        self.machine_id = machine_id
+        self.prefix = keys.request(machine_id)
+        self._running: dict[str, asyncio.Task[None]] = {}
+        self._followed = RateLimit(JOURNALS_BURST, JOURNALS_RATE)
+        self._asked = RateLimit(JOURNALS_BURST, JOURNALS_RATE)
+
+    async def run(self) -> None:
+        """Serve for ever; a broken watch drops nothing but requests whose client will not wait any longer."""
+        delay = 0.2
+        while True:
+            try:
+                listing = await self.etcd.prefix(self.prefix)
+                for kv in listing.kvs:
+                    self._take(kv)
+                delay = 0.2
+                async for batch in self.etcd.watch(self.prefix, listing.revision + 1):
+                    for change in batch:
+                        if change.kv is not None:
+                            self._take(change.kv)
+                        elif task := self._running.get(change.key):
+                            task.cancel()
+            except e.EtcdError as exc:
+                log.debug("cannot watch for requests: %s", exc)
+                delay = await e.backoff(delay)
+
+    def _take(self, kv: e.KV) -> None:
+        if kv.key not in self._running:
+            task = self._running[kv.key] = asyncio.create_task(self._serve(kv))
+            task.add_done_callback(lambda _task: self._running.pop(kv.key, None))
+
+    async def _serve(self, kv: e.KV) -> None:
+        number = kv.key.removeprefix(self.prefix)
+        try:
+            request, lease = read_request(json.loads(kv.value))
+        except ValueError as exc:  # RequestError is one
+            log.warning("request %s: %s", number, exc)
+            return
+        is_long = request.what in ("journal", "usage")
+        waits = request.follow or request.what == "usage"
+        limit = self._followed if request.follow else self._asked
+        # the client that gets no last piece reports that
+        with suppress(e.EtcdError):
+            count = size = 0
+            if request.follow or request.what in ("restart", "machine"):
+                # May take long: an empty piece tells at once that the machine is there.
+                await self._put(number, count, Answer(""), lease)
+                count = 1
+            async with aclosing(self._answers(request)) as answers:
+                async for answer in answers:
+                    wait = limit.wait(time.monotonic()) if is_long else 0.0
+                    if waits:
+                        await asyncio.sleep(wait)
+                    elif answer.text and (text := cut(size, wait)):
+                        await self._put(number, count, Answer(text, 1), lease)
+                        break
+                    written = await self._put(number, count, answer, lease)
+                    if is_long:
+                        limit.take(written, time.monotonic())
+                    size += written
+                    count += 1
+
+    def _answers(self, request: Request) -> AsyncGenerator[Answer, None]:
+        if request.what == "usage":
+            return self._usage()
+        if request.what == "machine":
+            return self._machine(request)
+        return self._of_unit(request)
+
+    async def _of_unit(self, request: Request) -> AsyncGenerator[Answer, None]:
+        if request.what == "restart" and self.before_restart and (why := await self.before_restart(request.unit)):
+            yield Answer(f"{why}\n", 1)
+            return
+        service = self._services().get(request.unit) or service_of(request.unit)  # parts are not among them
+        async with aclosing(run(request, service)) as answers:
+            async for answer in answers:
+                is_restarted = request.what == "restart" and answer.code == 0
+                yield await self._confirm_restart(request.unit, answer) if is_restarted else answer
+
+    async def _confirm_restart(self, unit: str, last: Answer) -> Answer:
+        """Return the last answer once the unit's state is of the new start, as the client goes on to judge that."""
+        try:
+            if self.after_restart:
+                await self.after_restart(unit)
+        except (e.EtcdError, SystemdError) as error:
+            return Answer(
+                f"{unit} was restarted, but its state is not known ({error}): see fleetctl status {unit}\n", 1
+            )
+        return last
+
+    def _obstacle(self, wanted: MachineRequest) -> str:
+        """Return the fault for which a request would hang or fail. A deployment leaves such a machine out."""
+        kinds = (kind for call in wanted.calls for kind in call.blocking_faults)
+        return next(filter(None, map(self.faults.get, kinds)), "")
+
+    async def _machine(self, request: Request) -> AsyncGenerator[Answer, None]:
+        """Run ``node machine-request``. Its input is the request, and the decrypted files that it names."""
+        try:
+            wanted = machine_request(request)
+            if fault := self._obstacle(wanted):
+                yield Answer(f"it {fault}\n", 1)
+                return
+            if report := await _answer_in_fleetd(wanted):
+                yield Answer(json.dumps(codec.encode(report)), 0)
+                return
+            call = wanted.find(CheckBackups)
+            names = {check.file for check in call.backups} if call else set()
+            files = await FileStore(self.etcd, self.keys, Cipher()).read(names)
+        except (RequestError, FileError) as exc:
+            yield Answer(f"{exc}\n", 2)
+            return
+        texts = {file.name: file.content.decode("utf-8", "replace") for file in files}
+        async with aclosing(run(request, data=_machine_input(request, texts))) as answers:
+            async for answer in answers:
+                yield answer
+
+    async def _usage(self) -> AsyncGenerator[Answer, None]:
+        try:
+            yield Answer(await usage.read({service: unit for unit, service in sorted(self._services().items())}), 0)
+        except OSError as exc:
+            yield Answer(f"{exc}\n", 2)
+
+    async def _put(self, number: str, count: int, answer: Answer, lease: int) -> int:
+        """Write a piece of an answer; its size."""
+        key, record = self.keys.answer(self.machine_id, number), json.dumps(asdict(answer), ensure_ascii=False)
+        await self.etcd.txn([], [e.op_put(f"{key}{count:08d}", record, lease)])
+        return len(record.encode())
+
+
+async def run(request: Request, service: str = "", data: bytes = b"") -> AsyncGenerator[Answer, None]:
+    """Run the program on this machine with ``data`` as its input, and give its output in pieces.
+
+    With ``data`` the output is a report, and the error stream is part of the answer only if the program fails.
+    """
+    stdin, stderr = (PIPE, PIPE) if data else (DEVNULL, STDOUT)
+    try:
+        words = command(request, service)
+        process = await asyncio.create_subprocess_exec(*words, stdin=stdin, stdout=PIPE, stderr=stderr)
+    except (RequestError, OSError) as exc:
+        yield Answer(f"{exc}\n", 2)
+        return
+    assert process.stdout is not None
+    if process.stdin is not None:
+        process.stdin.write(data)
+        process.stdin.close()
+    decoder = codecs.getincrementaldecoder("utf-8")("replace")
+    errors = asyncio.create_task(process.stderr.read()) if process.stderr else None
+    try:
+        while data := await process.stdout.read(CHUNK):
+            if request.follow:
+                # A burst of lines becomes one write, not one for each.
+                await asyncio.sleep(GATHER)
+            yield Answer(decoder.decode(data))
+        said, code = await errors if errors else b"", await process.wait()
+        yield Answer(decoder.decode(said[-CHUNK:] if code else b"", final=True), code)
+    finally:
+        if process.returncode is None:
+            # it may have ended just now
+            with suppress(ProcessLookupError):
+                process.kill()
+            while await process.stdout.read(CHUNK):  # asyncio waits for ever for a process whose output nobody reads
+                pass
+            await process.wait()
+
+
+async def execute(client: e.Etcd, keys: Keys, machine_id: str, request: Request) -> AsyncIterator[Answer]:
+    """Have a machine run it; the pieces of its answer, the last with an exit status.
+
+    Raises :class:`RequestError` for a request that makes no sense and :class:`~.etcd.EtcdError` when etcd or the
+    machine does not answer.
+    """
+    command(request)
+    number = secrets.token_hex(8)
+    lease = await Lease.grant(client, LEASE_SECONDS)
+    keeper = asyncio.create_task(lease.keep())
+    try:
+        record = json.dumps({**asdict(request), "lease": str(lease.id)}, sort_keys=True)
+        asked = await client.txn([], [e.op_put(keys.request(machine_id, number), record, lease.id)])
+        async for answer in _answers(client, keys.answer(machine_id, number), asked.revision, machine_id):
+            yield answer
+            if answer.code is not None:
+                break
+    finally:
+        await cancel_and_wait(keeper)
+        # the lease expires by itself
+        with suppress(e.EtcdError):
+            await client.lease_revoke(lease.id)
+
+
+async def ask_machine(
+    run_there: Callable[[str, Request], AsyncIterator[Answer]], machine_id: str, wanted: MachineRequest
+) -> MachineReport:
+    """Return a machine's report, without its id and name; that of one which does not answer says why."""
+    request = Request("machine", "", body=json.dumps(encode_request(replace(wanted, machines=()))))
+    try:
+        async with asyncio.timeout(wanted.seconds + 5):
+            answers = [answer async for answer in run_there(machine_id, request)]
+        text = "".join(answer.text for answer in answers)
+        if answers[-1].code:
+            return MachineReport(unreachable=text.strip()[-300:] or f"it did not answer in {wanted.seconds} s")
+        return decode_report(json.loads(text))
+    except (e.EtcdError, TimeoutError, ValueError) as error:
+        return MachineReport(unreachable=str(error) or "it did not answer")
+
+
+async def ask_this_machine(wanted: MachineRequest) -> MachineReport:
+    """Return this machine's report on a request that names no files. It needs no etcd."""
+
+    def run_here(_machine_id: str, request: Request) -> AsyncIterator[Answer]:
+        return run(request, data=_machine_input(request, {}))
+
+    return await ask_machine(run_here, "", wanted)
+
+
+async def _answers(client: e.Etcd, prefix: str, revision: int, machine_id: str) -> AsyncIterator[Answer]:
+    batches = client.watch(prefix, revision)
+    first = True
+    while True:
+        try:
+            async with asyncio.timeout(FIRST_ANSWER_SECONDS if first else None):
+                batch = await anext(batches)
+        except TimeoutError:
+            raise e.Unreachable(f"machine {machine_id} did not answer in {FIRST_ANSWER_SECONDS:.0f} s") from None
+        for change in batch:
+            if change.kv is None:
+                continue
+            first = False
+            record = json.loads(change.kv.value)
+            yield Answer(str(record.get("text", "")), record.get("code"))

@@ -1,0 +1,6 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Keeps this machine fit: warnings about its disks and certificates, updates, and reboots in turn."""
+
+from __future__ import annotations

@@ -1,0 +1,85 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""``fleetd --member``, on a member of etcd that is no machine: it reboots in turn, and has its warnings told."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from dataclasses import replace
+from itertools import chain
+from pathlib import Path
+
+from ... import etcd as e
+from ...common.config import Config
+from ..cluster.keys import Keys
+from ..cluster.model import Machine, encode_machine
+from ..host.systemd import Systemd
+from ..runtime.state_files import StateFiles
+from .health import HealthCheck
+from .os_updates import OsUpdates
+from .reboot import Members, Rebooter
+
+log = logging.getLogger(__name__)
+
+TELL_SECONDS = 60.0
+TOLD_SECONDS = 150  # how long etcd keeps warnings that are not told again
+
+
+class _ForReboot(Systemd):
+    """Connected for the reboot alone."""
+
+    async def reboot(self) -> None:
+        try:
+            await self.connect()
+            await super().reboot()
+        finally:
+            await self.close()
+
+
+async def tell(client: e.Etcd, keys: Keys, member: Machine) -> None:
+    """Write the warnings where the engine that leads makes notices of them."""
+    if member.warnings:
+        lease = await client.lease_grant(TOLD_SECONDS)
+        await client.txn([], [e.op_put(keys.member(member.id), encode_machine(member), lease)])
+
+
+async def run(config: Config, member: Machine, members: Members, renew: Callable[[], bool]) -> None:
+    """Until ``renew``, which has clients show the certificate of now, finds other authorities: systemd starts anew."""
+    client, keys = members.connect(members.urls), Keys(config.etcd_key_prefix)
+    warnings: dict[str, tuple[str, ...]] = {}
+    health = HealthCheck(config, client, leads=lambda: False, tell=lambda texts: warnings.update(health=texts))
+    state_files = StateFiles(Path(config.state_directory))
+    updates = OsUpdates.of_service(state_files) if config.self_updating else None
+    rebooter = Rebooter(
+        config.reboot_window,
+        member,
+        client,
+        keys,
+        members,
+        _ForReboot(lambda _name, _state: None, lambda: None, lambda: None),
+        state_files,
+        count_units=lambda: 0,
+        tell=lambda texts: warnings.update(reboot=texts),
+        in_fleet=False,
+        updates=updates,
+    )
+
+    async def keep_telling() -> None:
+        while True:
+            await asyncio.sleep(TELL_SECONDS)
+            try:
+                if not renew():
+                    return
+                await tell(client, keys, replace(member, warnings=tuple(chain.from_iterable(warnings.values()))))
+            except (e.EtcdError, OSError) as exc:
+                log.warning("cannot report this member's status: %s", exc)
+
+    tasks = [asyncio.create_task(job) for job in (health.run(), rebooter.run(), keep_telling())]
+    if updates:
+        tasks.append(asyncio.create_task(updates.run(lambda texts: warnings.update(update=texts))))
+    done, _pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    await client.close()
+    done.pop().result()

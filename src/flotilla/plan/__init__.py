@@ -1,0 +1,6 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Validates a deployment, and plans the release that makes a cluster run it. Nothing here does I/O."""
+
+from __future__ import annotations
