@@ -1,7 +1,7 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The action of ``flotilla.cluster.deploy``: plans here, and reaches the cluster through a module."""
+"""The action of ``flotilla.cluster.deploy``: reads the user's files here, and reaches the cluster through a module."""
 
 from __future__ import annotations
 
@@ -20,13 +20,15 @@ from ..plugin_utils import _package  # noqa: F401  # pylint: disable=unused-impo
 from ...src.flotilla.client.applications import Cluster, Request
 from ...src.flotilla.client.errors import CtlError, UnreachableError
 from ...src.flotilla.common import codec
+from ...src.flotilla.common.unit.file import serialize
 from ...src.flotilla.deploy import operations
 from ...src.flotilla.deploy.application import Application, Sources
 from ...src.flotilla.deploy.apply import Options, Outcome, apply
 from ...src.flotilla.deploy.follow import Observer
-from ...src.flotilla.plan.release import Policy, ReleasePlan, differs
+from ...src.flotilla.plan.release import ReleasePlan, differs
 from ...src.flotilla.plan.render.replica import build_spec
 from ...src.flotilla.spec.deployment import Deployment
+from ...src.flotilla.spec.request import Policy
 from ..plugin_utils import _variables
 from ..plugin_utils._build import build_on_host
 from ..plugin_utils._output import progress
@@ -112,8 +114,10 @@ def diff_of(outcome: Outcome) -> list[dict[str, str]]:
         {
             "before_header": unit.name,
             "after_header": unit.name,
-            "before": f"# desired state: {old.state}\n{old.content}" if (old := stored.get(unit.name)) else "",
-            "after": f"# desired state: {unit.state}\n{unit.content}" if unit.content else "",
+            "before": f"# desired state: {old.state}\n{serialize(old.options)}"
+            if (old := stored.get(unit.name))
+            else "",
+            "after": f"# desired state: {unit.state}\n{serialize(unit.options)}" if unit.options else "",
         }
         for unit in outcome.plan.release.units
         if differs(unit, stored.get(unit.name))

@@ -148,7 +148,7 @@ def test_a_port_that_the_firewall_closes_cannot_be_published(port: int) -> None:
 def test_applications_share_a_port_by_host_names(theirs: dict[str, t.Any], ours: dict[str, t.Any], wanted: str) -> None:
     there = after(service_plan([], name="blog", proxies=proxy("door", **theirs)))
     errors = service_plan([], proxies=proxy(**ours), **there).errors
-    said = f"{wanted} is wanted by proxy front and by door of the deployment blog"
+    said = f"{wanted} is wanted by proxy front and by proxy door of the application blog"
     assert [error[: len(said)] for error in errors] == [said] * bool(wanted)
 
 

@@ -11,8 +11,8 @@ import typing as t
 import pytest
 from support.planning import service_plan
 
+from flotilla.common.unit.claim import Claims
 from flotilla.plan import claims
-from flotilla.plan.stored import claims_of
 
 WEB = {"name": "web", "image": "example/web:1"}
 
@@ -46,10 +46,9 @@ def test_a_renamed_service_waits_for_a_port_within_a_range() -> None:
         assert service_plan([{**WEB, "name": "new", "ports": [f"{port}:80"]}], old, "shop").units[0]["state"] == first
 
 
-def test_claims_are_read_from_their_record_and_not_from_the_command() -> None:
+def test_claims_are_a_record_beside_the_unit() -> None:
     service = {**WEB, "ports": ["127.0.0.1:81:80"], "volumes": ["da-%i:/data", "page:/page:ro"]}
-    content = service_plan([service], [], "shop").units[0]["content"]
-    assert claims_of(re.sub("ExecStart=.*", "ExecStart=/bin/true", content)) == claims.Claims(
+    assert service_plan([service], [], "shop").units[0]["claims"] == Claims(
         container="web-%i",
         image="example/web:1",
         ports=(claims.host_port("127.0.0.1", 81),),

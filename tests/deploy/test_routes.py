@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from flotilla.common.network import ApplicationNetwork, RouteOptions
+from flotilla.common.unit.file import serialize
 from flotilla.fleetd.releases import transition
 from flotilla.plan.render import files, units
 from flotilla.plan.render import proxy as render
@@ -66,7 +67,7 @@ def test_secrets_are_in_files_alone() -> None:
     front = proxy({**SITE, "host": "*.shop.example", "tls": True}, acme=acme, floating=floating)
     assert render.errors_of(front, 0) == []
     resolved = units.resolve(Deployment("shop", proxies=[front]), {})
-    texts = [unit.content for unit in units.units_of(resolved)]
+    texts = [serialize(unit.options) for unit in units.units_of(resolved)]
     assert "hidden" not in "".join([*texts, resolved.to_json()])
     assert [
         (file.name in text, "hidden" in file.content)

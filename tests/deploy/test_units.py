@@ -46,8 +46,8 @@ def options(text: str) -> dict[tuple[str, str], list[str]]:
 
 
 def stored(units: list[dict[str, t.Any]]) -> list[dict[str, t.Any]]:
-    """Units as fleet_unit_info returns them."""
-    return [{"name": unit["name"], "content": unit["content"], "state": unit["state"]} for unit in units]
+    """Units as the cluster stores them."""
+    return [{key: value for key, value in unit.items() if key != "after"} for unit in units]
 
 
 def described(keys: dict[str, t.Any]) -> Service:
@@ -468,7 +468,7 @@ def test_an_update_is_taken_back_to_what_there_was() -> None:
     there[1]["state"] = "loaded"
     plan = service_plan([{**WEB, "image": "example/web:2"}], there, "g")
     assert plan.undo == [
-        {"name": unit["name"], "content": unit["content"], "state": unit["state"]} for unit in reversed(there)
+        {key: value for key, value in unit.items() if key != "after"} for unit in reversed(there)
     ]
     assert "example/web:2" in plan.units[1]["content"]
 
@@ -550,9 +550,11 @@ def test_ports_of_other_proxies_are_refused() -> None:
     assert service_plan([], name="shop", proxies=[FRONT], **there).errors == []
     assert service_plan([], name="g", proxies=[{**FRONT, "metadata": ["zone=b"]}], **there).errors == []
     (problem,) = service_plan([], name="g", proxies=[FRONT], **there).errors
-    assert problem.startswith("port 80 of the machines is wanted by proxy front and by till of the deployment shop")
+    assert problem.startswith(
+        "port 80 of the machines is wanted by proxy front and by proxy till of the application shop"
+    )
     (problem,) = service_plan([{**WEB, "ports": ["80:80"]}], name="g", **there).errors
-    assert problem.startswith("port 80 of the machines is wanted by service web and by till ")
+    assert problem.startswith("port 80 of the machines is wanted by service web and by proxy till ")
 
 
 @pytest.mark.parametrize(
@@ -580,8 +582,8 @@ def test_ports_of_other_proxies_belong_to_the_services_behind_them() -> None:
     plan = service_plan([{**WEB, "announce": 80}], [], "shop", [{"name": "till", "listen": listen}])
     there = StillCluster(plan.units, networks={"shop": plan.network})
     assert ports.published_by_others(there.state("g")) == {
-        81: "on all machines by service web of the deployment shop",
-        80: "on all machines by till of the deployment shop",
+        81: "on all machines by service web of the application shop",
+        80: "on all machines by till of the application shop",
     }
     assert ports.published_by_others(there.state("shop")) == {}
 
@@ -591,11 +593,37 @@ def test_units_of_others_are_refused() -> None:
     there = stored([hand, *units_of({**WEB, "name": "b", "global": True}, "other")])
     plan = service_plan([WEB, {**WEB, "name": "b", "global": True}], there, "g")
     assert plan.errors == [
-        "unit b.service is there already and belongs to the deployment other: give the service another name, or destroy"
-        " the unit first",
         "unit web@1.service is there already and belongs to nobody: give the service another name, or destroy the unit"
         " first",
+        "the application other has a service b already: give this one another name",
     ]
+    assert service_plan([{**WEB, "name": "b"}], there, "g").errors == plan.errors[1:], "with other names of units"
+    assert "would share their files" in service_plan([{**WEB, "name": "c"}], there, "other-tls").errors[0]
+
+
+@pytest.mark.parametrize(
+    ("constraints", "is_refused"),
+    [
+        ({}, True),
+        ({"metadata": ["zone=a"]}, True),
+        ({"metadata": ["zone=b"]}, False),
+        ({"conflicts": ["dns@*"]}, False),
+    ],
+)
+def test_a_port_of_another_applications_service_is_refused_where_both_may_run(
+    constraints: dict[str, t.Any], is_refused: bool
+) -> None:
+    dns = {**WEB, "name": "dns", "ports": ["53:53/udp"], "constraints": {"metadata": ["zone=a"]}}
+    plan = service_plan([{**dns, "name": "web", "constraints": constraints}], name="g", **after(service_plan([dns])))
+    assert ["by service dns of the application shop" in error for error in plan.errors] == [True] * is_refused
+
+
+def test_no_service_gets_the_address_that_a_pending_release_has_chosen() -> None:
+    alone, other = service_plan([WEB]), service_plan([{**WEB, "name": "b"}], name="other")
+    (wanted,), (theirs,) = alone.network.services, other.network.services
+    network = replace(other.network, services=(replace(theirs, number=wanted.number),))
+    beside = service_plan([WEB], pending={"other": [replace(other.plan.release, network=network)]})
+    assert beside.network.services[0].number != wanted.number
 
 
 ANNOUNCED: dict[str, t.Any] = {**WEB, "replicas": 2, "ports": ["8080"], "announce": 8080}
@@ -805,7 +833,7 @@ def test_any_text_reaches_the_container_and_none_stands_in_a_unit(text: str) -> 
     ],
 )
 def test_a_folder_with_a_blank_has_one_writer(more, way):
-    assert f" {way} " in render(described({**ANNOUNCED, **more}), "g")
+    assert f" {way} " in dict(render(described({**ANNOUNCED, **more}), "g")["Service"])["ExecReload"]
 
 
 def test_files_that_would_have_one_name_are_refused():

@@ -17,7 +17,8 @@ from flotilla.common.machine_calls import ListResources, RemoveContainers, StopC
 from flotilla.common.machine_requests import ForeignContainer, Listener
 from flotilla.common.volumes import Volume
 from flotilla.deploy.application import Sources
-from flotilla.plan.release import Policy, plan_rollback
+from flotilla.plan.release import plan_rollback
+from flotilla.spec.request import Policy
 
 NOTES: dict[str, Any] = {"name": "notes", "image": "x", "volumes": ["notes:/data"]}
 SILENT = report("silent", unreachable="no answer")

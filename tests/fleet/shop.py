@@ -6,16 +6,19 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
+from api_server import UnixConnection
 from ctl_runner import FLEET, killed
 from release_cluster import SECONDS, ReleaseCluster, release_cluster
 from support import docker_compose
@@ -23,6 +26,8 @@ from support.etcd import EtcdProcess
 from support.wait import wait
 
 from flotilla.cli.flotilla.main import main
+from flotilla.common import protocol
+from flotilla.common.protocol import Version
 from flotilla.common.unit.file import serialize
 from flotilla.common.unit.records import FILES
 from flotilla.fleetd.engine import notices
@@ -124,3 +129,12 @@ def shop(
     with release_cluster(etcd_process.url, tmp_path, monkeypatch) as cluster:
         monkeypatch.setenv("FLEETCTL_ENDPOINT", f"unix://{cluster.socket}")
         yield Shop(cluster, tmp_path, capfd)
+
+
+def send(shop: Shop, method: str, path: str, body: object = None, version: Version | None = None) -> tuple[int, Any]:
+    """Send a request as a client of this version does, or as one that tells none."""
+    headers = {"Content-Type": "application/json", **({protocol.HEADER: version.text} if version else {})}
+    with closing(UnixConnection(shop.cluster.socket)) as connection:
+        connection.request(method, f"/fleet/v1{path}", body if body is None else json.dumps(body), headers)
+        response = connection.getresponse()
+        return response.status, json.loads(response.read() or "{}")

@@ -181,7 +181,7 @@ async def test_an_operators_drain_stays(rig: RebootRig) -> None:
 
 async def test_no_reboot_while_a_replica_has_data_here_that_are_in_no_backup(rig: RebootRig) -> None:
     """It is on no machine just now: fleet has stopped it for the drain, and is about to start it here again."""
-    leave = UnitOption("Service", "ExecStopPost", "/usr/lib/flotilla/node volumes leave db.service db db:/data")
+    leave = UnitOption("X-Flotilla", "FinalBackup", "true")
     records = {
         rig.keys.unit("db.service"): encode_unit(Unit("db.service", (leave,), "launched")),
         rig.keys.backup("db.service"): encode_backup(BackupState(unsaved_on="a", error="disk full")),

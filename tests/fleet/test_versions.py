@@ -14,9 +14,8 @@ from typing import Any
 import pytest
 from aiohttp import web
 from ansible_collections.flotilla.cluster.plugins.module_utils._fleet.client import FleetClient
-from api_server import UnixConnection
 from release_cluster import SECONDS
-from shop import Shop
+from shop import Shop, send
 from support.wait import wait
 
 from flotilla.client.errors import VersionError
@@ -36,15 +35,6 @@ ROUTES = {"routes": [{"proxy": "front", "port": 80, "options": {"only_from_mars"
 VOLUME = {"name": "data", "machine": "a" * 32}
 
 
-def send(shop: Shop, method: str, path: str, body: object = None, version: Version | None = None) -> tuple[int, Any]:
-    """Send a request as a client of this version does, or as one that tells none."""
-    headers = {"Content-Type": "application/json", **({protocol.HEADER: version.text} if version else {})}
-    with closing(UnixConnection(shop.cluster.socket)) as connection:
-        connection.request(method, f"/fleet/v1{path}", body if body is None else json.dumps(body), headers)
-        response = connection.getresponse()
-        return response.status, json.loads(response.read() or "{}")
-
-
 def test_a_cluster_refuses_clients_of_another_protocol_but_not_for_units(shop: Shop) -> None:
     for client, fix in ((LATER, "site.yml"), (None, "install the cluster's version")):
         for method, path in (("PUT", "/volumes"), ("POST", "/applications/shop/releases"), ("POST", "/volume-moves")):
@@ -60,7 +50,8 @@ def test_a_cluster_refuses_clients_of_another_protocol_but_not_for_units(shop: S
 
 def test_a_cluster_refuses_a_key_of_a_later_client(shop: Shop) -> None:
     later = Version("4.99.0", PROTOCOL)
-    submission = {"release": {"network": ROUTES}, "status": {"token": "t"}}
+    deployment = {"name": "shop", "proxies": [{"name": "front", "listen": [{"only_from_mars": True}]}]}
+    submission = {"base": [0, 0], "token": "t", "deploy": {"deployment": deployment}}
     for method, path, body in (
         ("POST", "/applications/shop/releases", submission),
         ("PUT", "/volumes", {**VOLUME, "only_from_mars": True}),

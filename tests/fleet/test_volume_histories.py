@@ -25,7 +25,8 @@ from world import A, B, C, World
 
 from flotilla.client.errors import CtlError
 from flotilla.common.releases import Release
-from flotilla.common.unit.file import parse_unit, requirements, serialize
+from flotilla.common.unit.claim import Claims
+from flotilla.common.unit.file import requirements, serialize
 from flotilla.common.unit.name import expand
 from flotilla.common.volumes import BACKUP, STANDBY, MovePlan, StoredSnapshot, Volume
 from flotilla.deploy.application import Sources
@@ -40,7 +41,6 @@ from flotilla.fleetd.volumes.users import RefusedError, Users
 from flotilla.node.storage import Marker, Storage
 from flotilla.node.volume_tasks import require_current
 from flotilla.plan.release import ReleasePlan, plan_rollback
-from flotilla.plan.stored import claims_of
 
 machines = st.sampled_from([A, B, C])
 mounts = st.lists(st.sampled_from(["rows", "files", "logs", "/srv/shop"]), max_size=2, unique=True)
@@ -104,6 +104,7 @@ class Histories(RuleBasedStateMachine):
         self.copies: dict[str, dict[str, Rows]] = {}
         """What the standby copy on each machine has."""
         self.numbers = itertools.count(1)
+        self.claims: dict[object, Claims] = {}
         self.releases: list[Release] = []
         self.current = Release()
         self.drained: set[str] = set()
@@ -115,6 +116,7 @@ class Histories(RuleBasedStateMachine):
                 "name": name,
                 "state": unit.desired,
                 "content": serialize(unit.options),
+                "claims": unit.claims,
                 "machine": world.targets.get(name, Target()).last_machine,
             }
             for name, unit in world.units.items()
@@ -155,7 +157,8 @@ class Histories(RuleBasedStateMachine):
             if unit.state == "absent":
                 self.world.units.pop(unit.name, None)
             else:
-                self.world.units[unit.name] = Unit(unit.name, tuple(parse_unit(unit.content)), unit.state)  # type: ignore[arg-type]
+                self.claims[unit.options] = unit.claims
+                self.world.units[unit.name] = Unit(unit.name, unit.options, unit.state, claims=unit.claims)  # type: ignore[arg-type]
             self.run()
         self.releases.append(plan.release)
         self.current = plan.release
@@ -164,7 +167,7 @@ class Histories(RuleBasedStateMachine):
         self.world.settle()
         written: dict[str, str] = {}
         for (machine, name), copy in sorted(self.world.assigns.items()):
-            held = claims_of(serialize(copy.options)).volumes if machine in self.world.machines else ()
+            held = self.claims[copy.options].volumes if machine in self.world.machines else ()
             records = [self.world.volumes[machine, expand(one, name)] for one in held]
             for record in records if all(map(self.is_current, records)) else ():
                 volume, rows = record.name, self.disks[machine].get(record.name, Stored()).rows

@@ -1,16 +1,18 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Runs the real ``apply`` on a cluster that only answers and records, to see what it would submit."""
+"""Runs the real ``apply`` and the real planner on a cluster that only answers and records."""
 
 from __future__ import annotations
 
 import dataclasses
+import json
+import time
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
-from flotilla.client.applications import Cluster, FileContent, StoredFile
-from flotilla.common import releases
+from flotilla.client.applications import Cluster, FileContent, Json
+from flotilla.common import codec, releases
 from flotilla.common.machine_calls import (
     CheckLego,
     FindUnknownHosts,
@@ -21,19 +23,24 @@ from flotilla.common.machine_calls import (
 )
 from flotilla.common.machine_requests import Image, MachineReport, MachineRequest
 from flotilla.common.network import ApplicationNetwork
-from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit, Submission
+from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit
+from flotilla.common.unit.claim import NO_CLAIMS
+from flotilla.common.unit.file import parse_unit, serialize
 from flotilla.common.volumes import Volume, VolumeStatus
 from flotilla.deploy.application import Application, Sources
 from flotilla.deploy.apply import Options, apply
 from flotilla.deploy.errors import RefusedError
 from flotilla.deploy.follow import Observer
-from flotilla.plan.release import Policy, ReleasePlan
-from flotilla.plan.stored import options_of
+from flotilla.plan import planner
+from flotilla.plan.release import Known, ReleasePlan, list_served_certificates
+from flotilla.plan.render.files import files_of
 from flotilla.spec.replica import ReplicaSpec
+from flotilla.spec.request import Policy, ReleaseRequest
 
 #: A real version is a hash with the cluster's key.
 VERSION = "0" * 16
 SUBNET = "198.18.1.0/24"
+T = TypeVar("T")
 Unit = Mapping[str, Any]
 _CALLS = {
     "images": InspectImages.name,
@@ -56,17 +63,19 @@ def report(name: str, **fields: Any) -> MachineReport:
 
 
 def stored_unit(unit: Unit) -> StoredUnit:
-    """A unit that is up, of a dictionary with ``name``, ``content`` and maybe ``state`` and ``machine``."""
-    marks = {option.name: option.value for option in options_of(unit["content"]) if option.section == releases.SECTION}
+    """A unit that is up, of a dictionary with ``name``, ``content`` and maybe ``state``, ``machine``, ``claims``."""
+    options = tuple(parse_unit(unit["content"]))
+    marks = {option.name: option.value for option in options if option.section == releases.SECTION}
     state = unit.get("state", "launched")
     return StoredUnit(
         unit["name"],
         state,
-        unit["content"],
+        options,
         marks.get("Group", ""),
         marks.get("Service", ""),
         up=True,
         last_machine=unit.get("machine", ""),
+        claims=unit.get("claims", NO_CLAIMS),
     )
 
 
@@ -87,6 +96,7 @@ class StillCluster(Cluster):
     outside: tuple[str, ...] = ()
     announced: tuple[str, ...] = ()
     volumes: Sequence[Volume] = ()
+    pending: Mapping[str, Sequence[Release]] = dataclasses.field(default_factory=dict)
     requests: list[MachineRequest] = dataclasses.field(default_factory=list)
     files: list[FileContent] = dataclasses.field(default_factory=list)
     labels: dict[str, Sequence[str]] = dataclasses.field(default_factory=dict)
@@ -105,10 +115,7 @@ class StillCluster(Cluster):
     def network(self, application: str) -> tuple[ClusterState, Sequence[MachineReport]]:
         return self.state(application), self.reports
 
-    def read(
-        self, application: str, files: Sequence[FileContent], request: MachineRequest
-    ) -> tuple[ClusterState, Sequence[MachineReport], dict[str, StoredFile]]:
-        stored = {one.name: StoredFile(f"{one.name}@{VERSION}" if one.versioned else one.name, True) for one in files}
+    def read(self, application: str, request: MachineRequest) -> tuple[ClusterState, Sequence[MachineReport]]:
         call = request.find(InspectImages)
         assert call
         images = {name: self.images.get(name, Image("")) for name in call.images}
@@ -116,7 +123,7 @@ class StillCluster(Cluster):
             one if one.unreachable else one.with_result(InspectImages, one.get(InspectImages) or images)
             for one in self.reports
         ]
-        return self.state(application), reports, stored
+        return self.state(application), reports
 
     def ask(self, *requests: MachineRequest) -> list[MachineReport]:
         self.requests += requests
@@ -133,12 +140,23 @@ class StillCluster(Cluster):
     def label(self, labels: Mapping[str, Sequence[str]]) -> None:
         self.labels.update(labels)
 
-    def submit(
-        self, application: str, submission: Submission, files: Sequence[FileContent] = ()
-    ) -> releases.Application:
-        self.store_files(application, files)
-        status: ReleaseStatus = dataclasses.replace(submission.status, number=1, state=releases.DEPLOYED)
-        return releases.Application(application, (status,))
+    def plan(self, application: str, request: Json, kind: type[T]) -> T:
+        wanted = codec.decode(ReleaseRequest, json.loads(json.dumps(request)))
+        assert wanted.deploy
+        assert planner.validate_request(application, wanted, time.time()) == [], "the client has accepted it"
+        files = files_of(wanted.deploy.deployment)
+        versions = {one.name: f"{one.name}@{VERSION}" if one.versioned else one.name for one in files}
+        known = Known(self.state(application), versions, tuple(versions), self.pending)
+        plan = planner.plan_request(wanted, known)
+        if question := planner.choose_preflight(wanted, plan, known.state):
+            plan = planner.plan_request(wanted, dataclasses.replace(known, reports=self.ask(question)))
+        served = list_served_certificates(known.state)
+        self._planned_files = [*(one for one in files if one.name not in served), *plan.specs]
+        return codec.decode(kind, codec.encode(plan))
+
+    def submit(self, application: str, request: Json) -> releases.Application:
+        self.store_files(application, self._planned_files)
+        return releases.Application(application, (ReleaseStatus(1, releases.DEPLOYED, request["token"]),))
 
 
 @dataclasses.dataclass
@@ -193,8 +211,9 @@ class Planned(Observer):
 
 
 def as_dict(unit: releases.ReleaseUnit) -> dict[str, Any]:
-    """Name and state of a unit, and its content and ``after`` if it has them."""
-    more = {"content": unit.content, "after": list(unit.after)}
+    """Name and state of a unit, and its content, ``after`` and claims if it has them."""
+    more: dict[str, Any] = {"content": serialize(unit.options), "after": list(unit.after)}
+    more |= {"claims": unit.claims} if unit.claims != NO_CLAIMS else {}
     return {"name": unit.name, "state": unit.state, **{key: value for key, value in more.items() if value}}
 
 

@@ -24,6 +24,7 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 from compose.images import IMAGES
 
+from flotilla.common import codec
 from flotilla.common.machine_requests import Image
 from flotilla.deploy.application import Sources
 from support import docker_compose
@@ -114,11 +115,12 @@ def _text(plan: Planned) -> str:
         for file in [specs.pop(name) for name in list(specs) if name in unit["content"]]:
             parts.append(("spec", {"name": file.name, "mode": file.mode}, _format_spec(file.content)))
         first = first_with.setdefault(unit["content"], unit["name"])
-        parts.append(("unit", unit, unit["content"] if first == unit["name"] else f"(the same as {first})\n"))
+        claims = f"claims: {json.dumps(codec.encode(unit['claims']))}\n" if "claims" in unit else ""
+        parts.append(("unit", unit, unit["content"] + claims if first == unit["name"] else f"(the same as {first})\n"))
     parts += [("file", file, file["content"]) for file in plan.files]
     lines = []
     for kind, entry, content in parts:
-        others = {key: value for key, value in entry.items() if key not in ("name", "content")}
+        others = {key: value for key, value in entry.items() if key not in ("name", "content", "claims")}
         ending = "" if content.endswith("\n") else "\n(no newline at the end)\n"
         lines.append(f"==> {kind} {entry['name']} {json.dumps(others, sort_keys=True)}\n{content}{ending}")
     for kind, entries in (("service", plan.network.services), ("route", plan.network.routes)):

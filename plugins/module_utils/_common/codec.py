@@ -12,9 +12,9 @@ from collections.abc import Mapping, Sequence
 
 T = t.TypeVar("T")
 
-#: Metadata of a text field whose value many records share, such as the unit file of a hundred replicas.
+#: Metadata of a field whose hashable value many records share, such as the options of a hundred replicas' units.
 SHARED = {"shared": True}
-_TEXTS = "$texts"
+_SHARED_VALUES = "$shared"
 _EXACT: set[type] = set()
 
 
@@ -41,24 +41,43 @@ def _is_default(field: dataclasses.Field[t.Any], value: object) -> bool:
 def encode(record: t.Any) -> dict[str, t.Any]:
     """Return a dataclass as a JSON object, without the fields that have their default.
 
-    A field marked with ``SHARED`` becomes an index into the object's list ``$texts``, which has each text once.
+    A field marked with ``SHARED`` becomes an index into the object's list ``$shared``, which has each value once.
+    A value of a type that JSON lacks, such as a date from YAML, becomes its text.
     """
-    texts: dict[str, int] = {}
+    shared: dict[object, int] = {}
 
     def convert(value: t.Any) -> t.Any:
+        if value is None or isinstance(value, (str, int, float)):
+            return value
         if dataclasses.is_dataclass(value):
             pairs = ((field, getattr(value, field.name)) for field in dataclasses.fields(value))
             return {
-                field.name: texts.setdefault(inner, len(texts)) if field.metadata.get("shared") else convert(inner)
+                field.name: shared.setdefault(inner, len(shared)) if field.metadata.get("shared") else convert(inner)
                 for field, inner in pairs
                 if not _is_default(field, inner)
             }
         if isinstance(value, Mapping):
             return {key: convert(inner) for key, inner in value.items()}
-        return [convert(inner) for inner in value] if isinstance(value, (list, tuple)) else value
+        return [convert(inner) for inner in value] if isinstance(value, (list, tuple)) else str(value)
 
     data: dict[str, t.Any] = convert(record)
-    return {**data, _TEXTS: list(texts)} if texts else data
+    return {**data, _SHARED_VALUES: [convert(value) for value in shared]} if shared else data
+
+
+class _SharedValues:
+    """The list ``$shared`` of a JSON object, of which each value is decoded once."""
+
+    def __init__(self, data: object) -> None:
+        values = data.get(_SHARED_VALUES) if isinstance(data, dict) else None
+        self._values = values if isinstance(values, list) else []
+        self._decoded: dict[tuple[t.Any, int], t.Any] = {}
+
+    def decode(self, kind: t.Any, index: t.Any, path: str, is_exact: bool) -> t.Any:
+        if index not in range(len(self._values)):
+            raise ValueError(f"{path} is not an index into {_SHARED_VALUES}")
+        if (kind, index) not in self._decoded:
+            self._decoded[kind, index] = _decode(kind, self._values[int(index)], self, path, is_exact)
+        return self._decoded[kind, index]
 
 
 def decode(kind: type[T], data: object, is_exact: bool = False) -> T:
@@ -69,8 +88,7 @@ def decode(kind: type[T], data: object, is_exact: bool = False) -> T:
 
     :param is_exact: whether the whole value counts as marked
     """
-    texts = data.get(_TEXTS) if isinstance(data, dict) else None
-    return t.cast("T", _decode(kind, data, texts if isinstance(texts, list) else [], kind.__name__, is_exact))
+    return t.cast("T", _decode(kind, data, _SharedValues(data), kind.__name__, is_exact))
 
 
 @functools.cache
@@ -85,25 +103,30 @@ def without_none(kind: t.Any) -> t.Any:
     return arguments[0] if type(None) in arguments else kind
 
 
-def _decode(kind: t.Any, value: t.Any, texts: list[str], path: str, is_exact: bool) -> t.Any:
+def _decode(kind: t.Any, value: t.Any, shared: _SharedValues, path: str, is_exact: bool) -> t.Any:
+    if type(value) is kind:  # pylint: disable=unidiomatic-typecheck
+        return value
     if kind is object or (value is None and without_none(kind) is not kind):
         return value
     kind = without_none(kind)
     origin, arguments = t.get_origin(kind), t.get_args(kind)
     if dataclasses.is_dataclass(kind) and isinstance(value, dict):
-        return _record(kind, value, texts, path, is_exact)
+        return _record(kind, value, shared, path, is_exact)
     if origin in (tuple, Sequence) and isinstance(value, list):
-        return tuple(_decode(arguments[0], inner, texts, path, is_exact) for inner in value)
+        return tuple(_decode(arguments[0], inner, shared, path, is_exact) for inner in value)
     if origin is Mapping and isinstance(value, dict):
-        return {key: _decode(arguments[1], inner, texts, path, is_exact) for key, inner in value.items()}
+        return {key: _decode(arguments[1], inner, shared, path, is_exact) for key, inner in value.items()}
+    if isinstance(value, list) and hasattr(kind, "_fields") and len(value) == len(kind._fields):  # a NamedTuple
+        types = enumerate(annotations_of(kind).values())
+        return kind(*(_decode(of_type, value[index], shared, path, is_exact) for index, of_type in types))
     if type(value) is kind or (kind is float and type(value) is int):  # pylint: disable=unidiomatic-typecheck
         return value
     raise ValueError(f"{path} has the wrong type, {type(value).__name__}")
 
 
-def _record(kind: t.Any, data: dict[str, t.Any], texts: list[str], path: str, is_exact: bool) -> t.Any:
+def _record(kind: t.Any, data: dict[str, t.Any], shared: _SharedValues, path: str, is_exact: bool) -> t.Any:
     is_exact = is_exact or kind in _EXACT
-    if is_exact and (unknown := data.keys() - {_TEXTS, *(field.name for field in dataclasses.fields(kind))}):
+    if is_exact and (unknown := data.keys() - {_SHARED_VALUES, *(field.name for field in dataclasses.fields(kind))}):
         raise UnknownKeyError(f"{path}.{min(unknown)}")
     values = {}
     for field in dataclasses.fields(kind):
@@ -112,10 +135,9 @@ def _record(kind: t.Any, data: dict[str, t.Any], texts: list[str], path: str, is
             if field.default is field.default_factory is dataclasses.MISSING:
                 raise ValueError(f"{name} is missing")
             continue
-        value = data[field.name]
+        of_type, value = annotations_of(kind)[field.name], data[field.name]
         if field.metadata.get("shared"):
-            if value not in range(len(texts)):
-                raise ValueError(f"{name} is not an index into {_TEXTS}")
-            value = texts[int(value)]
-        values[field.name] = _decode(annotations_of(kind)[field.name], value, texts, name, is_exact)
+            values[field.name] = shared.decode(of_type, value, name, is_exact)
+        else:
+            values[field.name] = _decode(of_type, value, shared, name, is_exact)
     return kind(**values)

@@ -140,13 +140,11 @@ class ListUnhealthyUnits(Call[tuple[str, ...]]):
 
 @dataclass(frozen=True)
 class ListOutdatedUnits(Call[tuple[str, ...]]):
-    """List an application's units that were started before one of their environment files changed."""
+    """List the units that were started before one of their environment files changed."""
 
     name = "list-outdated-units"
     seconds = QUICK_SECONDS
     empty = ()
-
-    application: str
 
 
 @dataclass(frozen=True)
@@ -319,7 +317,8 @@ def decode_request(data: object) -> MachineRequest:
     return MachineRequest(calls, body.machines)
 
 
-def _decode_results(report: MachineReport) -> MachineReport:
+def decode_results(report: MachineReport) -> MachineReport:
+    """Return a report from JSON with each result in the type of its call. Raises ValueError."""
     results = {}
     for name in report.results.keys() & CALLS.keys():
         (result_type,) = get_args(vars(CALLS[name])["__orig_bases__"][0])  # the R of Call[R]
@@ -332,9 +331,9 @@ def _decode_results(report: MachineReport) -> MachineReport:
 
 def decode_report(data: object) -> MachineReport:
     """Return the report in a JSON value, with each result in the type of its call. Raises ValueError."""
-    return _decode_results(codec.decode(MachineReport, data))
+    return decode_results(codec.decode(MachineReport, data))
 
 
 def decode_reports(data: object) -> tuple[MachineReport, ...]:
     """Return the reports in the answer to ``POST /machine-requests``. Raises ValueError."""
-    return tuple(map(_decode_results, codec.decode(MachineReports, data).reports))
+    return tuple(map(decode_results, codec.decode(MachineReports, data).reports))

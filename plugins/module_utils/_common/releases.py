@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Applications and their releases, as etcd stores them and the HTTP API transfers them (with :mod:`.codec`).
 
-A client plans a :class:`Release` and submits it. The leader rolls it out, and reports in its :class:`ReleaseStatus`::
+A fleetd plans and stores a :class:`Release`. The leader rolls it out, and reports in its :class:`ReleaseStatus`::
 
     deploying -> monitoring -> deployed
         |            |
@@ -22,6 +22,8 @@ from dataclasses import dataclass, field
 from . import codec
 from .codec import SHARED
 from .network import NO_NETWORK, ApplicationNetwork
+from .unit.claim import NO_CLAIMS, Claims
+from .unit.option import UnitOption
 from .unit.records import BUILT
 from .volumes import Volume
 
@@ -57,16 +59,17 @@ class ReleaseUnit:
     """A unit as a release wants it.
 
     :ivar state: inactive, loaded, launched, or absent
-    :ivar content: the text of its unit file; "" if it is absent
+    :ivar options: of its unit file; none if it is absent
     :ivar after: names of units that must be up before this one changes
     :ivar service: the service or proxy that it belongs to
     """
 
     name: str
     state: str
-    content: str = field(default="", metadata=SHARED)
+    options: tuple[UnitOption, ...] = field(default=(), metadata=SHARED)
     after: tuple[str, ...] = ()
     service: str = ""
+    claims: Claims = field(default=NO_CLAIMS, metadata=SHARED)
 
 
 @dataclass(frozen=True)
@@ -267,19 +270,6 @@ class Application:
 
 
 @dataclass(frozen=True)
-class Submission:
-    """A release with its line of history, and the :attr:`Application.base` that it was planned on.
-
-    :ivar volumes: records to make first, of data that are on machines already; one that exists only gets the owner
-    """
-
-    release: Release
-    status: ReleaseStatus
-    base: tuple[int, ...]
-    volumes: tuple[Volume, ...] = ()
-
-
-@dataclass(frozen=True)
 class Replica:
     """What systemd says of a unit on the machine with this id.
 
@@ -300,7 +290,7 @@ class Replica:
 class StoredUnit:
     """A unit that the cluster has.
 
-    :ivar application: "" for a unit of no application, whose content is left out
+    :ivar application: "" for a unit of no application, whose options are left out
     :ivar up: whether it is in its desired state; this and what follows is told only of the application asked for,
         but for the machines of ``replicas``
     :ivar reason: why it has no machine, or what it waits for
@@ -309,7 +299,7 @@ class StoredUnit:
 
     name: str
     state: str
-    content: str = field(default="", metadata=SHARED)
+    options: tuple[UnitOption, ...] = field(default=(), metadata=SHARED)
     application: str = ""
     service: str = ""
     up: bool = False
@@ -317,6 +307,7 @@ class StoredUnit:
     reason: str = ""
     replicas: tuple[Replica, ...] = ()
     last_machine: str = ""
+    claims: Claims = NO_CLAIMS
 
 
 @dataclass(frozen=True)
@@ -335,7 +326,7 @@ class ClusterMachine:
 
 @dataclass(frozen=True)
 class ClusterState:
-    """What a client needs to plan or show one application, read at one revision of etcd.
+    """What is needed to plan or show one application, read at one revision of etcd.
 
     :ivar release: the content of the application's current release
     :ivar missing: names of machines that are away and expected back
@@ -370,6 +361,11 @@ class ClusterState:
     @property
     def other_units(self) -> tuple[StoredUnit, ...]:
         return tuple(unit for unit in self.units if unit.application != self.application.name)
+
+    @property
+    def own_claims(self) -> set[Claims]:
+        """What the application's units hold; the replicas of a service count once."""
+        return {unit.claims for unit in self.own_units}
 
     def machine_name(self, machine_id: str) -> str:
         """Return a machine's host name, or the beginning of its id if that is not known."""

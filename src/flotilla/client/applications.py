@@ -18,18 +18,17 @@ from ..common.releases import (
     ApplicationList,
     ApplicationSummary,
     ClusterState,
-    Release,
     ReleaseStatus,
-    Submission,
 )
 from ..common.unit.api import error_message
 from ..common.volumes import MovePlan, MoveRequest, Volume, VolumeList, VolumeStatus
-from .errors import CtlError, UnreachableError, VersionError
+from .errors import CtlError, RejectedError, UnreachableError, VersionError
 
 T = TypeVar("T")
 Json = dict[str, Any]
 
 _FILES_BYTES = 900_000  # of one request; the API takes 1 MiB
+_PLAN_SECONDS = 600.0  # for files on a slow line, and for the preflight on many machines
 _ASKED_AT_ONCE = 10  # for the timeout: fleetd asks many machines in several rounds
 
 
@@ -62,14 +61,7 @@ class FileContent(Protocol):
     def versioned(self) -> bool: ...
 
 
-class StoredFile(NamedTuple):
-    """The name of a file with its version, and whether the cluster lacks this content."""
-
-    name: str
-    changed: bool
-
-
-def _file_requests(application: str, files: Sequence[FileContent], dry_run: bool) -> Iterator[Request]:
+def _file_requests(application: str, files: Sequence[FileContent]) -> Iterator[Request]:
     batches: list[list[Json]] = []
     room = 0
     for file in files:
@@ -78,7 +70,7 @@ def _file_requests(application: str, files: Sequence[FileContent], dry_run: bool
             batches.append([])
             room = _FILES_BYTES - len(content)
         batches[-1].append({"name": file.name, "content": content, "mode": file.mode, "versioned": file.versioned})
-    return (Request("PUT", f"/applications/{application}/files", {"files": one, "dryRun": dry_run}) for one in batches)
+    return (Request("PUT", f"/applications/{application}/files", {"files": one}) for one in batches)
 
 
 def _machine_request(request: MachineRequest) -> Request:
@@ -115,6 +107,8 @@ class Cluster:
                 raise UnreachableError(f"fleetd cannot do this now: {message or 'it gave no reason'}")
             if status == protocol.REFUSED:
                 raise VersionError(message)
+            if status == 422:
+                raise RejectedError(message)
             if status >= 300:
                 raise CtlError(message or f"fleetd answered {status} without a reason; its log may say why")
         return [body for _status, body in answers]
@@ -125,21 +119,14 @@ class Cluster:
     def state(self, application: str) -> ClusterState:
         return _decoded(ClusterState, self._send(Request("GET", f"/applications/{application}"))[0])
 
-    def read(
-        self, application: str, files: Sequence[FileContent], request: MachineRequest
-    ) -> tuple[ClusterState, Sequence[MachineReport], dict[str, StoredFile]]:
-        """Return the state, the machines' reports, and what the files would be called if they were stored, by name."""
-        first = Request("GET", f"/applications/{application}"), _machine_request(request)
-        state, reports, *stored = self._send(*first, *_file_requests(application, files, dry_run=True))
-        answers = [StoredFile(one["name"], one["changed"]) for batch in stored for one in batch["files"]]
-        by_name = {file.name: answer for file, answer in zip(files, answers, strict=True)}
-        return _decoded(ClusterState, state), _read_reports(reports), by_name
+    def read(self, application: str, request: MachineRequest) -> tuple[ClusterState, Sequence[MachineReport]]:
+        """Return the state, and the machines' reports."""
+        state, reports = self._send(Request("GET", f"/applications/{application}"), _machine_request(request))
+        return _decoded(ClusterState, state), _read_reports(reports)
 
     def network(self, application: str) -> tuple[ClusterState, Sequence[MachineReport]]:
         """Return the state, and each machine's report on the network once it has applied what etcd holds."""
-        requests = Request("GET", f"/applications/{application}"), _machine_request(MachineRequest.of(ReportNetwork()))
-        state, reports = self._send(*requests)
-        return _decoded(ClusterState, state), _read_reports(reports)
+        return self.read(application, MachineRequest.of(ReportNetwork()))
 
     def ask(self, *requests: MachineRequest) -> list[MachineReport]:
         """Have machines answer requests, one request after the other."""
@@ -147,20 +134,23 @@ class Cluster:
         return [report for answer in answers for report in _read_reports(answer)]
 
     def store_files(self, application: str, files: Sequence[FileContent]) -> None:
-        self._send(*_file_requests(application, files, dry_run=False))
+        self._send(*_file_requests(application, files))
 
     def label(self, labels: Mapping[str, Sequence[str]]) -> None:
         """Set these keys of metadata to "yes", by the ids of machines."""
         paths = [f"/{machine}/metadata/{key}" for machine, keys in labels.items() for key in keys]
         self._send(Request("PATCH", "/machines", [{"op": "add", "path": path, "value": "yes"} for path in paths]))
 
-    def submit(self, application: str, submission: Submission, files: Sequence[FileContent] = ()) -> Application:
-        """Store files, and then the release that needs them. Returns the history, of which it is the latest."""
-        post = Request("POST", f"/applications/{application}/releases", codec.encode(submission))
-        return _decoded(Application, self._send(*_file_requests(application, files, dry_run=False), post)[-1])
+    def plan(self, application: str, request: Json, kind: type[T]) -> T:
+        """Return the cluster's plan for an encoded ``ReleaseRequest``, as a dataclass of this kind."""
+        return _decoded(
+            kind, self._send(Request("POST", f"/applications/{application}/plan", request, _PLAN_SECONDS))[0]
+        )
 
-    def release(self, application: str, number: int) -> Release:
-        return _decoded(Release, self._send(Request("GET", f"/applications/{application}/releases/{number}"))[0])
+    def submit(self, application: str, request: Json) -> Application:
+        """Have the cluster make a release of an encoded ``ReleaseRequest``. Returns the history that has it."""
+        post = Request("POST", f"/applications/{application}/releases", request, _PLAN_SECONDS)
+        return _decoded(Application, self._send(post)[0])
 
     def news(self, known: Application, status: ReleaseStatus, with_progress: bool) -> Application:
         """Return the history once a release has left its state, or has made progress; after 20 s as it is."""

@@ -18,5 +18,9 @@ class VersionError(CtlError):
     """The client and the cluster do not understand each other, or the cluster is being upgraded."""
 
 
+class RejectedError(CtlError):
+    """fleetd has not stored a release, for the reason given."""
+
+
 class UsageError(Exception):
     """The command line makes no sense; exit status 2."""

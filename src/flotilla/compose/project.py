@@ -15,13 +15,14 @@ from ..common.machine_calls import ListResources
 from ..common.machine_requests import Image, MachineReport
 from ..common.releases import ClusterState
 from ..plan import ports
+from ..plan.errors import Conflict
 from ..plan.release import settled_services
-from ..plan.stored import all_claims
 from ..spec import proxy as proxy_spec
 from ..spec.proxy import Proxy
 from . import program, services
+from .extension import OURS
 from .install import ComposeError
-from .report import Project
+from .report import Project, Report
 from .source import Source
 
 _UNSET = re.compile(r'The "(\w+)" variable is not set')
@@ -46,6 +47,17 @@ class ComposeProject:
     def name(self) -> str:
         return str(self.project.model["name"])
 
+    def explain_conflict(self, conflict: Conflict) -> str:
+        """Return the sentence for a conflict, behind the file and key that cause it if these files do."""
+        named, names = self.project.named, self.project.model["services"]
+        name = next((one for one in names if named(one) == conflict.service), "")
+        with_sites = next((one for one in names if named(f"{one}-sites") == conflict.proxy), "")
+        if with_sites:
+            return Report(self.source).sentence(f"{OURS}.{name or with_sites}.listen", conflict.text)
+        if name and conflict.proxy in ("", named("ports")):
+            return Report(self.source).sentence(f"services.{name}.{conflict.key}".removesuffix("."), conflict.text)
+        return conflict.text
+
     def translate(
         self,
         state: ClusterState,
@@ -69,7 +81,7 @@ class ComposeProject:
             published=ports.published_by_others(state),
             listening={port: ports.holder(found) for port, found in listeners.items()},
             served={entry.service for proxy in other_proxies for entry in proxy.listen},
-            mounted={name for held in all_claims(state.own_units) for name in (*held.volumes, *held.read_volumes)}
+            mounted={name for held in state.own_claims for name in (*held.volumes, *held.read_volumes)}
             | {one.name for one in state.volumes if one.application == state.application.name},
             volumes={name for report in reports or () for name in report.get(ListResources).volumes}
             if is_complete

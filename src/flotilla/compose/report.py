@@ -7,25 +7,14 @@
 from __future__ import annotations
 
 import dataclasses
-import hashlib
 import os
 import typing as t
 
+from ..spec.deployment import service_name
 from .source import Source
 
 #: What docker compose has made of the files, or a part of it.
 Model = t.Mapping[str, t.Any]
-
-
-_NAME_MAX = 48
-
-
-def service_name(application: str, service: str) -> str:
-    """Return what a compose service is called in the cluster; a name that is too long ends with a hash of it."""
-    name = f"{application}-{service}".lower()
-    return (
-        name if len(name) <= _NAME_MAX else f"{name[: _NAME_MAX - 7]}-{hashlib.sha256(name.encode()).hexdigest()[:6]}"
-    )
 
 
 @dataclasses.dataclass(frozen=True)

@@ -15,6 +15,7 @@ from ..common.releases import ClusterState
 from ..compose.install import ComposeError
 from ..compose.project import ComposeProject, read_project
 from ..plan.data import with_image_volumes
+from ..plan.errors import Conflict
 from ..plan.validation import name_errors, validate
 from ..spec.deployment import Deployment, read_descriptions
 from ..spec.proxy import Proxy
@@ -64,26 +65,33 @@ class Application:
         """Return the git commit that the sources are from, or ""."""
         return commit_of(self._project.project.folder if self._project else self._sources.folder)
 
-    def deployment(
-        self, state: ClusterState, images: Mapping[str, Image], reports: Sequence[MachineReport] | None = None
-    ) -> tuple[Deployment, list[str]]:
+    def deployment(self, state: ClusterState, images: Mapping[str, Image]) -> tuple[Deployment, list[str]]:
         """Return the valid deployment, and warnings. Raises RefusedError.
 
         Its files and the names of its images do not depend on the arguments.
 
         :param images: those that machines have, by name
-        :param reports: what machines have said of their resources; None before they were asked
         """
         errors: list[str] = []
         services = read_descriptions(Service, self._sources.services, errors)
         proxies = read_descriptions(Proxy, self._sources.proxies, errors)
         deployment, warnings = Deployment(self.name, services, proxies), list[str]()
         if self._project and not errors:
-            deployment, warnings = self._with_compose(self._project, deployment, state, images, reports)
+            deployment, warnings = self._with_compose(self._project, deployment, state, images)
         if errors := errors or validate(deployment, time.time()):
             raise RefusedError(errors)
         deployment, of_images = with_image_volumes(deployment, images)
         return deployment, [*warnings, *of_images]
+
+    def check_against(self, state: ClusterState, images: Mapping[str, Image], reports: Sequence[MachineReport]) -> None:
+        """Raise RefusedError, with the keys of the compose files, for what the machines' reports speak against."""
+        proxies = read_descriptions(Proxy, self._sources.proxies, [])
+        if self._project and (errors := self._project.translate(state, images, reports, proxies).errors):
+            raise RefusedError(errors)
+
+    def explain_conflict(self, conflict: Conflict) -> str:
+        """Return the sentence for a conflict, with file and key if a compose file has caused it."""
+        return self._project.explain_conflict(conflict) if self._project else conflict.text
 
     def _with_compose(
         self,
@@ -91,9 +99,8 @@ class Application:
         others: Deployment,
         state: ClusterState,
         images: Mapping[str, Image],
-        reports: Sequence[MachineReport] | None,
     ) -> tuple[Deployment, list[str]]:
-        imported = project.translate(state, images, reports, others.proxies)
+        imported = project.translate(state, images, None, others.proxies)
         places = (
             self._sources.variables_hint or f"in the environment or in {os.path.join(project.project.folder, '.env')}"
         )

@@ -1,12 +1,13 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Submits a planned release, and follows it until it is up or has failed. The cluster does the work."""
+"""Asks the cluster for a plan and a release, and follows that until it is up or has failed."""
 
 from __future__ import annotations
 
 import contextlib
 import getpass
+import json
 import os
 import socket
 import time
@@ -14,15 +15,16 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from ..client.applications import Cluster
-from ..client.errors import CtlError, UnreachableError
-from ..common.machine_calls import ReportNetwork
+from ..client.errors import CtlError, RejectedError, UnreachableError
+from ..common import codec
+from ..common.machine_calls import ReportNetwork, decode_results
 from ..common.machine_requests import MachineReport
 from ..common.network import ApplicationNetwork
-from ..common.releases import DEPLOYED, MONITORING, Application, ClusterState, ReleaseStatus, Submission
+from ..common.releases import DEPLOYED, MONITORING, Application, ReleaseStatus
 from ..common.unit.faults import NETWORK
 from ..common.volumes import STANDBY_RETRY
 from ..plan.release import ReleasePlan
-from ..plan.render.files import ClusterFile
+from ..spec.request import REQUEST_MAX, ReleaseRequest
 from .errors import RefusedError, ReleaseFailedError
 
 #: Seconds for which the cluster may be unreachable while a release is followed, as when a leader has died.
@@ -62,25 +64,27 @@ def check_unlocked(application: Application) -> None:
         raise RefusedError([holder.in_progress(application.name)])
 
 
-def submit(
-    cluster: Cluster, state: ClusterState, plan: ReleasePlan, origin: ReleaseStatus, files: Sequence[ClusterFile] = ()
-) -> tuple[Application, int]:
-    """Store files and a release. Returns the history and the release's number.
+def fetch_plan(cluster: Cluster, application: str, request: ReleaseRequest) -> ReleasePlan:
+    """Return what the cluster would do for a request, or why it would refuse it. Raises CtlError."""
+    body = codec.encode(request)
+    if (size := len(json.dumps(body))) > REQUEST_MAX:
+        limit = f"{size // 2**20} MiB when they are sent, and {REQUEST_MAX // 2**20} are allowed"
+        raise RefusedError([f"the files of {application} take {limit}: put the large ones into an image or a volume"])
+    plan = cluster.plan(application, body, ReleasePlan)
+    return replace(plan, reports=tuple(map(decode_results, plan.reports)))
 
-    :param origin: has the author, the commit and ``rollback_to``
-    """
-    status = replace(origin, token=os.urandom(8).hex(), changes=plan.changes)
+
+def submit(cluster: Cluster, application: str, request: ReleaseRequest) -> tuple[Application, int]:
+    """Have the cluster make a release. Returns the history and the release's number. Raises CtlError."""
     try:
-        history = cluster.submit(
-            state.application.name,
-            Submission(plan.release, status, state.application.base, plan.volumes),
-            (*files, *plan.specs),
-        )
+        history = cluster.submit(application, codec.encode(request))
+    except RejectedError as error:
+        raise RefusedError([str(error)]) from None
     except UnreachableError as error:
         raise UnreachableError(
             f"{error}. The release may have been stored or not: run the same command again"
         ) from None
-    return history, next(one.number for one in history.releases if one.token == status.token)
+    return history, next(one.number for one in history.releases if one.token == request.token)
 
 
 def _news(cluster: Cluster, history: Application, status: ReleaseStatus, observer: Observer) -> Application:

@@ -12,9 +12,10 @@ from pathlib import Path
 
 from ..client.applications import Cluster
 from ..client.session import tell
-from ..plan.release import Policy, ReleasePlan
+from ..plan.release import ReleasePlan
 from ..spec import keys
 from ..spec.keys import key
+from ..spec.request import Policy
 from .application import Application, Sources
 from .apply import Options, apply
 from .build import run_build

@@ -11,22 +11,33 @@ from dataclasses import replace
 from ..client.applications import Cluster
 from ..common.machine_calls import ListResources
 from ..common.machine_requests import MachineRequest
-from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
-from ..plan.release import ReleasePlan, plan_removal, plan_rollback, plan_scale
-from ..plan.stored import all_claims
-from ..plan.validation import MOST_REPLICAS
+from ..common.releases import DEPLOYED, DEPLOYING, MONITORING, ROLLED_BACK, ClusterState
+from ..plan.release import ReleasePlan
+from ..plan.rollback import find_migration_errors
 from ..spec.deployment import Deployment
+from ..spec.request import ReleaseRequest, RollBack
 from .apply import Options, Outcome
 from .errors import RefusedError, ReleaseFailedError
-from .follow import Observer, await_network, await_standby, check_unlocked, follow, local_author, submit, until_ended
+from .follow import (
+    Observer,
+    await_network,
+    await_standby,
+    check_unlocked,
+    fetch_plan,
+    follow,
+    local_author,
+    submit,
+    until_ended,
+)
 
 
 def _carry_out(
-    cluster: Cluster, state: ClusterState, plan: ReleasePlan, options: Options, observer: Observer, rollback_to: int = 0
+    cluster: Cluster, state: ClusterState, request: ReleaseRequest, options: Options, observer: Observer
 ) -> Outcome:
     check_unlocked(state.application)
-    if plan.errors:
-        raise RefusedError(plan.errors)
+    plan = fetch_plan(cluster, state.application.name, request)
+    if plan.refusals:
+        raise RefusedError(plan.refusals)
     observer.planned(plan)
     has_work = (
         plan.changes
@@ -35,29 +46,21 @@ def _carry_out(
     )
     if options.dry_run or not has_work:
         return Outcome(state, plan)
-    origin = ReleaseStatus(author=options.author or local_author(), rollback_to=rollback_to)
-    return Outcome(state, plan, follow(cluster, *submit(cluster, state, plan, origin), observer, options.wait))
+    history, number = submit(cluster, state.application.name, request)
+    return Outcome(state, plan, follow(cluster, history, number, observer, options.wait))
 
 
 def remove(cluster: Cluster, state: ClusterState, options: Options, observer: Observer) -> Outcome:
     """Remove an application's units, files and history; its volumes stay. Raises CtlError."""
-    return _carry_out(cluster, state, plan_removal(state, options.policy), replace(options, wait=True), observer)
+    request = replace(options.make_request(state), remove=True)
+    return _carry_out(cluster, state, request, replace(options, wait=True), observer)
 
 
 def scale(
     cluster: Cluster, state: ClusterState, counts: Mapping[str, int], options: Options, observer: Observer
 ) -> Outcome:
     """Make a release with other numbers of replicas, by the names of services. Raises CtlError."""
-    deployment = described(state)
-    errors = [f"{name} is a proxy, which has no replicas" for name in counts if not deployment.service(name)]
-    errors += [
-        f"{count} replicas are too many: give 0 to {MOST_REPLICAS}"
-        for count in counts.values()
-        if count > MOST_REPLICAS
-    ]
-    if errors:
-        raise RefusedError(errors)
-    return _carry_out(cluster, state, plan_scale(counts, deployment, state), options, observer)
+    return _carry_out(cluster, state, replace(options.make_request(state), scale=counts), options, observer)
 
 
 def described(state: ClusterState) -> Deployment:
@@ -66,36 +69,6 @@ def described(state: ClusterState) -> Deployment:
         return deployment
     hint = "deploy it first; volumes that a failed release has left can be removed with 'flotilla volume rm'"
     raise RefusedError([f"{state.application.name} has no services on the cluster: {hint}"])
-
-
-def _target(state: ClusterState, number: int) -> ReleaseStatus:
-    """Return the release to roll back to: that of this number, or for 0 the last good one before the current."""
-    history, current = state.application, state.application.current
-    if number:
-        target = history.release(number)
-        if target is None or target.state == ROLLED_BACK:
-            why = "was rolled back itself" if target else f"is not among the kept releases of {history.name}"
-            raise RefusedError([f"release {number} {why}: choose another from 'flotilla history'"])
-        return target
-    # one without changes has the units of the release before it
-    last = next((one for one in reversed(history.releases) if one.changes and one.state != ROLLED_BACK), current)
-    earlier = [
-        one for one in history.releases if last and one.number < last.number and one.state in (DEPLOYED, MONITORING)
-    ]
-    if not earlier:
-        raise RefusedError([f"{history.name} has no earlier release that came up: deploy the version that you want"])
-    return earlier[-1]
-
-
-def _check_migrations(state: ClusterState, after: int) -> None:
-    """Refuse to run a version on data that a later release has migrated; also one that was rolled back has."""
-    later = [one for one in state.application.releases if one.number > after and one.migrations]
-    if later:
-        names = ", ".join(later[-1].migrations)
-        hint = "restore the data first, or give --force if the older version works with them"
-        raise RefusedError(
-            [f"release {later[-1].number} has run the migration {names}, which a rollback does not undo: {hint}"]
-        )
 
 
 def roll_back(
@@ -108,8 +81,8 @@ def roll_back(
     """
     holder = state.application.lock_holder
     if holder and holder.state == DEPLOYING and not number and not options.dry_run:
-        if not force:
-            _check_migrations(state, holder.number - 1)
+        if not force and (errors := find_migration_errors(state, holder.number - 1)):
+            raise RefusedError(errors)
         history = cluster.cancel(
             state.application.name, holder.number, f"{options.author or local_author()} has cancelled it"
         )
@@ -120,13 +93,9 @@ def roll_back(
             raise ReleaseFailedError(state.application.name, status)
         await_network(cluster, state.application.name)
         return Outcome(state, ReleasePlan(), status)
-    check_unlocked(state.application)
-    target = _target(state, number)
-    if not force:
-        _check_migrations(state, target.number)
-    plan = plan_rollback(cluster.release(state.application.name, target.number), state)
-    outcome = _carry_out(cluster, state, plan, options, observer, target.number)
-    deployment = Deployment.from_json(plan.release.description)
+    request = replace(options.make_request(state), roll_back=RollBack(number, force))
+    outcome = _carry_out(cluster, state, request, options, observer)
+    deployment = Deployment.from_json(outcome.plan.release.description)
     if deployment and any(one.standby for one in deployment.services) and not options.dry_run:
         await_standby(cluster, state.application.name, observer.note)
     return outcome
@@ -137,7 +106,7 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
 
     Raises RefusedError if a machine cannot tell: its data would stay, and come back with a later deployment.
     """
-    shared = {name for held in all_claims(state.other_units) for name in (*held.volumes, *held.read_volumes)}
+    shared = {name for unit in state.other_units for name in (*unit.claims.volumes, *unit.claims.read_volumes)}
     shared |= described(state).external
     reports = cluster.ask(MachineRequest.of(ListResources())) if state.release.volumes else []
     if reports and (silent := [*state.missing, *(report.name for report in reports if report.unreachable)]):

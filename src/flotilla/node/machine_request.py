@@ -17,7 +17,6 @@ import socket
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 
 from ..client.errors import CtlError
@@ -47,7 +46,6 @@ PROGRAMS = {
     "btrfs-progs": "btrfs",
     "keepalived": "keepalived",
 }
-UNITS = Path("/run/fleet/units")
 #: The end of the name of a container whose application the cluster is taking over.
 REPLACED = ".replaced"
 #: Tables of nftables that are ours, or in which the supervisor can let its packets through.
@@ -147,15 +145,8 @@ def _blocks_containers(image: str) -> bool:
         return False
 
 
-def outdated_units(application: str) -> Iterator[str]:
-    """Yield the application's units on this machine that were started before an environment file of theirs changed."""
-    for unit in supervisor.ask({"action": "outdated"})["units"]:
-        if f"Group={application}" in (UNITS / unit).read_text(errors="replace").splitlines():
-            yield unit
-
-
-def _list_outdated_units(_context: Context, call: calls.ListOutdatedUnits) -> tuple[str, ...]:
-    return tuple(outdated_units(call.application))
+def _list_outdated_units(_context: Context, _call: calls.ListOutdatedUnits) -> tuple[str, ...]:
+    return tuple(supervisor.ask({"action": "outdated"})["units"])
 
 
 def _probe_firewall(_context: Context, call: calls.ProbeFirewall) -> bool:

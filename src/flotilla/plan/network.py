@@ -109,7 +109,7 @@ def numbered(network: ApplicationNetwork, state: ClusterState) -> ApplicationNet
     taken = {service.number for other in state.networks.values() for service in other.services}
     services = []
     for service in network.services:
-        # by a hash, so that two applications that are planned at the same moment hardly choose the same
+        # by a hash, so that a new service hardly gets the address of one that has just gone
         start = zlib.crc32(service.name.encode())
         candidates = (SERVICE_NUMBERS[(start + step) % len(SERVICE_NUMBERS)] for step in range(len(SERVICE_NUMBERS)))
         number = had.number if (had := stored.service(service.name)) else next(n for n in candidates if n not in taken)

@@ -12,11 +12,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TypeVar
 
 from ..common.releases import ReleaseUnit, StoredUnit
+from ..common.unit.claim import NO_CLAIMS, Claims
+from ..common.unit.file import requirements
 from ..common.unit.glob import glob_match
 from ..common.unit.name import template_of
 from ..spec import order
 from ..spec.deployment import Deployment
-from .stored import claims_of, placement_of
 
 U = TypeVar("U", ReleaseUnit, StoredUnit)
 
@@ -26,21 +27,21 @@ def _matches(patterns: Iterable[tuple[str, ...]], names: Iterable[str]) -> set[t
     return {(glob, name) for glob in set[str]().union(*patterns) for name in names if glob_match(glob, name)}
 
 
-def _in_the_way(coming: Sequence[ReleaseUnit], going: Sequence[ReleaseUnit], before: Mapping[str, str]) -> set[str]:
+def _in_the_way(coming: Sequence[ReleaseUnit], going: Sequence[ReleaseUnit], before: Mapping[str, Claims]) -> set[str]:
     """Return the names of the units that have to go before the others can come."""
     # A replica that is not well would hold up the update of the others of its service.
     templates = {template_of(unit.name) for unit in coming} - {""}
-    changes = {(unit.content, before.get(unit.name, "")) for unit in coming}
-    needed = [claims_of(content).without(claims_of(old)) for content, old in changes]
+    changes = {(unit.claims, before.get(unit.name, NO_CLAIMS)) for unit in coming}
+    needed = [claims.without(old) for claims, old in changes]
     new = [unit for unit in coming if unit.name not in before]
-    conflicts = {unit.name: placement_of(unit.name, unit.content).conflicts for unit in (*new, *going)}
+    conflicts = {unit.name: requirements(unit.name, unit.options).conflicts for unit in (*new, *going)}
     refused = {name for _glob, name in _matches((conflicts[one.name] for one in new), [one.name for one in going])}
     refusing = {glob for glob, _name in _matches((conflicts[one.name] for one in going), [one.name for one in new])}
     return {
         unit.name
         for unit in going
         if template_of(unit.name) in templates
-        or any(held.collides_with(claims_of(unit.content)) for held in needed)
+        or any(held.collides_with(unit.claims) for held in needed)
         or unit.name in refused
         or refusing.intersection(conflicts[unit.name])
     }
@@ -66,14 +67,14 @@ def _order_removals(going: Iterable[ReleaseUnit], description: str) -> list[Rele
 
 
 def in_order(
-    coming: Sequence[ReleaseUnit], going: Sequence[ReleaseUnit], before: Mapping[str, str], description: str
+    coming: Sequence[ReleaseUnit], going: Sequence[ReleaseUnit], before: Mapping[str, Claims], description: str
 ) -> tuple[ReleaseUnit, ...]:
     """Return the units that come, between those that go first and those that go last, which have the state absent.
 
     The rollout waits wherever units that go meet others.
 
-    :param going: with the contents that they have until then
-    :param before: the contents of all units until then, by name
+    :param going: with the options and claims that they have until then
+    :param before: the claims of all units until then, by name
     :param description: of the release that has the units that go
     """
     first = _in_the_way(coming, going, before) if coming and going else set()

@@ -8,19 +8,22 @@ from __future__ import annotations
 import dataclasses
 import itertools
 import typing as t
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from ..common.machine_calls import ListResources
 from ..common.machine_requests import Listener, MachineReport
 from ..common.network import Route, allowed_values
-from ..common.releases import ClusterState
+from ..common.releases import ClusterState, Release, ReleaseUnit, StoredUnit
 from ..common.unit.claim import Claim, collision
+from ..common.unit.file import requirements
+from ..common.unit.glob import glob_match
+from ..common.unit.name import is_template
 from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.service import Service
 from .claims import host_port
+from .errors import Conflict
 from .render import proxy as proxies
-from .stored import all_claims
 
 
 class PortUser(t.NamedTuple):
@@ -29,6 +32,7 @@ class PortUser(t.NamedTuple):
     :ivar who: how messages call it
     :ivar everywhere: whether it runs on all machines that fit
     :ivar route: if it is one of the machines' shared proxy, which may share its port with others
+    :ivar unit: that of one of its replicas, if it is of a release
     """
 
     who: str
@@ -37,6 +41,7 @@ class PortUser(t.NamedTuple):
     machine_id: str = ""
     everywhere: bool = True
     route: Route | None = None
+    unit: ReleaseUnit | StoredUnit | None = None
 
     def conflict(self, other: PortUser) -> str:
         """Return what both want and only one can have on a machine, or ""."""
@@ -74,36 +79,60 @@ def _of_deployment(deployment: Deployment) -> list[PortUser]:
     return [*map(_of_service, deployment.services), *(user for one in deployment.proxies for user in _of_proxy(one))]
 
 
-def _clashes(pairs: Iterable[tuple[PortUser, PortUser]]) -> list[str]:
-    errors = []
-    for one, other in pairs:
-        is_stuck = one.everywhere or other.everywhere or (one.machine_id and other.machine_id)
-        if is_stuck and (wanted := one.conflict(other)) and one.may_meet(other):
-            hint = "give one of them another port, or machines of its own (metadata)"
-            hint = f"give each a host name in listen, or {hint}" if one.route and other.route else hint
-            errors.append(
-                f"{wanted} of the machines is wanted by {one.who} and by {other.who}, which may have to share a"
-                " machine:"
-                f" {hint}"
-                if wanted.startswith("port")
-                else f"{wanted} is wanted by {one.who} and by {other.who}: remove it from one of them"
-            )
-    return list(dict.fromkeys(errors))
+def _explain_clash(one: PortUser, other: PortUser) -> str:
+    """Return the error for what both want on a machine that they may share; "" if there is nothing."""
+    if not (wanted := one.conflict(other)) or not one.may_meet(other):
+        return ""
+    both = f"is wanted by {one.who} and by {other.who}"
+    if not wanted.startswith("port"):
+        return f"{wanted} {both}: remove it from one of them"
+    hint = "give one of them another port, or machines of its own (metadata)"
+    hint = f"give each a host name in listen, or {hint}" if one.route and other.route else hint
+    return f"{wanted} of the machines {both}, which may have to share a machine: {hint}"
+
+
+def _is_stuck(one: PortUser, other: PortUser) -> bool:
+    """Return whether the scheduler cannot keep the two apart."""
+    return bool(one.everywhere or other.everywhere or (one.machine_id and other.machine_id))
 
 
 def clashes_within(deployment: Deployment) -> list[str]:
     """Return errors for ports that two want of which neither can move. :func:`keep_apart` handles the others."""
-    return _clashes(itertools.combinations(_of_deployment(deployment), 2))
+    pairs = itertools.combinations(_of_deployment(deployment), 2)
+    return list(dict.fromkeys(error for pair in pairs if _is_stuck(*pair) and (error := _explain_clash(*pair))))
 
 
-def clashes_with_others(deployment: Deployment, state: ClusterState) -> list[str]:
-    """Return errors for ports and host names that proxies of other applications have."""
-    others = [
-        _of_route(route, f"{route.proxy} of the deployment {application}")
-        for application, network in state.other_networks.items()
-        for route in network.routes
-    ]
-    return _clashes(itertools.product(_of_deployment(deployment), others))
+def _list_users(units: Iterable[ReleaseUnit | StoredUnit], routes: Iterable[Route], owner: str) -> list[PortUser]:
+    """Return who wants ports in a release. ``owner`` is the name of its application, or "" for the planned one."""
+    suffix = f" of the application {owner}" if owner else ""
+    users = [_of_route(route, f"proxy {route.proxy}{suffix}") for route in routes]
+    replicas = {(one.service, one.claims): one for one in units if one.claims.ports and not is_template(one.name)}
+    for unit in replicas.values():
+        needs = requirements(unit.name, unit.options)
+        metadata = {key: set(values) for key, values in needs.metadata}
+        who = f"service {unit.service}{suffix}"
+        users.append(PortUser(who, unit.claims.ports, metadata, needs.machine_id, needs.is_global, unit=unit))
+    return users
+
+
+def _avoids(one: PortUser, other: PortUser) -> bool:
+    """Return whether a service's ``conflicts`` keep it off the machines of another."""
+    if not (one.unit and other.unit):
+        return False
+    return any(glob_match(glob, other.unit.name) for glob in requirements(one.unit.name, one.unit.options).conflicts)
+
+
+def find_conflicts(
+    release: Release, owner: str, units: Iterable[ReleaseUnit | StoredUnit], routes: Iterable[Route]
+) -> Iterator[Conflict]:
+    """Yield the ports and host names of a release that these units and routes of another application have."""
+    theirs = _list_users(units, routes, owner)
+    for one, other in itertools.product(_list_users(release.units, release.network.routes, ""), theirs):
+        if (error := _explain_clash(one, other)) and not (_avoids(one, other) or _avoids(other, one)):
+            if one.route:
+                yield Conflict(error, one.route.service, "ports", one.route.proxy)
+            elif one.unit:
+                yield Conflict(error, one.unit.service, "ports")
 
 
 def published_by_others(state: ClusterState) -> dict[int, str]:
@@ -112,13 +141,13 @@ def published_by_others(state: ClusterState) -> dict[int, str]:
     for application, network in state.other_networks.items():
         for route in network.routes:
             who = f"service {route.service}" if route.service else route.proxy
-            owners[route.port] = f"on all machines by {who} of the deployment {application}"
+            owners[route.port] = f"on all machines by {who} of the application {application}"
     return owners
 
 
 def foreign_listeners(state: ClusterState, reports: Iterable[MachineReport]) -> dict[int, dict[str, Listener]]:
     """Map each TCP port that something else than the application listens at to those listeners, by host name."""
-    own = all_claims(state.own_units)
+    own = state.own_claims
     routes = state.own_network.routes
     ports = (*(port for held in own for port in held.ports), *(host_port(one.address, one.port) for one in routes))
     # a container in the network of its machine looks like any program there

@@ -17,7 +17,6 @@ from ..spec import proxy
 from ..spec.deployment import Deployment
 from . import ports
 from .release import ReleasePlan, https_hosts
-from .stored import claims_of
 
 
 def _new_sites(deployment: Deployment, state: ClusterState) -> list[str]:
@@ -62,8 +61,8 @@ def request_for(
 
     :param probe_image: an image with ``nc`` that machines have, to test that containers reach the resolver
     """
-    release, stored = plan.release, {unit.name: claims_of(unit.content) for unit in state.own_units}
-    wanted = {unit.name: claims_of(unit.content) for unit in release.units if unit.state != "absent"}
+    release, stored = plan.release, {unit.name: unit.claims for unit in state.own_units}
+    wanted = {unit.name: unit.claims for unit in release.units if unit.state != "absent"}
     sites = _new_sites(deployment, state)
     grown = (
         name not in stored
@@ -100,7 +99,7 @@ def _needed_alone(release: Release, state: ClusterState) -> set[str]:
     """Return the names of new containers, and of the named volumes that they write to."""
     stored, needed = {unit.name for unit in state.own_units}, set[str]()
     for unit in release.units:
-        held = claims_of(unit.content)
+        held = unit.claims
         if held.container and unit.state != "inactive" and unit.name not in stored:
             needed |= {expand(name, unit.name) for name in (held.container, *held.volumes) if "/" not in name}
     return needed

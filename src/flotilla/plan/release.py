@@ -14,18 +14,32 @@ from dataclasses import dataclass, field, replace
 
 from ..common.machine_requests import MachineReport
 from ..common.network import ApplicationNetwork, Route
-from ..common.releases import CREATE, REMOVE, UPDATE, Change, ClusterState, ImagePin, Release, ReleaseUnit, StoredUnit
-from ..common.unit.file import runs_once
+from ..common.releases import (
+    CREATE,
+    REMOVE,
+    UPDATE,
+    Change,
+    ClusterState,
+    ImagePin,
+    Release,
+    ReleaseUnit,
+    StoredUnit,
+    image_label,
+)
+from ..common.unit.file import requirements, runs_once
 from ..common.unit.name import expand
 from ..common.volumes import Volume
 from ..spec.container import ContainerConfig, list_changes
 from ..spec.deployment import Deployment
+from ..spec.request import Policy
 from ..spec.service import Service
 from . import guards, network, ordering, ports, standby, update_order
 from .claims import compute_claims
 from .data import warn_of_separate_data
+from .errors import Conflict
+from .ownership import Pending
 from .render import files, proxy, replica, units
-from .stored import claims_of, command_of, options_of, placement_of
+from .takeover import Takeover
 from .validation import find_container_name_errors
 from .volumes import VolumePlanner
 
@@ -48,45 +62,34 @@ _SHOWN_AS = {
 
 
 @dataclass(frozen=True)
-class Policy:
-    """How a release is rolled out, as the user has asked.
-
-    :ivar timeout: seconds that may pass until the next replica is up, unless a service needs more
-    :ivar monitor: seconds for which new replicas are watched, unless their service says otherwise
-    :ivar rollback: whether a release that fails is rolled back
-    :ivar new_volumes: whether services may begin without data that they have had, or that absent machines may have
-    :ivar adopt: whether to take the application over from docker compose on one of the machines
-    """
-
-    timeout: int = 300
-    monitor: int = 30
-    rollback: bool = True
-    new_volumes: bool = False
-    adopt: bool = False
-
-
-@dataclass(frozen=True)
 class Known:
     """What has been read from the cluster for a plan.
 
     :ivar versions: the name of each file with its version, by its name without
-    :ivar pins: by the names of images
+    :ivar new_files: the names, without version, of the files whose content the cluster lacks
+    :ivar pending: the releases of other applications that have not ended
+    :ivar kept: the application's stored releases by their numbers; only for a rollback
     :ivar reports: what machines have said of their resources; None before they were asked
     """
 
     state: ClusterState
     versions: Mapping[str, str] = field(default_factory=dict)
-    pins: Mapping[str, ImagePin] = field(default_factory=dict)
+    new_files: tuple[str, ...] = ()
+    pending: Pending = field(default_factory=dict)
+    kept: Mapping[int, Release] = field(default_factory=dict)
     reports: Sequence[MachineReport] | None = None
 
 
 @dataclass(frozen=True)
 class ReleasePlan:
-    """A release with what it changes, and why it must not be submitted if there are ``errors``.
+    """A release with what it changes, and why it is not stored if there are ``errors`` or ``conflicts``.
 
     :ivar volumes: records to make with it
     :ivar unknown_data: volumes and folders that it needs, and of which the cluster has no record
     :ivar specs: the files with the specs that its units name
+    :ivar rollback_to: the number of the release that it returns to, or 0
+    :ivar versions: as in :class:`Known`, like ``new_files`` and ``reports``
+    :ivar takeover: what the client has to do before it asks for the release
     """
 
     release: Release = field(default_factory=Release)
@@ -96,22 +99,42 @@ class ReleasePlan:
     volumes: tuple[Volume, ...] = ()
     unknown_data: tuple[str, ...] = ()
     specs: tuple[files.ClusterFile, ...] = ()
+    conflicts: tuple[Conflict, ...] = ()
+    rollback_to: int = 0
+    versions: Mapping[str, str] = field(default_factory=dict)
+    new_files: tuple[str, ...] = ()
+    reports: tuple[MachineReport, ...] = ()
+    takeover: Takeover | None = None
+
+    @property
+    def refusals(self) -> list[str]:
+        """Its conflicts and errors, a sentence each."""
+        return [*(one.text for one in self.conflicts), *self.errors]
 
 
 def differs(unit: ReleaseUnit, stored: StoredUnit | None) -> bool:
     """Whether storing or removing a unit changes what the cluster has."""
     if stored is None:
         return unit.state != "absent"
-    return unit.state != stored.state or options_of(unit.content) != options_of(stored.content)
+    return (unit.state, unit.options, unit.claims) != (stored.state, stored.options, stored.claims)
 
 
 def _is_migration(unit: ReleaseUnit) -> bool:
-    return unit.state == "launched" and runs_once(options_of(unit.content))
+    return unit.state == "launched" and runs_once(unit.options)
+
+
+def _keep(unit: StoredUnit | ReleaseUnit) -> ReleaseUnit:
+    """Return a unit as it is, for another release."""
+    return ReleaseUnit(unit.name, unit.state, unit.options, service=unit.service, claims=unit.claims)
+
+
+def _list_commands(unit: StoredUnit | ReleaseUnit) -> list[str]:
+    return [option.value for option in unit.options if option.name == "ExecStart"]
 
 
 def _restored(unit: StoredUnit | ReleaseUnit) -> ReleaseUnit:
     """Return a unit as a rollback brings it back. A migration does not run for that."""
-    restored = ReleaseUnit(unit.name, unit.state, unit.content, service=unit.service)
+    restored = _keep(unit)
     return replace(restored, state="loaded") if _is_migration(restored) else restored
 
 
@@ -155,15 +178,6 @@ def _build_spec_files(services: Iterable[Service], application: str) -> tuple[fi
     return tuple(replica.build_spec_file(replica.build_spec(one), application) for one in services)
 
 
-def _foreign(wanted: Iterable[ReleaseUnit], state: ClusterState) -> list[str]:
-    owners = {unit.name: unit.application for unit in state.other_units}
-    return [
-        f"unit {name} is there already and belongs to {f'the deployment {owners[name]}' if owners[name] else 'nobody'}"
-        ": give the service another name, or destroy the unit first"
-        for name in sorted(owners.keys() & {unit.name for unit in wanted})
-    ]
-
-
 def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePlan:
     """Plan the way from the stored units of an application to those of ``base``, and back.
 
@@ -175,16 +189,12 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
     gone = [_restored(unit) for name, unit in sorted(stored.items()) if name not in wanted]
     # The first replica is the one that has failed. Were it well again first, fleet would go on with the others.
     back = [*(_restored(stored[unit.name]) for unit in reversed(changed) if unit.name in stored), *gone]
-    replicas = [
-        one
-        for one in changed
-        if one.state == "launched" and claims_of(one.content).container and not _is_migration(one)
-    ]
+    replicas = [one for one in changed if one.state == "launched" and one.claims.container and not _is_migration(one)]
     running = {name: unit for name, unit in stored.items() if unit.state == "launched"}
     ordered = ordering.in_order(
-        base.units, gone, {name: unit.content for name, unit in stored.items()}, state.release.description
+        base.units, gone, {name: unit.claims for name, unit in stored.items()}, state.release.description
     )
-    undo = ordering.in_order(back, new, {name: unit.content for name, unit in wanted.items()}, base.description)
+    undo = ordering.in_order(back, new, {name: unit.claims for name, unit in wanted.items()}, base.description)
     had = state.own_network
     release = replace(
         base,
@@ -195,7 +205,7 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         replaced=tuple(
             one.name
             for one in replicas
-            if one.name in running and command_of(one.content) != command_of(running[one.name].content)
+            if one.name in running and _list_commands(one) != _list_commands(running[one.name])
         ),
         created=tuple(one.name for one in replicas if one.name not in running),
         unplaced=tuple(name for name, unit in stored.items() if unit.unplaced and name in wanted),
@@ -203,12 +213,12 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
         remove_files=(),
         remove_files_on_undo=(),
     )
-    return ReleasePlan(release, _changes(release, state), tuple(_foreign(base.units, state)))
+    return ReleasePlan(release, _changes(release, state))
 
 
-def _with_image(service: Service, known: Known) -> Service:
+def _with_image(service: Service, pins: Mapping[str, ImagePin]) -> Service:
     """Return the service with its pinned image."""
-    pin = known.pins.get(service.image) or ImagePin(service.image)
+    pin = pins.get(service.image) or ImagePin(service.image)
     return replace(service, pinned_image="" if "@" in service.image else pin.pinned)
 
 
@@ -217,15 +227,18 @@ def https_hosts(state: ClusterState) -> set[str]:
     return {route.host for route in state.own_network.routes if route.tls and route.host}
 
 
+def list_served_certificates(state: ClusterState) -> set[str]:
+    """Return the names of the files with those certificates. New content is served at once, and has no way back."""
+    return {files.certificate_name(state.application.name, host) for host in https_hosts(state)}
+
+
 def _with_certificates(release: Release, deployment: Deployment, state: ClusterState) -> Release:
     """Return the release with the certificates to remove after it.
 
     What an authority has issued for a new host is kept for the next try, as it issues few.
     """
     wanted = {route.host for route in release.network.routes if route.tls and route.host}
-    before, after = (
-        {files.certificate_name(deployment.name, host) for host in some} for some in (https_hosts(state), wanted)
-    )
+    before, after = list_served_certificates(state), {files.certificate_name(deployment.name, one) for one in wanted}
     return replace(
         release,
         remove_files=tuple(sorted(before - after)),
@@ -233,21 +246,21 @@ def _with_certificates(release: Release, deployment: Deployment, state: ClusterS
     )
 
 
-def plan_release(deployment: Deployment, known: Known, policy: Policy) -> ReleasePlan:
-    """Plan the release of a deployment that :func:`.validation.validate` has accepted."""
+def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Known, policy: Policy) -> ReleasePlan:
+    """Plan the release of a deployment that :func:`.validation.validate` has accepted; ``pins`` are by name."""
     state = known.state
     services = network.with_affinities(deployment, state)
     resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), known.versions)
-    resolved = replace(resolved, services=[_with_image(service, known) for service in resolved.services])
+    resolved = replace(resolved, services=[_with_image(service, pins) for service in resolved.services])
     machine = next((one.address for one in state.machines if one.address and not one.draining), "")
     specs = _build_spec_files(resolved.services, deployment.name)
     base = Release(
         units=tuple(units.units_of(resolved)),
         network=network.network_of(resolved, state),
         description=resolved.to_json(),
-        images=tuple(known.pins[image] for image in sorted({one.image for one in services}.intersection(known.pins))),
+        images=tuple(pins[image] for image in sorted({one.image for one in services}.intersection(pins))),
         files=tuple(known.versions.get(file.name, file.name) for file in (*files.files_of(deployment), *specs)),
-        labels=tuple(build.key for build in deployment.builds),
+        labels=tuple(image_label(deployment.name, name) for name, pin in pins.items() if pin.built),
         volumes=tuple(sorted(_own_volumes(deployment))),
         addresses=tuple(proxy.addresses(deployment.proxies, machine)),
         timeout=max(
@@ -276,13 +289,11 @@ def plan_release(deployment: Deployment, known: Known, policy: Policy) -> Releas
         plan,
         release=_with_certificates(replace(plan.release, monitor=monitor), deployment, state),
         errors=(
-            *plan.errors,
             *volumes.errors,
             *update_order.find_errors(resolved.services),
             *without_standby,
             *unresolved,
             *unreachable,
-            *ports.clashes_with_others(deployment, state),
             *guards.bypass_errors(deployment, state),
         ),
         warnings=(*volumes.warnings, *of_standby, *warn_of_separate_data(resolved.services), *warnings),
@@ -324,10 +335,8 @@ def plan_rollback(target: Release, state: ClusterState) -> ReleasePlan:
         replace(target, units=tuple(wanted), monitor=target.monitor or state.release.monitor), state, True
     )
     described = Deployment.from_json(target.description)
-    clashes = (
-        [*ports.clashes_with_others(described, state), *guards.bypass_errors(described, state)] if described else []
-    )
-    return replace(plan, errors=(*plan.errors, *clashes, *_data_errors(described, state)))
+    bypasses = guards.bypass_errors(described, state) if described else []
+    return replace(plan, errors=(*bypasses, *_data_errors(described, state)))
 
 
 def _data_errors(target: Deployment | None, state: ClusterState) -> list[str]:
@@ -351,18 +360,14 @@ def plan_scale(counts: Mapping[str, int], deployment: Deployment, state: Cluster
         if not all("%i" in name or (name in one.concurrent_volumes and not one.separate_data) for name in held.volumes)
     ]
     errors += [f"service {one.name}: {error}" for one in scaled for error in find_container_name_errors(one)]
-    wanted = [
-        ReleaseUnit(unit.name, unit.state, unit.content, service=unit.service)
-        for unit in state.own_units
-        if unit.service not in counts
-    ]
+    wanted = [_keep(unit) for unit in state.own_units if unit.service not in counts]
     wanted += [unit for one in scaled for unit in units.service_units(one, deployment.name, deployment.services)]
     services = [next((one for one in scaled if one.name == old.name), old) for old in deployment.services]
-    base = replace(
-        state.release, units=tuple(wanted), description=replace(deployment, services=services).to_json(), monitor=0
-    )
+    deployment = replace(deployment, services=services)
+    volumes = tuple(sorted({*state.release.volumes, *_own_volumes(deployment)}))
+    base = replace(state.release, units=tuple(wanted), description=deployment.to_json(), volumes=volumes, monitor=0)
     plan = plan_units(base, state, rollback=True)
-    return replace(plan, errors=(*errors, *plan.errors), specs=_build_spec_files(scaled, deployment.name))
+    return replace(plan, errors=tuple(errors), specs=_build_spec_files(scaled, deployment.name))
 
 
 def settled_services(state: ClusterState) -> set[str]:
@@ -370,5 +375,5 @@ def settled_services(state: ClusterState) -> set[str]:
     return {
         unit.service
         for unit in state.own_units
-        if claims_of(unit.content).container and not placement_of(unit.name, unit.content).peers
+        if unit.claims.container and not requirements(unit.name, unit.options).peers
     }

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ..common.releases import ClusterState
+from ..common.unit.file import requirements
 from ..common.volumes import is_folder
 from ..spec import standby
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from .data import data_mounts, with_data
-from .stored import placement_of
 
 
 def _service_errors(service: Service, external: set[str]) -> Iterator[str]:
@@ -63,7 +63,7 @@ def judge(services: Sequence[Service], state: ClusterState) -> tuple[list[str], 
     shared = {
         (name, unit.application or unit.name)
         for unit in state.other_units
-        if (needs := placement_of(unit.name, unit.content)).standby or fenced
+        if (needs := requirements(unit.name, unit.options)).standby or fenced
         for name in own.intersection(needs.data)
     }
     found = [
@@ -76,7 +76,7 @@ def judge(services: Sequence[Service], state: ClusterState) -> tuple[list[str], 
     had = {
         name
         for unit in state.own_units
-        if (needs := placement_of(unit.name, unit.content)).standby
+        if (needs := requirements(unit.name, unit.options)).standby
         for name in needs.data
     }
     warning = (

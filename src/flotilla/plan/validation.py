@@ -24,8 +24,9 @@ from ..spec.proxy import Proxy
 from ..spec.replica import SPECIFIERS
 from ..spec.run_options import parse_arguments, parse_volume
 from ..spec.service import PORT, Constraints, Health, Service
-from . import claims, network, standby
+from . import network, standby
 from . import ports as _ports
+from .claims import compute_claims
 from .data import machine_mounts, own_data, saved_mounts
 from .render import backup as _backup
 from .render import files as _files
@@ -234,10 +235,11 @@ def _find_config_errors(service: Service) -> list[str]:
     spec = build_spec(service)
     if (name := spec.config.container_name) and not CONTAINER.fullmatch(re.sub("%[A-Za-z]", "x", name)):
         errors.append(f'its container name is {json.dumps(name)}: use letters, digits, ".", "_" and "-"')
-    # these stand in the unit file
+    # these stand in the record of each unit
     mounts = saved_mounts(service) if service.backup else ()
     texts = [*spec.cluster_files, *(f"{one.source}/{one.subfolder}".rstrip("/") + f":{one.target}" for one in mounts)]
-    texts += [value for _option, value in claims.to_options(claims.compute_claims(service))]
+    held = compute_claims(service)
+    texts += [held.container, held.image, *held.volumes, *held.read_volumes, *held.volumes_from]
     errors += [
         f"it has the name or path {json.dumps(text[:80])}: give one in one line, of at most 1000 bytes"
         for text in dict.fromkeys(texts)

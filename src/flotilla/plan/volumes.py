@@ -16,14 +16,13 @@ from dataclasses import dataclass, field, replace
 from ..common.machine_calls import ListResources
 from ..common.machine_requests import MachineReport
 from ..common.network import allowed_values
-from ..common.releases import ClusterState, StoredUnit
+from ..common.releases import ClusterState
 from ..common.unit.name import expand
 from ..common.unit.records import BUILT
 from ..common.volumes import Home, Volume, VolumeIndex, is_folder, overlaps
 from ..spec.deployment import Deployment
 from ..spec.service import Service
 from . import data
-from .stored import claims_of
 
 NEW_VOLUMES = "begin without those data (--new-volumes, service_new_volumes)"
 
@@ -40,11 +39,6 @@ class VolumePlan:
 def _units(service: Service) -> list[str]:
     count = 1 if service.alone or service.replicas is None else service.replicas
     return [service.unit(str(number)) for number in range(1, count + 1)]
-
-
-def _mounted_by(unit: StoredUnit) -> list[str]:
-    held = claims_of(unit.content)
-    return [expand(name, unit.name).rstrip("/") for name in (*held.volumes, *held.read_volumes)]
 
 
 def _repository(image: str) -> str:
@@ -102,7 +96,7 @@ class VolumePlanner:
         for service in self._deployment.services:
             for unit in _units(service) if service.data else ():
                 self._place(service, unit)
-        self._check_owners()
+        self._inherit_orphans()
         if not self._new_volumes:
             self._plan.errors += self.replaced(new if self._reports is not None else set())
         if self._reports is not None and not self._new_volumes:
@@ -179,21 +173,12 @@ class VolumePlanner:
             text = f"{said} lacks the metadata {lacking[0]} that it asks for: run 'flotilla volume move {name}'"
             (self._plan.warnings if is_there else self._plan.errors).append(text)
 
-    def _check_owners(self) -> None:
-        """Refuse another application's volume, unless it is declared as that; take over one whose owner has gone."""
-        existing = {unit.application for unit in self._state.other_units}
-        mounted = {name for unit in self._state.own_units for name in _mounted_by(unit)}
-        for name, service in self._needed.items():
+    def _inherit_orphans(self) -> None:
+        """Make the application the owner of the volumes that it names, and whose owner has gone."""
+        existing = {self._deployment.name, *(unit.application for unit in self._state.other_units)} - {""}
+        for name in self._needed:
             found = [] if is_folder(name) or name in self._external else self._index.named(name)
-            if any(one.application == self._deployment.name for one in found):
-                continue
-            owners = sorted(existing.intersection(one.application for one in found))
-            if owners and name not in mounted:
-                self._plan.errors.append(
-                    f"service {service.name} names the volume {name}, which belongs to the application {owners[0]}:"
-                    " give it another name, or declare it as external (external: true, external_volumes) to share it"
-                )
-            elif not owners and len(found) == 1:
+            if len(found) == 1 and found[0].application not in existing:
                 self._add([replace(found[0], application=self._deployment.name)])
 
     def _warn_of_unused(self, new: Collection[str]) -> None:

@@ -100,6 +100,16 @@ def empty_errors(kind: t.Any, given: Mapping[str, object]) -> Iterator[tuple[str
             yield from ((f"{name}.{path}", error) for path, error in empty_errors(known[1], value))
 
 
+def find_choice_errors(record: t.Any, path: str = "") -> Iterator[str]:
+    """Yield an error for each key of a dataclass, at any depth, whose value is none of its choices."""
+    for name, (field, _type, declared) in keys_of(type(record)).items():
+        value = getattr(record, field)
+        if declared.choices and value not in (*declared.choices, getattr(type(record), field)):
+            yield f"{path}{name} is {_shown(value)}: give one of {', '.join(declared.choices)}"
+        for inner in filter(dataclasses.is_dataclass, value if isinstance(value, (list, tuple)) else [value]):
+            yield from find_choice_errors(inner, f"{path}{name}.")
+
+
 def read(kind: type[T], given: object, errors: list[str], path: str = "") -> T | None:
     """Return the dataclass that a dictionary describes, or None if it has errors.
 

@@ -104,7 +104,7 @@ class Acme:
         " it, and hosts that the CA cannot reach.",
         default="",
     )
-    dns_environment: Mapping[str, str] = key(
+    dns_environment: Mapping[str, object] = key(
         "The variables that lego needs for that provider, such as its token.", default_factory=dict, secret=True
     )
     dns_resolvers: Sequence[str] = key(
@@ -131,7 +131,7 @@ class Floating:
         " It runs again every five minutes.",
         default="",
     )
-    environment: Mapping[str, str] = key(
+    environment: Mapping[str, object] = key(
         "Variables of that script, such as a token.", default_factory=dict, secret=True
     )
 

@@ -225,7 +225,7 @@ def test_a_port_that_a_machine_has_for_something_else(files: Files) -> None:
     assert (again.errors, again.planned.inspection) == ([], None)
     (problem,) = files.read(text, **stored("till")).errors
     assert (
-        problem == f"{begin} all machines by service shop-web of the deployment till: free it, or publish another one"
+        problem == f"{begin} all machines by service shop-web of the application till: free it, or publish another one"
     )
 
 

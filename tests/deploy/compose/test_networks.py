@@ -178,7 +178,11 @@ def test_two_files_share_port_80_but_no_host_name(files: Files) -> None:
     text = "services: {web: {image: x, expose: [80]}}\nx-flotilla: {web: {listen: [{host: %s.example}]}}"
     there = after(files.read(text % "a", name="blog").planned)
     assert files.read(text % "b", **there).errors == []
-    assert files.read(text % "a", **there).errors[0].startswith("the host name a.example is wanted by")
+    assert (
+        files.read(text % "a", **there)
+        .errors[0]
+        .startswith("shop/0.yaml: x-flotilla.web.listen: the host name a.example is wanted by")
+    )
 
 
 def test_services_run_where_a_reader_of_the_socket_sees_them(files: Files) -> None:

@@ -13,7 +13,6 @@ import pytest
 from fakes import Rig
 from support.wait import wait_async
 
-from flotilla.common.unit.file import parse_unit
 from flotilla.fleetd.cluster.files import FileStore
 from flotilla.fleetd.cluster.model import Assignment
 from flotilla.fleetd.fence_command import fence
@@ -36,7 +35,7 @@ def _without_specs(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def assign(*services: Service) -> list[Assignment]:
     units = (one for one in units_of(Deployment("shop", services)) if one.state != "inactive")
-    return [Assignment(one.name, tuple(parse_unit(one.content)), one.state, revision=1) for one in units]
+    return [Assignment(one.name, one.options, one.state, revision=1) for one in units]
 
 
 async def deploy(folder: Path, *services: Service) -> Rig:

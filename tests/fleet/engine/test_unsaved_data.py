@@ -25,12 +25,11 @@ from flotilla.fleetd.engine.image import Image
 
 DB, SAVER, PROXY = "db@1.service", "db-backup@1.service", "names.service"
 RUNS, FAILED = BackupState(unsaved_on=A, revision=1), BackupState(unsaved_on=A, error="locked", revision=2)
-LEAVE = "/usr/lib/flotilla/node volumes leave db@%i.service db-%i db:/data"
 
 
 def replica(**fleet: str) -> Unit:
     plain = unit(DB, "launched", **fleet)
-    return replace(plain, options=(*plain.options, UnitOption("Service", "ExecStopPost", LEAVE)))
+    return replace(plain, options=(*plain.options, UnitOption("X-Flotilla", "FinalBackup", "true")))
 
 
 def running(db: Unit | None = None) -> World:

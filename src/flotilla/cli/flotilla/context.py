@@ -114,7 +114,7 @@ class Context:
 
     def services(self, words: Sequence[str]) -> list[str]:
         """Return the cluster's names of the services that these words mean; without words, of all. Raises CtlError."""
-        from ...compose.report import service_name
+        from ...spec.deployment import service_name
 
         known = list(dict.fromkeys(unit.service for unit in self.state.own_units))
         names = [

@@ -22,9 +22,8 @@ from ...deploy.apply import Options, Outcome, apply
 from ...deploy.build import run_build
 from ...deploy.follow import Observer
 from ...deploy.images import found_on, is_pinned
-from ...plan.release import Policy
-from ...plan.stored import claims_of
 from ...spec.deployment import Build
+from ...spec.request import Policy
 from ..fleetctl.table import to_json
 from .context import Context, confirm
 from .progress import Messages, Progress
@@ -177,7 +176,7 @@ def scale_command(context: Context) -> int:
 def pull_command(context: Context) -> int:
     services, state = context.services(context.arguments.services), context.state
     operations.described(state)
-    wanted = {claims_of(unit.content).image for unit in state.own_units if unit.service in services}
+    wanted = {unit.claims.image for unit in state.own_units if unit.service in services}
     tags = tuple(pin.reference for pin in state.release.images if pin.reference in wanted and not pin.built)
     reports = context.cluster.ask(MachineRequest.of(PullImages(tags), InspectImages(tags))) if tags else []
     if errors := [f"{one.name}: {error}" for one in reports for error in (*one.errors, one.unreachable) if error]:

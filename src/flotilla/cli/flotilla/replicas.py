@@ -27,7 +27,6 @@ from ...deploy import operations
 from ...deploy.follow import await_network
 from ...plan.ordering import group_by_level
 from ...plan.render.replica import build_spec
-from ...plan.stored import claims_of, options_of
 from ...spec import order
 from ...spec.container import ContainerConfig
 from ...spec.deployment import Deployment
@@ -44,7 +43,7 @@ def _units(context: Context, words: list[str]) -> list[StoredUnit]:
 
 
 def _replicas(context: Context, words: list[str]) -> list[StoredUnit]:
-    return [unit for unit in _units(context, words) if claims_of(unit.content).container]
+    return [unit for unit in _units(context, words) if unit.claims.container]
 
 
 def logs_command(context: Context) -> int:
@@ -123,7 +122,7 @@ def _with_guests(context: Context, words: list[str]) -> list[str]:
 def _long_running(context: Context, services: Collection[str], state: str) -> list[StoredUnit]:
     """Return the units of services that are in this desired state and run all the time, timers among them."""
     units = (unit for unit in context.state.own_units if unit.service in services and not is_template(unit.name))
-    return [unit for unit in units if unit.state == state and not runs_once(options_of(unit.content))]
+    return [unit for unit in units if unit.state == state and not runs_once(unit.options)]
 
 
 def quietly(work: Callable[[], int]) -> int:
@@ -154,7 +153,7 @@ def restart_command(context: Context) -> int:
     if not stopped and not running:
         raise CtlError("nothing of that runs all the time: run a job with 'flotilla run'")
     own = [unit for unit in running if unit.service in named]
-    chosen = [unit for unit in own if claims_of(unit.content).container] or ([] if stopped else own)
+    chosen = [unit for unit in own if unit.claims.container] or ([] if stopped else own)
     if status := _start(context, stopped):
         return status
     for unit in chosen:

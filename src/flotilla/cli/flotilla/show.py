@@ -14,7 +14,6 @@ from ...client.session import out
 from ...common.releases import ReleaseStatus, Replica, StoredUnit
 from ...common.unit.name import is_template
 from ...common.unit.progress import FAILED, LOOPING, REFUSED, STARTING, UP, standing
-from ...plan.stored import claims_of
 from ..fleetctl.table import render, to_json
 from .context import Context, short_name
 
@@ -49,13 +48,13 @@ def ps_command(context: Context) -> int:
             "unit": unit.name,
             "machine": state.machine_name(replica.machine),
             "state": _state(unit, replica),
-            "image": held.image,
+            "image": unit.claims.image,
             "reason": replica.error or replica.last_error or ("" if unit.up else unit.reason),
         }
         for unit in state.own_units
         if unit.service in services and not is_template(unit.name)
         # timers, backups and proxies are of interest only when something is wrong with them
-        if (held := claims_of(unit.content)).container or not unit.up
+        if unit.claims.container or not unit.up
         for replica in sorted(unit.replicas, key=lambda one: state.machine_name(one.machine)) or [Replica("")]
     ]
     columns = [

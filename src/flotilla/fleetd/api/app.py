@@ -154,6 +154,7 @@ def _routes(
         "/applications": _resource("applications", GET=apps.list),
         "/applications/{name}": _resource("application", GET=apps.get_state),
         "/applications/{name}/files": _resource("files", PUT=apps.put_files),
+        "/applications/{name}/plan": _resource("plan", POST=apps.post_plan),
         "/applications/{name}/releases": _resource("releases", GET=apps.get_history, POST=apps.post_release),
         "/applications/{name}/releases/{number}": _resource("release", GET=apps.get_release, PATCH=apps.patch_release),
         "/images": _resource("images", GET=apps.list_images),

@@ -8,14 +8,18 @@ from __future__ import annotations
 import asyncio
 import base64
 import binascii
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
+from functools import cached_property
 
 from aiohttp import web
 
+from ...client.errors import VersionError
 from ...common import protocol
 from ...common.image_names import kept_name
 from ...common.machine_calls import RemoveVolume, decode_request
-from ...common.machine_requests import MachineReport, MachineReports
+from ...common.machine_requests import MachineReport, MachineReports, MachineRequest
 from ...common.releases import (
     APPLICATION_NAME,
     DEPLOYING,
@@ -24,17 +28,18 @@ from ...common.releases import (
     ROLLING_BACK,
     Application,
     ApplicationList,
-    Release,
-    Submission,
+    certificates_group,
 )
-from ...common.unit.file import check_options, check_requirements, parse_unit
-from ...common.unit.name import quote, validate_unit_name
-from ..cluster.files import File, FileError, FileStore
-from ..cluster.model import JOB_STATES, Machine
+from ...common.unit.name import quote
+from ...plan.errors import PlanError
+from ...spec.request import REQUEST_MAX, ReleaseRequest
+from ..cluster.files import File, FileError, FileStore, is_versioned
+from ..cluster.model import Machine
 from ..releases import history
+from ..releases.admission import Admission
 from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
 from .answers import ApiError, json_answer
-from .bodies import check_volume, decode_body, json_body, record_answer, record_body
+from .bodies import decode_body, json_body, read_large_record, record_answer
 from .connections import CONNECTION
 from .registry import Registry
 
@@ -56,21 +61,21 @@ def _number(text: str, what: str) -> int:
     return int(text)
 
 
-def _check_release(release: Release) -> None:
-    """Refuse what ``PUT /units`` would refuse, as the leader stores these units without asking again."""
-    checked = {""}
-    for unit in (*release.units, *release.undo):
-        try:
-            validate_unit_name(unit.name)
-            if unit.state not in (*JOB_STATES, "absent") or bool(unit.content) == (unit.state == "absent"):
-                raise ValueError(f"it needs a content and one of the states {', '.join(JOB_STATES)}, or absent alone")
-            if unit.content not in checked:
-                options = parse_unit(unit.content)
-                check_options(options)
-                check_requirements(options)
-                checked.add(unit.content)
-        except ValueError as error:
-            raise ApiError(400, f"unit {quote(unit.name)}: {error}") from None
+@contextmanager
+def _translate_errors() -> Iterator[None]:
+    """Raise the errors of planning and storing as ApiError."""
+    try:
+        yield
+    except (MixedVersionsError, VersionError) as error:
+        raise ApiError(protocol.REFUSED, str(error)) from None
+    except PlanError as error:
+        raise ApiError(422, "\n- ".join(error.args)) from None
+    except ConflictError as error:
+        raise ApiError(409, str(error)) from None
+    except FileError as error:
+        raise ApiError(400, str(error)) from None
+    except UnicodeError:
+        raise ApiError(400, "the description holds bytes that are not UTF-8, which only files may") from None
 
 
 class Applications:
@@ -86,11 +91,18 @@ class Applications:
             raise ApiError(503, "this fleetd keeps no applications")
         return ReleaseStore(self._files)
 
+    @cached_property
+    def _admission(self) -> Admission:
+        return Admission(self.store, self._ask_machines)
+
     async def list(self, _request: web.Request) -> web.Response:
         return record_answer(ApplicationList(tuple(await self.store.summaries())))
 
     async def get_state(self, request: web.Request) -> web.Response:
-        return record_answer(await self.store.state(_name(request)))
+        """Answer with an application and the cluster around it, without the options of other applications' units."""
+        state = await self.store.state(_name(request))
+        units = (one if one.application == state.application.name else replace(one, options=()) for one in state.units)
+        return record_answer(replace(state, units=tuple(units)))
 
     async def get_history(self, request: web.Request) -> web.Response:
         """The history, held until its revision is not ``revision``, or until release ``release`` leaves ``state``."""
@@ -106,36 +118,31 @@ class Applications:
         return record_answer(await self.store.wait(_name(request), is_news, WAIT_SECONDS))
 
     async def put_files(self, request: web.Request) -> web.Response:
-        """Store ``files`` as ``PUT /files`` does, and leave their other versions to the releases that need them."""
-        _name(request)
-        body, answers = await json_body(request), []
+        """Store files of an application that are needed apart from a release: backup settings, and certificates."""
+        name, body = _name(request), await json_body(request)
         try:
             for one in body["files"]:
                 file = File(str(one["name"]), base64.b64decode(one["content"], validate=True), str(one["mode"]))
-                dry_run = body.get("dryRun") is True
-                name, changed = await self.store.files.put(file, one["versioned"] is True, dry_run, prune=False)
-                answers.append({"name": name, "changed": changed})
+                if file.name.partition("/")[0] not in (name, certificates_group(name)) or is_versioned(file.name):
+                    raise FileError(f"{quote(file.name)} is not a file of {name}: give {name}/NAME, without a version")
+                await self.store.files.put(file, one["versioned"] is True, prune=False)
         except FileError as error:
             raise ApiError(400, str(error)) from None
         except (KeyError, TypeError, binascii.Error, ValueError):
             raise ApiError(400, "give files, each with name, mode, versioned and its content in base64") from None
-        return json_answer({"files": answers})
+        return web.Response(status=204)
+
+    async def post_plan(self, request: web.Request) -> web.Response:
+        name, wanted = _name(request), await read_large_record(request, ReleaseRequest, REQUEST_MAX)
+        with _translate_errors():
+            return record_answer(await self._admission.plan(name, wanted))
 
     async def post_release(self, request: web.Request) -> web.Response:
-        name, submission = _name(request), await record_body(request, Submission)
-        _check_release(submission.release)
-        if not submission.status.token:
-            raise ApiError(400, "status.token is missing: give a text that no other submission has")
-        for volume in submission.volumes:
-            check_volume(volume.machine, volume.name)
-        try:
-            application = await self.store.submit(name, submission)
-        except MixedVersionsError as error:
-            raise ApiError(protocol.REFUSED, str(error)) from None
-        except ConflictError as error:
-            raise ApiError(409, str(error)) from None
-        CONNECTION.get().what += f" release={application.base[0]} author={quote(submission.status.author)}"
-        return record_answer(application)
+        name, wanted = _name(request), await read_large_record(request, ReleaseRequest, REQUEST_MAX)
+        with _translate_errors():
+            history = await self._admission.release(name, wanted)
+        CONNECTION.get().what += f" release={history.base[0]} author={quote(wanted.author)}"
+        return record_answer(history)
 
     async def get_release(self, request: web.Request) -> web.Response:
         name, number = _name(request), _number(request.match_info["number"], "the release")
@@ -175,6 +182,9 @@ class Applications:
         wanted = await decode_body(request, decode_request)
         if removal := wanted.find(RemoveVolume):
             CONNECTION.get().what = f"remove_volumes={quote(removal.volume)}"
+        return record_answer(MachineReports(await self._ask_machines(wanted)))
+
+    async def _ask_machines(self, wanted: MachineRequest) -> tuple[MachineReport, ...]:
         machines = [one for one in await self._registry.machines() if not wanted.machines or one.id in wanted.machines]
         limit = asyncio.Semaphore(MACHINES_AT_ONCE)
 
@@ -184,4 +194,4 @@ class Applications:
             return replace(report, machine=machine.id, name=machine.name or machine.id[:8])
 
         reports = await asyncio.gather(*map(ask, machines))
-        return record_answer(MachineReports(tuple(sorted(reports, key=lambda report: report.name))))
+        return tuple(sorted(reports, key=lambda report: report.name))

@@ -6,8 +6,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, TypeVar
 
 from aiohttp import web
@@ -16,7 +18,7 @@ from ...common import codec, protocol
 from ...common.unit.name import is_machine_id, quote
 from ...common.volumes import VOLUME_NAME
 from .answers import ApiError, json_answer
-from .handlers import read_body
+from .handlers import BODY_TIMEOUT, read_body
 from .requests import check_content_type
 
 T = TypeVar("T")
@@ -40,15 +42,36 @@ async def record_body(request: web.Request, kind: type[T]) -> T:
     return await decode_body(request, lambda data: codec.decode(kind, data, is_exact=True))
 
 
-async def decode_body(request: web.Request, decode: Callable[[object], T]) -> T:
-    """Return what ``decode`` makes of a request's JSON. Raises ApiError."""
+@contextmanager
+def _refuse_undecodable(request: web.Request) -> Iterator[None]:
     try:
-        return decode(await json_body(request))
+        yield
     except codec.UnknownKeyError as error:
         client = protocol.Version.parse(request.headers.get(protocol.HEADER, ""))
         raise ApiError(protocol.REFUSED, protocol.explain_sent_key(error.key, client)) from None
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         raise ApiError(400, f"unable to decode body: {error}") from None
+
+
+async def decode_body(request: web.Request, decode: Callable[[object], T]) -> T:
+    """Return what ``decode`` makes of a request's JSON. Raises ApiError."""
+    with _refuse_undecodable(request):
+        return decode(await json_body(request))
+
+
+async def read_large_record(request: web.Request, kind: type[T], limit: int) -> T:
+    """Return the dataclass in a body of up to ``limit`` bytes, which may take long on a slow line. Raises ApiError."""
+    check_content_type(request)
+    body = bytearray()
+    try:
+        while chunk := await asyncio.wait_for(request.content.readany(), BODY_TIMEOUT):
+            body += chunk
+            if len(body) > limit:
+                raise ApiError(413, f"the body is larger than {limit} bytes")
+    except TimeoutError:
+        raise ApiError(408, f"the body has stopped arriving for {BODY_TIMEOUT:g} s") from None
+    with _refuse_undecodable(request):
+        return await asyncio.to_thread(lambda: codec.decode(kind, json.loads(body), is_exact=True))
 
 
 def check_volume(machine: str, name: str) -> None:

@@ -16,6 +16,7 @@ from typing import Any
 from ... import etcd as e
 from ...common.backups import BackupState
 from ...common.machine_requests import MachineReport, MachineRequest
+from ...common.unit.name import template_of
 from ...common.unit.option import UnitOption
 from ..cluster.keys import Keys
 from ..cluster.model import (
@@ -145,8 +146,18 @@ class Registry:
                 return False
             options = expect.options
         condition = e.if_mod(key, 0 if expect is None else expect.revision)
-        unit = Unit(name, tuple(options), desired)
+        unit = await self._inherit_claims(Unit(name, tuple(options), desired), expect)
         return (await self.etcd.txn([condition], [e.op_put(key, encode_unit(unit))])).succeeded
+
+    async def _inherit_claims(self, unit: Unit, stored: Unit | None) -> Unit:
+        """Return an application's unit with the claims that it has had, or with those of its template.
+
+        Only releases make claims, and "fleetctl start web@4" adds a replica without one.
+        """
+        if unit.application and not stored and (template := template_of(unit.name)):
+            view = await self.unit_view(template)
+            stored = view.unit if view else None
+        return replace(unit, claims=stored.claims) if stored and stored.application == unit.application else unit
 
     async def delete_unit(self, name: str) -> str | None:
         """Remove the unit; the hash of what was removed ("": it could not be read), None when there was none."""

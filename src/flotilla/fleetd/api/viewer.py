@@ -14,7 +14,6 @@ from collections.abc import Callable
 from typing import Any
 
 from ...common.releases import SECTION
-from ...common.unit.file import parse_unit, serialize
 from ...common.unit.option import UnitOption
 
 Filter = Callable[[Any], Any]
@@ -23,7 +22,7 @@ Filter = Callable[[Any], Any]
 HIDDEN = "(the details need the role operator)"
 _OPTIONS = {
     ("X-Fleet", "Global"),
-    *((SECTION, name) for name in ("Group", "Service", "Claims", "Container", "Image")),
+    *((SECTION, name) for name in ("Group", "Service", "Image")),
 }
 #: Stands in each unit, so that nobody takes what is left for the whole.
 _NOTE = UnitOption("Unit", "Description", HIDDEN)
@@ -64,11 +63,6 @@ def _keep_options(options: list[dict[str, str]]) -> list[dict[str, str]]:
     return [_NOTE._asdict(), *(one for one in options if (one.get("section"), one.get("name")) in _OPTIONS)]
 
 
-def _keep_of_unit_files(texts: list[str]) -> list[str]:
-    kept = ([one for one in parse_unit(text) if (one.section, one.name) in _OPTIONS] for text in texts)
-    return [serialize([_NOTE, *options]) for options in kept]
-
-
 def _keep_of_notices(notices: list[dict[str, Any]]) -> list[dict[str, Any]]:
     return [{"kind": one["kind"], "since": one["since"], "text": one["summary"]} for one in notices]
 
@@ -97,14 +91,14 @@ _APPLICATION = _record(
     "missing announced",
     application=_HISTORY,
     units=_record(
-        "name state content application service up unplaced last_machine",  # content is an index into $texts
+        "name state application service up unplaced last_machine",
+        claims=_record("container image"),
         reason=_hide,
         replicas=_record("machine active sub outdated", error=_hide, last_error=_hide),
     ),
     machines=_record("id name address draining subnet faults", metadata=_each(_show)),
     volumes=_VOLUME,
     hosts=_each(_show),
-    **{"$texts": _keep_of_unit_files},
 )
 _RECORDS: dict[str, Filter] = {
     "application": _record("current", releases=_RELEASE),

@@ -22,6 +22,7 @@ from ...common import codec
 from ...common.backups import BACKUP_FIELDS, BackupState
 from ...common.protocol import PROTOCOL
 from ...common.releases import SECTION
+from ...common.unit.claim import NO_CLAIMS, Claims
 from ...common.unit.file import Requirements, requirements, serialize, unit_hash
 from ...common.unit.name import expand, is_part, is_quadlet
 from ...common.unit.option import UnitOption
@@ -67,6 +68,8 @@ class Unit:
     """
     shared: Requirements | None = field(default=None, compare=False)
     """What it asks of a machine together with other units, instead of what its own file says."""
+    claims: Claims = NO_CLAIMS
+    """What its container holds, as the planner of a release has computed it."""
 
     @cached_property
     def hash(self) -> str:
@@ -105,21 +108,21 @@ class Unit:
 
     def writes(self, volume: str) -> bool:
         """Whether it belongs to an application, and its container writes to a volume or folder."""
-        return self._names("Volume", volume)
+        return self._covers(self.claims.volumes, volume)
 
     def saves(self, volume: str) -> bool:
         """Whether its backups are to have all of a volume or folder."""
-        return self._names("Saves", volume)
+        return self._covers(
+            (one.value for one in self.options if (one.section, one.name) == (SECTION, "Saves")), volume
+        )
 
-    def _names(self, mark: str, volume: str) -> bool:
-        values = (one.value for one in self.options if one.name == mark and one.section == SECTION)
-        return any(covers(expand(name, self.name), volume) for name in values)
+    def _covers(self, names: Iterable[str], volume: str) -> bool:
+        return any(covers(expand(name, self.name), volume) for name in names)
 
     @property
     def has_final_backup(self) -> bool:
         """Whether it saves its volumes when it is stopped, so that another machine can restore them."""
-        stops = (option.value for option in self.options if option.name == "ExecStopPost")
-        return any("node volumes leave " in command for command in stops)
+        return self.mark("FinalBackup") == "true"
 
 
 @dataclass(frozen=True)
@@ -352,13 +355,23 @@ def decode_all(kind: type[T], prefix: str, kvs: Iterable[KV]) -> dict[str, T]:
     return {name: record for name, record in found.items() if record is not None}
 
 
+def _claims(key: str, record: dict[str, Any]) -> Claims:
+    try:
+        return codec.decode(Claims, record["claims"]) if "claims" in record else NO_CLAIMS
+    except ValueError as exc:
+        raise RecordError(f"field claims of etcd key {key} is damaged: {exc}") from None
+
+
 def encode_unit(unit: Unit) -> str:
-    return _dump({"desired": unit.desired, "options": [list(o) for o in unit.options]})
+    return _dump(
+        {"desired": unit.desired, "options": [list(o) for o in unit.options]}, claims=codec.encode(unit.claims)
+    )
 
 
 def decode_unit(key: str, name: str, text: bytes | str, revision: int = 0) -> Unit:
     record = _load(key, text)
-    return Unit(name, _options(key, record), _job(key, record, "desired", JOB_STATES), revision)
+    desired = _job(key, record, "desired", JOB_STATES)
+    return Unit(name, _options(key, record), desired, revision, claims=_claims(key, record))
 
 
 def encode_assignment(assignment: Assignment, epoch: int = 0) -> str:

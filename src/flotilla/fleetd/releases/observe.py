@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
-from functools import lru_cache
 
 from ...common.network import Peer
 from ...common.releases import (
@@ -17,12 +16,9 @@ from ...common.releases import (
 )
 from ...common.unit import records
 from ...common.unit.actions import Action, Observation, judge
-from ...common.unit.file import serialize
 from ...common.unit.progress import DONE, ENDED, has_failed
 from ..cluster.model import INACTIVE, LAUNCHED, LOADED, Target, Unit, UnitState
 from ..engine.image import Image
-
-_text_of = lru_cache(1024)(serialize)
 
 
 def _record(image: Image, unit: Unit) -> records.Unit:
@@ -115,8 +111,8 @@ def stored_units(image: Image, applications: Collection[str]) -> tuple[StoredUni
         states.setdefault(state.name, []).append(state)
     units = []
     for name, unit in sorted(image.units.items()):
-        content = _text_of(unit.options) if owners[name] else ""
-        stored = StoredUnit(name, unit.desired, content, owners[name], unit.mark("Service"))
+        options = unit.options if owners[name] else ()
+        stored = StoredUnit(name, unit.desired, options, owners[name], unit.mark("Service"), claims=unit.claims)
         stored = replace(stored, last_machine=image.targets.get(name, Target()).last_machine)
         if name not in seen.units:  # whose plan may have to be beside it
             target = image.targets.get(name, Target()).machine

@@ -12,7 +12,7 @@ import asyncio
 import logging
 import time
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -46,7 +46,7 @@ from ...common.unit.actions import (
     program_lines,
     steps,
 )
-from ...common.unit.file import parse_unit
+from ...common.unit.claim import Claims
 from ..cluster.model import LAUNCHED, JobState, RecordError, Unit, encode_record, encode_unit
 from ..cluster.remote_exec import Request, ask_machine, execute
 from ..engine.engine import Engine
@@ -248,8 +248,7 @@ class Phase:
     # units
 
     def _actions(self, units: Sequence[ReleaseUnit]) -> list[Action]:
-        options = {text: tuple(parse_unit(text)) for text in {unit.content for unit in units}}
-        wanted = [WantedUnit(unit.name, unit.state, options[unit.content], frozenset(unit.after)) for unit in units]
+        wanted = [WantedUnit(unit.name, unit.state, unit.options, frozenset(unit.after)) for unit in units]
         return plan_actions(wanted, observe(self._engine.image, {unit.name for unit in units}).units)
 
     async def _converge(
@@ -271,8 +270,9 @@ class Phase:
 
     async def _run_steps(self, release: Release, units: Sequence[ReleaseUnit], done: set[str]) -> Failure | None:
         """Store the units step by step, each step when the one before is up. ``done`` gets their names."""
+        claims = {unit.name: unit.claims for unit in units if unit.state != "absent"}
         for step in steps(self._actions(units)):
-            await self._store_units(release, step)
+            await self._store_units(release, step, claims)
             if failure := await self._wait(release, step, release.unplaced, done):
                 return failure
             done.update(action.name for action in step)
@@ -302,16 +302,21 @@ class Phase:
         ids, run_there = sorted(machines), partial(execute, self._store.etcd, self._store.keys)
         return dict(zip(ids, await asyncio.gather(*(ask_machine(run_there, one, request) for one in ids)), strict=True))
 
-    async def _store_units(self, release: Release, step: Sequence[Action]) -> None:
+    async def _store_units(self, release: Release, step: Sequence[Action], claims: Mapping[str, Claims]) -> None:
         # A machine that has given up an update tries it again when the unit has another revision.
         given_up = {state.name for state in self._engine.image.states.values() if state.given_up}
-        changed = [action for action in step if action.kind != "none" or action.name in given_up]
+        # A unit that a person has destroyed and submitted again has lost its claims.
+        stored = self._engine.image.units
+        unclaimed = {name for name in claims if name in stored and stored[name].claims != claims[name]}
+        changed = [one for one in step if one.kind != "none" or one.name in given_up or one.name in unclaimed]
         started = {action.name for action in changed}.intersection(release.migrations)
         if started and self._status.state == DEPLOYING:
             services = {unit.service for unit in release.units if unit.name in started}
             await self._update(migrations=tuple(sorted(services.union(self._status.migrations))))
         for start in range(0, len(changed), WRITE_UNITS):
-            revision = await self._guarded(list(map(self._operation, changed[start : start + WRITE_UNITS])))
+            revision = await self._guarded(
+                [self._operation(one, claims) for one in changed[start : start + WRITE_UNITS]]
+            )
             # etcd makes no revision for the removal of a key that is gone already
             while self._engine.revision < revision and not self._is_stored(changed[start : start + WRITE_UNITS]):
                 await self._engine.changed_since(self._engine.revision)
@@ -319,11 +324,12 @@ class Phase:
     def _is_stored(self, actions: Iterable[Action]) -> bool:
         return all(action.state == "absent" and action.name not in self._engine.image.units for action in actions)
 
-    def _operation(self, action: Action) -> e.Json:
+    def _operation(self, action: Action, claims: Mapping[str, Claims]) -> e.Json:
         key = self._store.keys.unit(action.name)
         if action.state == "absent":
             return e.op_delete(key)
-        return e.op_put(key, encode_unit(Unit(action.name, action.options, cast(JobState, action.state))))
+        unit = Unit(action.name, action.options, cast(JobState, action.state), claims=claims[action.name])
+        return e.op_put(key, encode_unit(unit))
 
     async def _wait(
         self, release: Release, step: Sequence[Action], unplaced: Collection[str], done: Collection[str] = ()

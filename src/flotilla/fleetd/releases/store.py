@@ -7,31 +7,32 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, cast
 
 from ... import etcd as e
-from ...common import protocol
 from ...common.network import ApplicationNetwork, Peer
 from ...common.releases import (
     Application,
     ApplicationSummary,
     ClusterState,
     Release,
-    Submission,
+    ReleaseStatus,
     certificates_group,
 )
 from ...common.unit.records import BUILT
+from ...common.volumes import Volume
 from ..cluster.files import FileStore, is_versioned
 from ..cluster.model import LAUNCHED, decode_all, decode_record, encode_record
 from ..engine.image import Image
 from ..engine.notices import missed
-from ..volumes.store import record_volumes
+from ..volumes.store import merge_record, record_volumes
 from . import history, observe
 
 _KINDS = ("unit", "target", "state", "presence", "metadata", "drain", "application")
+_VOLUMES_AT_ONCE = 100  # of the 128 operations that etcd allows in a transaction
 
 
 class ConflictError(Exception):
@@ -40,6 +41,15 @@ class ConflictError(Exception):
 
 class MixedVersionsError(ConflictError):
     """Some machines have been upgraded, and others not yet."""
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    """The cluster at one revision of etcd: as the planner takes it, and as records."""
+
+    state: ClusterState
+    image: Image
+    revision: int
 
 
 class ReleaseStore:
@@ -51,12 +61,13 @@ class ReleaseStore:
         self.keys = files.keys
 
     async def _image(self) -> Image:
-        return Image(self.keys, await self._read())
+        return Image(self.keys, (await self._read())[0])
 
-    async def _read(self, *more: str) -> list[e.KV]:
+    async def _read(self, *more: str) -> tuple[list[e.KV], int]:
+        """Return the records of units, machines and applications and of more kinds, and etcd's revision."""
         prefixes = [*map(self.keys.all, (*_KINDS, *more)), self.keys.notices]
         result = await self.etcd.txn([], [e.op_get(prefix, e.prefix_end(prefix)) for prefix in prefixes])
-        return [kv for kvs in result.ranges for kv in kvs]
+        return [kv for kvs in result.ranges for kv in kvs], result.revision
 
     async def application(self, name: str) -> Application:
         """Return the stored history of an application; it is empty, with revision 0, if there is none."""
@@ -83,13 +94,17 @@ class ReleaseStore:
         return application, release or Release()
 
     async def state(self, name: str) -> ClusterState:
-        """Return all that a client needs to plan or show an application."""
-        kvs = await self._read("announce", "peer", "network", "volume")
+        """Return an application and the cluster around it."""
+        return (await self.read_snapshot(name)).state
+
+    async def read_snapshot(self, name: str) -> Snapshot:
+        """Return what a release of an application is planned on."""
+        kvs, revision = await self._read("announce", "peer", "network", "volume")
         image = Image(self.keys, kvs)
         peers = decode_all(Peer, self.keys.peer(), kvs)
         announce = self.keys.all("announce")
         expected = missed(image.places.get("", {}), image)
-        return ClusterState(
+        state = ClusterState(
             *await self._current(image, name),
             units=observe.stored_units(image, {name}),
             machines=observe.cluster_machines(image, peers),
@@ -99,6 +114,12 @@ class ReleaseStore:
             volumes=tuple(image.volumes[key] for key in sorted(image.volumes)),
             hosts={key: image.host_name(key) for key in image.places.get("", {}) if image.is_gone(key)},
         )
+        return Snapshot(state, image, revision)
+
+    async def read_releases(self, application: Application, states: Collection[str]) -> dict[int, Release]:
+        """Return by number those stored releases of a history that are in one of these states."""
+        numbers = [one.number for one in application.releases if one.state in states]
+        return {number: one for number in numbers if (one := await self.release(application.name, number))}
 
     async def summaries(self) -> list[ApplicationSummary]:
         """Return all applications by name."""
@@ -138,32 +159,38 @@ class ReleaseStore:
         result = await self.etcd.txn([e.if_mod(key, application.revision), *guards], [own, *more])
         return replace(application, revision=result.revision) if result.succeeded else None
 
-    async def submit(self, name: str, submission: Submission) -> Application:
-        """Store a release for the leader to roll out, and return the new history. Raises :class:`ConflictError`."""
-        while True:
-            image = await self._image()
-            application, current = await self._current(image, name)
-            if any(release.token == submission.status.token for release in application.releases):
-                return application
-            _check_versions(image)
-            _check_base(application, submission)
-            await self._check_files(submission)
-            await record_volumes(self.etcd, self.keys, submission.volumes)
-            release = history.with_inherited_watch(submission.release, application, current)
-            status = replace(submission.status, created=int(time.time()), monitor=release.monitor)
-            new = history.with_new_release(application, status)
-            if stored := await self.write(new, self._release_writes(application, new, release)):
-                await self.prune(name)
-                return stored
+    async def add_release(
+        self, snapshot: Snapshot, release: Release, status: ReleaseStatus, volumes: Sequence[Volume]
+    ) -> Application | None:
+        """Store a release for the leader to roll out, with the records of its volumes, and return the new history.
+
+        Returns None if the plan may no longer hold: since the snapshot any application has got a release, which may
+        own the same things, or this history or one of these records has changed. Raises :class:`ConflictError`.
+        """
+        application, image = snapshot.state.application, snapshot.image
+        await self._check_files(release, is_rollback=bool(status.rollback_to))
+        await record_volumes(self.etcd, self.keys, volumes[_VOLUMES_AT_ONCE:])
+        release = history.with_inherited_watch(release, application, snapshot.state.release)
+        new = history.with_new_release(application, replace(status, created=int(time.time()), monitor=release.monitor))
+        writes = self._release_writes(application, new, release)
+        # A rollback removes its release, which no guard sees; it has written the network before.
+        guards = [e.if_unchanged_since(self.keys.all(kind), snapshot.revision) for kind in ("release", "network")]
+        for volume in volumes[:_VOLUMES_AT_ONCE]:
+            key = self.keys.volume(*volume.key)
+            writes.append(e.op_put(key, encode_record(merge_record(image.volumes.get(volume.key), volume))))
+            guards.append(e.if_mod(key, image.mod(key)))
+        if stored := await self.write(new, writes, guards):
+            await self.prune(application.name)
+        return stored
 
     def _release_writes(self, old: Application, new: Application, release: Release) -> list[e.Json]:
         writes = [e.op_put(self.keys.release(new.name, new.releases[-1].number), encode_record(release))]
         dropped = [one.number for one in old.releases if not new.release(one.number)]
         return writes + [e.op_delete(self.keys.release(old.name, number)) for number in dropped]
 
-    async def _check_files(self, submission: Submission) -> None:
+    async def _check_files(self, release: Release, is_rollback: bool) -> None:
         # A certificate that replaces another has no version, and is stored when the release is up.
-        needed = {name for name in submission.release.files if is_versioned(name) or submission.status.rollback_to}
+        needed = {name for name in release.files if is_versioned(name) or is_rollback}
         if missing := sorted(needed.difference(await self.files.names() if needed else ())):
             raise ConflictError(f"the release needs the file {missing[0]}, which the cluster lacks: deploy it again")
 
@@ -180,17 +207,3 @@ class ReleaseStore:
         if own:
             needed = {label for release in await self.releases(name) for label in release.labels}
             await e.write(self.etcd, [e.op_delete(key) for key, label in own.items() if label not in needed])
-
-
-def _check_versions(image: Image) -> None:
-    for machine in image.presence.values():
-        version = protocol.Version(machine.version, machine.protocol)
-        if problem := protocol.judge_machine(machine.name or machine.id, version):
-            raise MixedVersionsError(problem)
-
-
-def _check_base(application: Application, submission: Submission) -> None:
-    if holder := application.lock_holder:
-        raise ConflictError(holder.in_progress(application.name))
-    if submission.base != application.base:
-        raise ConflictError(f"{application.name} was deployed or rolled back while this was planned: deploy again")

@@ -67,15 +67,27 @@ async def write_records(
     return result.revision if result.succeeded else 0
 
 
+def merge_record(known: Volume | None, volume: Volume) -> Volume:
+    """Return the record to store of data that are on a machine. One that exists only gets the application."""
+    if known:
+        return replace(known, application=volume.application or known.application)
+    return Volume(
+        volume.name,
+        volume.machine,
+        volume.application,
+        used=volume.used,
+        size=volume.size,
+        kept_until=volume.kept_until,
+    )
+
+
 async def record_volumes(client: e.Etcd, keys: Keys, volumes: Iterable[Volume]) -> None:
     """Make records of data that are on machines. One that exists only gets the application, if that is given."""
     for volume in volumes:
-        first = Volume(volume.name, volume.machine, volume.application, used=volume.used, size=volume.size)
-        first = replace(first, kept_until=volume.kept_until)
         while True:
             image = Image(keys, filter(None, [await client.get(keys.volume(*volume.key))]))
             known = image.volumes.get(volume.key)
-            new = replace(known, application=volume.application or known.application) if known else first
+            new = merge_record(known, volume)
             if new == known or await write_records(client, image, [new]):
                 break
 

@@ -16,12 +16,11 @@ from ...common.unit.records import FILES
 from ...spec.replica import ReplicaSpec
 from ...spec.service import Service
 from .. import update_order
-from ..claims import compute_claims
 from ..data import saved_data, saved_mounts
 from . import command_line as _command_line
 from .files import ClusterFile
 from .stop_order import render_order
-from .unit_file import NO_START_LIMIT, NODE, Sections, own_section, serialize
+from .unit_file import NO_START_LIMIT, NODE, Sections, own_section
 
 PROGRAM = f"{USR.library}/replica"
 FINAL_BACKUP_SECONDS = 3600  # in which a replica that is stopped may save its volumes
@@ -161,8 +160,8 @@ def _life(service: Service) -> list[tuple[str, str]]:
     ]
 
 
-def render(service: Service, application: str, needed: Sequence[str] = ()) -> str:
-    """Return the text of the unit file of a service's replicas, which stop before the ``needed`` services."""
+def render(service: Service, application: str, needed: Sequence[str] = ()) -> Sections:
+    """Return the sections of the unit file of a service's replicas, which stop before the ``needed`` services."""
     name, grace, spec = service.name, service.stop_timeout, build_spec(service)
     copy = "" if service.alone else ", copy %i"
     spec_path = f"{FILES}/{build_spec_file(spec, application).name}"
@@ -174,6 +173,7 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> st
     order = update_order.choose_order(service)
     update = ("ExecReload", f"{PROGRAM} update %n {spec_path} {order} {start_timeout(service)}")
     marks = [("Backup", service.backup_file)] if service.backup_file else []
+    marks += [("FinalBackup", "true")] if leaves else []
     marks += [("Saves", name) for name in saved_data(service)]
     # what a standby machine has to have
     marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
@@ -187,36 +187,34 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> st
         ("Type", "oneshot" if service.ends else "notify"),
         ("NotifyAccess", "all"),
     ]
-    return serialize(
-        {
-            "Unit": [
-                ("Description", f"Service {name}{copy}"),
-                # who saves its data when it stops needs fleetd for that, also when the machine is switched off
-                ("After", "docker.service fleet.service" if leaves else "docker.service"),
-                ("After", "flotilla-supervisor.service"),
-                ("Wants", "docker.service"),
-                NO_START_LIMIT,
-                *owner,
-                *render_order(service, needed),
-                *(("Wants", unit) for unit in service.joined_by),
-            ],
-            "Service": [
-                *kind,
-                *prepares,
-                ("ExecStart", f"{PROGRAM} run %n {spec_path}"),
-                *([] if service.ends or service.joined_by else [update]),
-                # Not ExecStop, which systemd skips while a unit is activating, as a running job is.
-                # "-": a fence kills this command, and the next one must then end the container
-                ("ExecStopPost", f"-{PROGRAM} stop %n {grace}"),
-                ("ExecStopPost", f"{PROGRAM} kill %n"),
-                *leaves,
-                *_life(service),
-                ("TimeoutStopSec", str(grace + (FINAL_BACKUP_SECONDS if leaves else 30))),
-            ],
-            "X-Fleet": _fleet(service),
-            **own_section(application, name, compute_claims(service), *marks),
-        }
-    )
+    return {
+        "Unit": [
+            ("Description", f"Service {name}{copy}"),
+            # who saves its data when it stops needs fleetd for that, also when the machine is switched off
+            ("After", "docker.service fleet.service" if leaves else "docker.service"),
+            ("After", "flotilla-supervisor.service"),
+            ("Wants", "docker.service"),
+            NO_START_LIMIT,
+            *owner,
+            *render_order(service, needed),
+            *(("Wants", unit) for unit in service.joined_by),
+        ],
+        "Service": [
+            *kind,
+            *prepares,
+            ("ExecStart", f"{PROGRAM} run %n {spec_path}"),
+            *([] if service.ends or service.joined_by else [update]),
+            # Not ExecStop, which systemd skips while a unit is activating, as a running job is.
+            # "-": a fence kills this command, and the next one must then end the container
+            ("ExecStopPost", f"-{PROGRAM} stop %n {grace}"),
+            ("ExecStopPost", f"{PROGRAM} kill %n"),
+            *leaves,
+            *_life(service),
+            ("TimeoutStopSec", str(grace + (FINAL_BACKUP_SECONDS if leaves else 30))),
+        ],
+        "X-Fleet": _fleet(service),
+        **own_section(application, name, ("Image", service.image), *marks),
+    }
 
 
 def beside(service: Service) -> Sections:

@@ -1,14 +1,13 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The text of a unit file, and what all units of an application have in common."""
+"""The options of a unit file, and what all units of an application have in common."""
 
 from __future__ import annotations
 
 from ...common.layout import USR
 from ...common.releases import SECTION
-from .. import claims
-from ..claims import Claims
+from ...common.unit.option import UnitOption
 
 #: The options of a unit file, as names and values, by their sections.
 Sections = dict[str, list[tuple[str, str]]]
@@ -18,14 +17,11 @@ NODE = USR.node
 NO_START_LIMIT = ("StartLimitIntervalSec", "0")
 
 
-def serialize(sections: Sections) -> str:
-    """Return the text of a unit file."""
-    return "\n".join(
-        f"[{section}]\n" + "".join(f"{option}={value}\n" for option, value in options)
-        for section, options in sections.items()
-    )
+def list_options(sections: Sections) -> tuple[UnitOption, ...]:
+    """Return the options of a unit as fleet stores them."""
+    return tuple(UnitOption(section, name, value.strip()) for section, own in sections.items() for name, value in own)
 
 
-def own_section(application: str, service: str, held: Claims, *more: tuple[str, str]) -> Sections:
-    """Return the section that says which application and service a unit belongs to, and what it holds."""
-    return {SECTION: [("Group", application), ("Service", service), *more, *claims.to_options(held)]}
+def own_section(application: str, service: str, *more: tuple[str, str]) -> Sections:
+    """Return the section that says which application and service a unit belongs to."""
+    return {SECTION: [("Group", application), ("Service", service), *more]}

@@ -9,16 +9,17 @@ import dataclasses
 from collections.abc import Mapping, Sequence
 
 from ...common.releases import ReleaseUnit
+from ...common.unit.claim import NO_CLAIMS
 from ...common.unit.records import FILES
 from ...spec import namespaces, order
 from ...spec.deployment import Deployment
 from ...spec.replica import PlacedFile
 from ...spec.service import Service
-from ..claims import Claims
+from ..claims import compute_claims
 from ..data import with_data
 from . import backup, files, floating, proxy
 from .replica import beside, render
-from .unit_file import Sections, own_section, serialize
+from .unit_file import Sections, list_options, own_section
 
 
 def _sidekicks(service: Service) -> dict[str, Sections]:
@@ -36,7 +37,7 @@ def service_units(service: Service, application: str, services: Sequence[Service
     """Return the units of a service that :func:`resolve` has completed; ``services`` are all of the application's."""
     contents = {service.unit("%i"): render(service, application, order.find_needed(service, services))}
     for name, sections in _sidekicks(service).items():
-        contents[name] = serialize({**sections, **beside(service), **own_section(application, service.name, Claims())})
+        contents[name] = {**sections, **beside(service), **own_section(application, service.name)}
     numbers = range(1, (1 if service.replicas is None else service.replicas) + 1)
     units: list[ReleaseUnit] = []
     for name, content in contents.items():
@@ -44,7 +45,11 @@ def service_units(service: Service, application: str, services: Sequence[Service
         state = "loaded" if has_timer else "launched"
         # The templates are there for people: "fleetctl start web@4" adds a replica.
         states = {"": state} if service.alone else {"": "inactive", **{str(number): state for number in numbers}}
-        units += [ReleaseUnit(name.replace("%i", one), states[one], content, service=service.name) for one in states]
+        options, claims = list_options(content), compute_claims(service) if name == service.unit("%i") else NO_CLAIMS
+        units += [
+            ReleaseUnit(name.replace("%i", one), states[one], options, service=service.name, claims=claims)
+            for one in states
+        ]
     return units
 
 
@@ -94,9 +99,9 @@ def units_of(deployment: Deployment) -> list[ReleaseUnit]:
         units += [dataclasses.replace(unit, after=after) for unit in own]
         launched[service.name] = [unit.name for unit in own if unit.state == "launched"]
     for one in deployment.proxies:
-        own_part = own_section(application, one.name, Claims())
+        own_part = own_section(application, one.name)
         units += [
-            ReleaseUnit(name, "launched", serialize({**sections, **own_part}), service=one.name)
+            ReleaseUnit(name, "launched", list_options({**sections, **own_part}), service=one.name)
             for name, sections in {**proxy.sections(one, application), **floating.sections(one)}.items()
         ]
     return units

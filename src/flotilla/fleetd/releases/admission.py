@@ -1,0 +1,138 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Makes a release of a client's request: validates it, reads the cluster, plans, and stores in one transaction.
+
+Any fleetd does this for its own clients. All decisions are those of the package ``plan``, which runs in a thread, so
+that a large application does not delay the machine's lease.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+
+from ...common import protocol
+from ...common.machine_requests import MachineReport, MachineRequest
+from ...common.releases import ACTIVE, DEPLOYED, FAILED, Application, ReleaseStatus
+from ...plan import planner
+from ...plan.errors import PlanError
+from ...plan.release import Known, ReleasePlan, list_served_certificates
+from ...plan.render.files import ClusterFile, files_of
+from ...spec.request import ReleaseRequest
+from ..cluster.files import File
+from ..engine.image import Image
+from .store import ConflictError, MixedVersionsError, ReleaseStore, Snapshot
+
+#: Seconds for which the machines' reports for a plan also serve the release that follows it.
+REPORT_SECONDS = 10.0
+#: How often a release is planned, while those of other applications are stored before it.
+ATTEMPTS = 20
+
+AskMachines = Callable[[MachineRequest], Awaitable[Sequence[MachineReport]]]
+
+
+class Admission:
+    """Answers requests for plans and releases. Both may raise ConflictError, FileError, VersionError and EtcdError."""
+
+    def __init__(self, store: ReleaseStore, ask_machines: AskMachines) -> None:
+        self._store = store
+        self._ask_machines = ask_machines
+        self._reports: dict[tuple[str, str, MachineRequest], Sequence[MachineReport]] = {}
+
+    async def plan(self, name: str, request: ReleaseRequest) -> ReleasePlan:
+        """Return what a request would do to an application, or why it would be refused. Nothing is changed."""
+        if errors := await asyncio.to_thread(planner.validate_request, name, request, time.time()):
+            return ReleasePlan(errors=tuple(errors))
+        return await self._plan(request, await _list_files(request), await self._store.read_snapshot(name))
+
+    async def release(self, name: str, request: ReleaseRequest) -> Application:
+        """Plan a request, store its release, and return the new history. Raises PlanError if it is refused.
+
+        A request that is repeated makes no second release.
+        """
+        if errors := await asyncio.to_thread(planner.validate_request, name, request, time.time()):
+            raise PlanError(*errors)
+        files = await _list_files(request)
+        for _attempt in range(ATTEMPTS):
+            snapshot = await self._store.read_snapshot(name)
+            if any(one.token == request.token for one in snapshot.state.application.releases):
+                return snapshot.state.application
+            if history := await self._try_release(request, files, snapshot):
+                return history
+        raise ConflictError(f"other releases came first during {ATTEMPTS} attempts to store this one: deploy again")
+
+    async def _try_release(
+        self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot
+    ) -> Application | None:
+        """Return the new history, or None if the cluster has changed since the snapshot."""
+        _check_versions(snapshot.image)
+        if holder := snapshot.state.application.lock_holder:
+            raise ConflictError(holder.in_progress(snapshot.state.application.name))
+        plan = await self._plan(request, files, snapshot)
+        if plan.refusals:
+            raise PlanError(*plan.refusals)
+        if plan.takeover:
+            raise PlanError(f"docker compose still has its containers on {plan.takeover.host}: deploy again")
+        # the client stores a certificate that replaces another when the release is up
+        new = {*plan.new_files} - list_served_certificates(snapshot.state)
+        for file in (*(one for one in files if one.name in new), *plan.specs):
+            await self._put(file, dry_run=False)
+        status = ReleaseStatus(
+            token=request.token,
+            author=request.author,
+            commit=request.commit,
+            rollback_to=plan.rollback_to,
+            changes=plan.changes,
+        )
+        return await self._store.add_release(snapshot, plan.release, status, plan.volumes)
+
+    async def _plan(self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot) -> ReleasePlan:
+        """Plan, and again with the machines' reports if the release needs anything new of them."""
+        application = snapshot.state.application
+        if request.base != application.base:
+            raise ConflictError(f"{application.name} was deployed or rolled back while this was planned: deploy again")
+        known = await self._read_known(request, files, snapshot)
+        plan = await asyncio.to_thread(planner.plan_request, request, known)
+        if question := planner.choose_preflight(request, plan, known.state):
+            reports = await self._ask(application.name, request, question)
+            plan = await asyncio.to_thread(planner.plan_request, request, replace(known, reports=reports))
+        return plan
+
+    async def _read_known(self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot) -> Known:
+        own, read = snapshot.state.application, self._store.read_releases
+        others = [one for one in snapshot.image.applications.values() if one.active and one.name != own.name]
+        stored = {file.name: await self._put(file, dry_run=True) for file in files}
+        return Known(
+            snapshot.state,
+            versions={name: versioned for name, (versioned, _is_new) in stored.items()},
+            new_files=tuple(name for name, (_versioned, is_new) in stored.items() if is_new),
+            pending={one.name: [*(await read(one, ACTIVE)).values()] for one in others},
+            kept=await read(own, (*ACTIVE, DEPLOYED, FAILED)) if request.roll_back else {},
+        )
+
+    async def _put(self, file: ClusterFile, dry_run: bool) -> tuple[str, bool]:
+        """Return the file's name with its version, and whether the cluster has lacked it."""
+        content = File(file.name, file.content.encode("utf-8", "surrogateescape"), file.mode)
+        return await self._store.files.put(content, file.versioned, dry_run, prune=False)
+
+    async def _ask(self, name: str, request: ReleaseRequest, question: MachineRequest) -> Sequence[MachineReport]:
+        """Return the machines' reports; those of the request's plan if they are fresh, as asking takes long."""
+        key = name, request.token, question
+        if key not in self._reports or (request.deploy and request.deploy.taken_over_on):
+            self._reports[key] = await self._ask_machines(question)
+            asyncio.get_running_loop().call_later(REPORT_SECONDS, self._reports.pop, key, None)
+        return self._reports[key]
+
+
+async def _list_files(request: ReleaseRequest) -> list[ClusterFile]:
+    return await asyncio.to_thread(files_of, request.deploy.deployment) if request.deploy else []
+
+
+def _check_versions(image: Image) -> None:
+    for machine in image.presence.values():
+        version = protocol.Version(machine.version, machine.protocol)
+        if problem := protocol.judge_machine(machine.name or machine.id, version):
+            raise MixedVersionsError(problem)

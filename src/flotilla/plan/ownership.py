@@ -1,0 +1,114 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Checks that a release takes no name, port, host name or volume of another application. Pure.
+
+An application owns what it has now. Until a release of it has ended, it also owns what that release is about to make,
+and what its rollback would bring back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from ..common.network import NO_NETWORK, ApplicationNetwork, Route
+from ..common.releases import ClusterState, Release, ReleaseUnit, StoredUnit, certificates_group
+from ..common.unit.name import expand
+from . import ports
+from .errors import Conflict
+
+#: The releases of other applications that have not ended, by application.
+Pending = Mapping[str, Sequence[Release]]
+
+
+@dataclass(frozen=True)
+class _Owned:
+    """What an application has, or a release of it. Hand-written units belong to the application ""."""
+
+    application: str
+    units: Sequence[ReleaseUnit | StoredUnit]
+    routes: Sequence[Route]
+    volumes: Collection[str]
+
+
+def _list_stored(state: ClusterState) -> Iterator[_Owned]:
+    units: dict[str, list[StoredUnit]] = {name: [] for name in state.other_networks}
+    for unit in state.other_units:
+        units.setdefault(unit.application, []).append(unit)
+    for name, own in units.items():
+        volumes = {one.name for one in state.volumes if name and own and one.application == name}
+        yield _Owned(name, own, state.networks.get(name, NO_NETWORK).routes, volumes)
+
+
+def _list_pending(pending: Pending) -> Iterator[_Owned]:
+    for name, releases in pending.items():
+        for one in releases:
+            units = [unit for unit in (*one.units, *one.undo) if unit.state != "absent"]
+            earlier = one.undo_network.routes if one.can_be_undone else ()
+            yield _Owned(name, units, (*one.network.routes, *earlier), one.volumes)
+
+
+def reserve_networks(state: ClusterState, pending: Pending) -> ClusterState:
+    """Return the state with the services that pending releases may bring, whose addresses no other may get."""
+    networks = dict(state.networks)
+    for name, releases in pending.items():
+        stored = networks.get(name, NO_NETWORK)
+        coming = (service for one in releases for service in (*one.undo_network.services, *one.network.services))
+        services = {service.name: service for service in (*coming, *stored.services)}
+        networks[name] = ApplicationNetwork(tuple(services.values()), stored.routes)
+    return replace(state, networks=networks)
+
+
+def _find_name_conflicts(release: Release, other: _Owned) -> Iterator[Conflict]:
+    names, services = {unit.name for unit in other.units}, {unit.service for unit in other.units}
+    owner = f"the application {other.application}" if other.application else "nobody"
+    for unit in (one for one in release.units if one.state != "absent"):
+        if other.application and unit.service in services:
+            yield Conflict(f"{owner} has a service {unit.service} already: give this one another name", unit.service)
+        elif unit.name in names:
+            hint = "give the service another name, or destroy the unit first"
+            yield Conflict(f"unit {unit.name} is there already and belongs to {owner}: {hint}", unit.service)
+
+
+def _list_mounted(units: Sequence[ReleaseUnit | StoredUnit]) -> dict[str, str]:
+    """Map each volume that these units mount to the name of a service that does."""
+    return {
+        expand(name, unit.name): unit.service
+        for unit in units
+        for name in (*unit.claims.volumes, *unit.claims.read_volumes)
+    }
+
+
+def _list_new_volumes(release: Release, state: ClusterState) -> dict[str, str]:
+    """Map each volume that a release takes for its application, which has not had it, to a service that mounts it."""
+    had = {*_list_mounted(state.own_units), *(v.name for v in state.volumes if v.application == state.application.name)}
+    new = {*release.volumes} - had
+    return {name: service for name, service in _list_mounted(release.units).items() if name in new}
+
+
+def _compare(application: str, release: Release, new_volumes: Mapping[str, str], other: _Owned) -> Iterator[Conflict]:
+    shorter, longer = sorted((application, other.application), key=len)
+    if longer == certificates_group(shorter):
+        text = f"the applications {shorter} and {longer} would share their files: give this one another name"
+        yield Conflict(text, "")
+    yield from _find_name_conflicts(release, other)
+    yield from ports.find_conflicts(release, other.application, other.units, other.routes)
+    for name in sorted(new_volumes.keys() & other.volumes):
+        text = (
+            f"service {new_volumes[name]} names the volume {name}, which belongs to the application"
+            f" {other.application}: give it another name, or declare it as external (external: true, external_volumes)"
+            " to share it"
+        )
+        yield Conflict(text, new_volumes[name], "volumes")
+
+
+def find_conflicts(release: Release, state: ClusterState, pending: Pending) -> tuple[Conflict, ...]:
+    """Return all that a release of the state's application wants, and others own."""
+    name, volumes = state.application.name, _list_new_volumes(release, state)
+    found = {one: one for other in _list_stored(state) for one in _compare(name, release, volumes, other)}
+    for other in _list_pending(pending):
+        why = f"; {other.application} keeps it at least until its release has ended, which 'flotilla ls' shows"
+        for one in _compare(name, release, volumes, other):
+            found.setdefault(one, replace(one, text=one.text + why))
+    return tuple(found.values())

@@ -1,0 +1,163 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Answers a client's request with a plan: the entry point of this package, which fleetd calls. Pure.
+
+Nothing in a request is taken on trust. :func:`validate_request` judges it by itself, and :func:`plan_request` against
+the cluster.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+
+from ..common.machine_requests import MachineRequest
+from ..common.releases import ClusterState, Release
+from ..common.unit.file import check_options, check_requirements
+from ..common.unit.name import validate_unit_name
+from ..spec import keys
+from ..spec.deployment import Deployment
+from ..spec.proxy import Proxy
+from ..spec.request import Deploy, Policy, ReleaseRequest, RollBack
+from ..spec.service import Service
+from . import network, ownership, preflight, rollback, takeover
+from .errors import PlanError
+from .release import Known, ReleasePlan, plan_release, plan_removal, plan_rollback, plan_scale
+from .validation import IMAGE, MOST_REPLICAS, validate
+
+#: The fields of a service that a client sends, beside the keys of ``service_list``.
+_OF_COMPOSE = ("compose_config",)
+_LONGEST_WAIT = 30 * 86400
+_TEXT_MAX = 256
+
+
+def _find_field_errors(given: Service | Proxy) -> Iterator[str]:
+    """Yield what a dictionary of a user could not have said, and a typed description can."""
+    yield from keys.find_choice_errors(given)
+    for field in dataclasses.fields(given):
+        if "key" not in field.metadata and field.name not in _OF_COMPOSE and getattr(given, field.name):
+            yield f"{field.name} is set by the cluster: leave it out"
+
+
+def _find_deploy_errors(application: str, deploy: Deploy, now: float) -> list[str]:
+    deployment = deploy.deployment
+    errors = [f"service {one.name}: {error}" for one in deployment.services for error in _find_field_errors(one)]
+    errors += [f"proxy {one.name}: {error}" for one in deployment.proxies for error in _find_field_errors(one)]
+    if deployment.name != application:
+        errors.append(f"the description is of {deployment.name}, and was sent for {application}: use one name")
+    names = [deploy.probe_image, *(pin.pinned for pin in deploy.images)]
+    errors += [f"{name!r} is not the name of an image" for name in names if name and not IMAGE.fullmatch(name)]
+    return errors or validate(deployment, now)
+
+
+def validate_request(application: str, request: ReleaseRequest, now: float) -> list[str]:
+    """Return all errors of a request that need no look at the cluster, a sentence each.
+
+    :param now: seconds since the epoch, at which certificates must be valid
+    """
+    errors = [] if request.token else ["token is empty: give a text that no other request has"]
+    if sum(map(bool, (request.deploy, request.roll_back, request.scale, request.remove))) != 1:
+        errors.append("give exactly one of deploy, roll_back, scale and remove")
+    errors += [
+        f"{name} is {text[:40]!r}: give one line of at most {_TEXT_MAX} characters"
+        for name, text in (("token", request.token), ("author", request.author), ("commit", request.commit))
+        if not text.isprintable() or len(text) > _TEXT_MAX
+    ]
+    errors += [
+        f"{name} is {seconds}: give 0 to {_LONGEST_WAIT} seconds"
+        for name, seconds in (("timeout", request.policy.timeout), ("monitor", request.policy.monitor))
+        if not 0 <= seconds <= _LONGEST_WAIT
+    ]
+    errors += [
+        f"{count} replicas are too {'many' if count > 0 else 'few'}: give 0 to {MOST_REPLICAS}"
+        for count in request.scale.values()
+        if not 0 <= count <= MOST_REPLICAS
+    ]
+    return errors + (_find_deploy_errors(application, request.deploy, now) if request.deploy else [])
+
+
+def _plan_deploy(deploy: Deploy, known: Known, policy: Policy) -> ReleasePlan:
+    deployment, state, reports, taken = deploy.deployment, known.state, known.reports, None
+    if errors := network.missing_network(state):
+        raise PlanError(*errors)
+    if reports is not None and deploy.taken_over_on:
+        taken = takeover.find_finished_takeover(deployment.name, deploy.taken_over_on, reports)
+    elif reports is not None:
+        taken = takeover.plan_takeover(deployment, state, reports, policy.adopt)
+    deployment = takeover.keep_hostnames(deployment, state, reports if reports and taken else ())
+    reports = taken.after(reports) if reports and taken else reports
+    pins = {pin.reference: pin for pin in deploy.images}
+    plan = plan_release(deployment, pins, replace(known, reports=reports), policy)
+    return replace(
+        plan,
+        errors=(*plan.errors, *(() if reports is None else preflight.errors(deployment, plan.release, state, reports))),
+        versions=known.versions,
+        new_files=known.new_files,
+        reports=tuple(reports or ()),
+        takeover=None if deploy.taken_over_on else taken,
+    )
+
+
+def _plan_roll_back(wanted: RollBack, known: Known) -> ReleasePlan:
+    number = rollback.choose_target(known.state, wanted.number).number
+    if not wanted.force and (errors := rollback.find_migration_errors(known.state, number)):
+        raise PlanError(*errors)
+    if number not in known.kept:
+        raise PlanError(f"release {number} is no longer kept: choose another from 'flotilla history'")
+    return replace(plan_rollback(known.kept[number], known.state), rollback_to=number)
+
+
+def _plan_scale(counts: Mapping[str, int], state: ClusterState) -> ReleasePlan:
+    deployment = Deployment.from_json(state.release.description)
+    if deployment is None:
+        raise PlanError(f"{state.application.name} has no services on the cluster: deploy it first")
+    proxies = {one.name for one in deployment.proxies}
+    if errors := [
+        f"{name} is a proxy, which has no replicas" if name in proxies else f"{deployment.name} has no service {name}"
+        for name in counts
+        if not deployment.service(name)
+    ]:
+        raise PlanError(*errors)
+    return plan_scale(counts, deployment, state)
+
+
+def _find_unit_errors(release: Release) -> Iterator[str]:
+    """Yield what ``PUT /units`` would refuse, as the leader stores these units without asking again."""
+    for unit in {one.options: one for one in release.units if one.options}.values():
+        try:
+            validate_unit_name(unit.name)
+            check_options(unit.options)
+            check_requirements(unit.options)
+        except ValueError as error:
+            yield f"service {unit.service}: {error}"
+
+
+def plan_request(request: ReleaseRequest, known: Known) -> ReleasePlan:
+    """Return the plan for a request that :func:`validate_request` has accepted.
+
+    Raises VersionError if a later version has stored the application's description.
+    """
+    if request.remove:
+        return plan_removal(known.state, request.policy)
+    known = replace(known, state=ownership.reserve_networks(known.state, known.pending))
+    try:
+        if request.deploy:
+            plan = _plan_deploy(request.deploy, known, request.policy)
+        elif request.roll_back:
+            plan = _plan_roll_back(request.roll_back, known)
+        else:
+            plan = _plan_scale(request.scale, known.state)
+    except PlanError as error:
+        return ReleasePlan(errors=error.args)
+    conflicts = ownership.find_conflicts(plan.release, known.state, known.pending)
+    return replace(plan, conflicts=conflicts, errors=(*plan.errors, *_find_unit_errors(plan.release)))
+
+
+def choose_preflight(request: ReleaseRequest, plan: ReleasePlan, state: ClusterState) -> MachineRequest | None:
+    """Return what to ask the machines, to plan again with their reports; None if this plan needs none."""
+    deploy = request.deploy
+    if deploy is None or not plan.release.description:
+        return None
+    return preflight.request_for(deploy.deployment, plan, state, deploy.probe_image)

@@ -1,0 +1,42 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Chooses the release that a rollback returns to. Pure."""
+
+from __future__ import annotations
+
+from ..common.releases import DEPLOYED, MONITORING, ROLLED_BACK, ClusterState, ReleaseStatus
+from .errors import PlanError
+
+
+def choose_target(state: ClusterState, number: int) -> ReleaseStatus:
+    """Return the release to roll back to: that of this number, or for 0 the last good one before the current.
+
+    Raises PlanError if there is none.
+    """
+    history, current = state.application, state.application.current
+    if number:
+        target = history.release(number)
+        if target is None or target.state == ROLLED_BACK:
+            why = "was rolled back itself" if target else f"is not among the kept releases of {history.name}"
+            raise PlanError(f"release {number} {why}: choose another from 'flotilla history'")
+        return target
+    # one without changes has the units of the release before it
+    last = next((one for one in reversed(history.releases) if one.changes and one.state != ROLLED_BACK), current)
+    earlier = [
+        one for one in history.releases if last and one.number < last.number and one.state in (DEPLOYED, MONITORING)
+    ]
+    if not earlier:
+        raise PlanError(f"{history.name} has no earlier release that came up: deploy the version that you want")
+    return earlier[-1]
+
+
+def find_migration_errors(state: ClusterState, number: int) -> list[str]:
+    """Return an error if a release after this one has migrated data; also one that was rolled back has."""
+    hint = "restore the data first, or give --force if the older version works with them"
+    return [
+        f"release {one.number} has run the migration {', '.join(one.migrations)}, which a rollback does not undo:"
+        f" {hint}"
+        for one in state.application.releases
+        if one.number > number and one.migrations
+    ][-1:]

@@ -1,0 +1,81 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a client asks of the cluster: the body of ``POST /applications/NAME/plan`` and of ``/releases``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from ..common import codec
+from ..common.releases import ImagePin
+from .deployment import Deployment
+
+#: Bytes of a request as JSON, with the contents of all files.
+REQUEST_MAX = 64 * 2**20
+
+
+@dataclass(frozen=True)
+class Policy:
+    """How a release is rolled out, as the user has asked.
+
+    :ivar timeout: seconds that may pass until the next replica is up, unless a service needs more
+    :ivar monitor: seconds for which new replicas are watched, unless their service says otherwise
+    :ivar rollback: whether a release that fails is rolled back
+    :ivar new_volumes: whether services may begin without data that they have had, or that absent machines may have
+    :ivar adopt: whether to take the application over from docker compose on one of the machines
+    """
+
+    timeout: int = 300
+    monitor: int = 30
+    rollback: bool = True
+    new_volumes: bool = False
+    adopt: bool = False
+
+
+@dataclass(frozen=True)
+class Deploy:
+    """Run what a description says.
+
+    :ivar images: what the name of each image stands for
+    :ivar probe_image: an image with ``nc`` that machines have, to test their firewalls with
+    :ivar taken_over_on: the id of the machine on which the client has carried out the plan's takeover, or ""
+    """
+
+    deployment: Deployment
+    images: tuple[ImagePin, ...] = ()
+    probe_image: str = ""
+    taken_over_on: str = ""
+
+
+@dataclass(frozen=True)
+class RollBack:
+    """Return to the release with this number, or for 0 to the one before.
+
+    :ivar force: whether to do so although a migration has run since
+    """
+
+    number: int = 0
+    force: bool = False
+
+
+@codec.exact
+@dataclass(frozen=True)
+class ReleaseRequest:
+    """One of ``deploy``, ``roll_back``, ``scale`` and ``remove``, for the application that the path names.
+
+    :ivar base: the application's :attr:`~..common.releases.Application.base` as the client has seen it
+    :ivar token: chosen by the client, so that a request that is sent twice makes one release
+    :ivar scale: numbers of replicas, by the names of services
+    """
+
+    base: tuple[int, ...]
+    token: str
+    author: str = ""
+    commit: str = ""
+    policy: Policy = field(default_factory=Policy)
+    deploy: Deploy | None = None
+    roll_back: RollBack | None = None
+    scale: Mapping[str, int] = field(default_factory=dict)
+    remove: bool = False
