@@ -467,9 +467,7 @@ def test_an_update_is_taken_back_to_what_there_was() -> None:
     there = stored(units_of(WEB, "g"))
     there[1]["state"] = "loaded"
     plan = service_plan([{**WEB, "image": "example/web:2"}], there, "g")
-    assert plan.undo == [
-        {key: value for key, value in unit.items() if key != "after"} for unit in reversed(there)
-    ]
+    assert plan.undo == [{key: value for key, value in unit.items() if key != "after"} for unit in reversed(there)]
     assert "example/web:2" in plan.units[1]["content"]
 
 
@@ -778,7 +776,7 @@ def test_what_runs_once_is_over_when_it_has_ended_and_does_not_run_to_take_an_up
     assert (found["Service", "Type"], found["Service", "Restart"]) == (["oneshot"], ["no"])
     assert ("Service", "ExecReload") not in found
     back = service_plan([{**once, "image": "example/web:2"}], stored([unit]), "g").undo
-    assert back == [{"name": "web.service", "content": unit["content"], "state": "loaded"}]
+    assert back == [{**unit, "state": "loaded"}]
 
 
 def test_what_is_not_started_again_counts_as_up_when_it_has_ended() -> None:

@@ -254,3 +254,11 @@ def test_a_standby_needs_a_second_machine_and_volumes_of_its_own() -> None:
         "shop uses notes too"
         in service_plan([{**NOTES, "name": "reader", "external_volumes": ["notes"]}], **there).errors[0]
     )
+
+
+def test_a_job_is_fenced_with_the_single_service_whose_data_it_writes() -> None:
+    db = {"name": "db", "image": "x", "volumes": ["db:/db"], "constraints": {"single": True}}
+    job = {"name": "clean", "image": "x", "volumes": ["db:/db"], "schedule": "daily"}
+    beside = {"name": "web", "image": "x", "volumes": ["web:/web"], "constraints": {"machine_of": "db@1.service"}}
+    fenced = {one["name"] for one in service_plan([db, job, beside]).units if "OnPartition=stop" in one["content"]}
+    assert fenced == {"db@.service", "db@1.service", "clean.service", "clean.timer"}

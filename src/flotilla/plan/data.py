@@ -153,6 +153,7 @@ def with_data(services: Sequence[Service]) -> list[Service]:
         own = {one.name: own_data(one) for one in group}
         given_up = {name for one in group for name in _may_leave(one)}
         may_leave = all(given_up.issuperset(names) for names in own.values())
+        of_singles = [name.replace("%i", "1") for one in group if one.constraints.single for name in own[one.name]]
         for service in group:
             others = (name.replace("%i", "1") for key, names in own.items() if key != service.name for name in names)
             numbered = {name.replace("%i", "1") for name in own[service.name] if "%i" in name}
@@ -165,7 +166,12 @@ def with_data(services: Sequence[Service]) -> list[Service]:
             is_separate = is_separate and not {*data} <= {*map(posixpath.normpath, service.concurrent_volumes)}
             if data:
                 found[service.name] = replace(
-                    service, data=data, separate_data=is_separate, may_leave_data=may_leave, standby_seconds=seconds
+                    service,
+                    data=data,
+                    separate_data=is_separate,
+                    may_leave_data=may_leave,
+                    standby_seconds=seconds,
+                    has_single_data=any(overlaps(*pair) for pair in itertools.product(own[service.name], of_singles)),
                 )
     return [found.get(service.name, service) for service in services]
 

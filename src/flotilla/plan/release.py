@@ -57,6 +57,7 @@ _SHOWN_AS = {
     "data": "",
     "separate_data": "",
     "may_leave_data": "",
+    "has_single_data": "",
     "standby_seconds": "standby",
 }
 

@@ -377,6 +377,8 @@ class Service:
     """Whether each replica has its own of these, on its own machine."""
     may_leave_data: bool = False
     """Whether it starts without them when their machine is lost or drained."""
+    has_single_data: bool = False
+    """Whether it mounts data of a service with ``constraints.single``, and so is fenced with that."""
     standby_seconds: int = 0
     """The shortest ``standby`` of its deployment, if it has ``data``."""
     pinned_image: str = ""

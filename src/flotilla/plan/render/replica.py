@@ -125,7 +125,8 @@ def _fleet(service: Service) -> list[tuple[str, str]]:
         options += [("Affinity", service.affinity)] if service.affinity and (service.replicas or 1) == 1 else []
         options += [("MaxPerMachine", str(constraints.max_per_machine))] if constraints.max_per_machine else []
         options += _data(service)
-        options += [("OnPartition", "stop")] if constraints.single or service.standby_seconds else []
+        is_fenced = constraints.single or service.has_single_data or service.standby_seconds
+        options += [("OnPartition", "stop")] if is_fenced else []
         options += _moves(service)
     options += [("MemoryReservation", resources.memory.upper().rstrip("B"))] if resources.memory else []
     options += [("CPUReservation", f"{resources.cpus:g}")] if resources.cpus is not None else []
