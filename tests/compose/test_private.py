@@ -14,6 +14,8 @@ from support.lab import Lab, unchanged, words
 from support.shared import shared
 from support.wait import wait
 
+from flotilla.common.unit.records import FILES
+
 FILE = """
 name: own
 x-flotilla: {db: {restart_unhealthy: false}}
@@ -82,6 +84,9 @@ def test_it_has_no_port_on_its_machine_and_its_name_answers_without_the_firewall
 def test_a_password_in_a_health_check_is_in_no_unit(lab: Lab) -> None:
     for host in lab.hosts:
         assert not lab.on(host, "fleetctl cat own-db@1.service | cat - /run/fleet/units/* | grep canary || :")
+    spec = lab.on(database(lab), f"cat {FILES}/own/own-db-spec@*")
+    assert "health_test" in spec
+    assert "canary" not in spec
     assert "/tmp/canary" in lab.on(database(lab), "docker inspect --format '{{.Config.Healthcheck}}' own-db-1")
 
 

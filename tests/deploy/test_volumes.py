@@ -262,3 +262,10 @@ def test_a_job_is_fenced_with_the_single_service_whose_data_it_writes() -> None:
     beside = {"name": "web", "image": "x", "volumes": ["web:/web"], "constraints": {"machine_of": "db@1.service"}}
     fenced = {one["name"] for one in service_plan([db, job, beside]).units if "OnPartition=stop" in one["content"]}
     assert fenced == {"db@.service", "db@1.service", "clean.service", "clean.timer"}
+
+
+@pytest.mark.parametrize("keys", [{"global": True}, {"replicas": 0}])
+def test_a_volume_without_a_record_has_its_owner_too(keys: dict[str, object]) -> None:
+    first = service_plan([{"name": "logs", "image": "x", "volumes": ["spool:/spool"], **keys}])
+    (error,) = service_plan([{"name": "web", "image": "x", "volumes": ["spool:/spool"]}], first.units, "blog").errors
+    assert "spool, which belongs to the application shop" in error

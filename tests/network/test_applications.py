@@ -86,8 +86,11 @@ def test_every_name_answers_at_any_port_from_any_machine_and_keeps_its_address(m
             assert shop.ask(client, *places, kind=kind) == [*["db"] * 4, "three", "one", "-"], (client, kind)
     address = shop.resolve("one", "db")
     assert shop.resolve("three", "db") == address
-    # no process of ours, and no row, beside the containers
-    assert set(lab.on_all("pgrep -fc '^/usr/bin/python3.* /usr/lib/flotilla/[c]ontainer' || :").values()) == {"0\n"}
+    # no Python, no docker command and no row beside the containers
+    listed = "ps -e -o unit:80=,comm= | awk '/^shop-/ {print $2}'"
+    programs = {name for said in lab.on_all(listed).values() for name in said.split()}
+    assert programs
+    assert not {name for name in programs if name.startswith(("python", "docker"))}
     assert len(lab.fleetctl("list-units --no-legend").splitlines()) == 4
 
     shop.deploy({**services, "db": {**db, "environment": {"NAME": "new"}}}, {"db": 3, "one": 1, "two": 2, "three": 3})

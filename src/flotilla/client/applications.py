@@ -107,7 +107,7 @@ class Cluster:
                 raise UnreachableError(f"fleetd cannot do this now: {message or 'it gave no reason'}")
             if status == protocol.REFUSED:
                 raise VersionError(message)
-            if status == 422:
+            if status in (400, 413, 422):
                 raise RejectedError(message)
             if status >= 300:
                 raise CtlError(message or f"fleetd answered {status} without a reason; its log may say why")

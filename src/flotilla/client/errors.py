@@ -19,7 +19,7 @@ class VersionError(CtlError):
 
 
 class RejectedError(CtlError):
-    """fleetd has not stored a release, for the reason given."""
+    """fleetd has found a request invalid, and has not carried it out."""
 
 
 class UsageError(Exception):

@@ -38,6 +38,8 @@ def _list_stored(state: ClusterState) -> Iterator[_Owned]:
         units.setdefault(unit.application, []).append(unit)
     for name, own in units.items():
         volumes = {one.name for one in state.volumes if name and own and one.application == name}
+        # the volumes of global services have no records, nor those of replicas that have not run yet
+        volumes |= _list_mounted(own).keys() - {one.name for one in state.volumes}
         yield _Owned(name, own, state.networks.get(name, NO_NETWORK).routes, volumes)
 
 

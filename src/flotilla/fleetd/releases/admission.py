@@ -46,7 +46,11 @@ class Admission:
         """Return what a request would do to an application, or why it would be refused. Nothing is changed."""
         if errors := await asyncio.to_thread(planner.validate_request, name, request, time.time()):
             return ReleasePlan(errors=tuple(errors))
-        return await self._plan(request, await _list_files(request), await self._store.read_snapshot(name))
+        snapshot = await self._store.read_snapshot(name)
+        plan = await self._plan(request, await _list_files(request), snapshot)
+        if plan.takeover:  # the client is about to stop containers for it
+            _check_versions(snapshot.image)
+        return plan
 
     async def release(self, name: str, request: ReleaseRequest) -> Application:
         """Plan a request, store its release, and return the new history. Raises PlanError if it is refused.
@@ -62,15 +66,18 @@ class Admission:
                 return snapshot.state.application
             if history := await self._try_release(request, files, snapshot):
                 return history
-        raise ConflictError(f"other releases came first during {ATTEMPTS} attempts to store this one: deploy again")
+        raise PlanError(f"other releases came first during {ATTEMPTS} attempts to store this one: deploy again")
 
     async def _try_release(
         self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot
     ) -> Application | None:
         """Return the new history, or None if the cluster has changed since the snapshot."""
         _check_versions(snapshot.image)
-        if holder := snapshot.state.application.lock_holder:
-            raise ConflictError(holder.in_progress(snapshot.state.application.name))
+        application = snapshot.state.application
+        if holder := application.lock_holder:
+            raise ConflictError(holder.in_progress(application.name))
+        if request.base != application.base:
+            raise ConflictError(f"{application.name} was deployed or rolled back while this was planned: deploy again")
         plan = await self._plan(request, files, snapshot)
         if plan.refusals:
             raise PlanError(*plan.refusals)
@@ -91,13 +98,10 @@ class Admission:
 
     async def _plan(self, request: ReleaseRequest, files: Sequence[ClusterFile], snapshot: Snapshot) -> ReleasePlan:
         """Plan, and again with the machines' reports if the release needs anything new of them."""
-        application = snapshot.state.application
-        if request.base != application.base:
-            raise ConflictError(f"{application.name} was deployed or rolled back while this was planned: deploy again")
         known = await self._read_known(request, files, snapshot)
         plan = await asyncio.to_thread(planner.plan_request, request, known)
         if question := planner.choose_preflight(request, plan, known.state):
-            reports = await self._ask(application.name, request, question)
+            reports = await self._ask(known.state.application.name, request, question)
             plan = await asyncio.to_thread(planner.plan_request, request, replace(known, reports=reports))
         return plan
 
