@@ -3,7 +3,6 @@
 name: gallery
 
 x-django: &django
-  image: gallery
   build:
     context: ./app
     args: {BASE: "${BASE:-debian:12-slim}"}

@@ -46,7 +46,7 @@ class ActionModule(ActionBase):
         folder = action._make_tmp_path()
         try:
             if missing:
-                build_on_host(action, Build(key="", **asked))
+                build_on_host(action, Build(**asked))
             image = action._connection._shell.join_path(folder, "image.tar.gz")
             run_on_host(action, f"docker save {name}", f"docker save {name} | gzip -1 >{shlex.quote(image)}")
             number, archive = tempfile.mkstemp(prefix="flotilla-image-", suffix=".tar.gz")

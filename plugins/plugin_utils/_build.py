@@ -12,7 +12,7 @@ from . import _package  # noqa: F401  # pylint: disable=unused-import
 
 # isort: split
 from ...src.flotilla.client.errors import CtlError
-from ...src.flotilla.compose.context import Context
+from ...src.flotilla.compose.context import pack
 from ...src.flotilla.deploy.build import build_script, note_script
 from ...src.flotilla.spec.deployment import Build
 
@@ -36,10 +36,10 @@ def build_on_host(action: t.Any, build: Build, temporary: bool = False) -> None:
     remote = shell.join_path(shell.tmpdir or action._make_tmp_path(), "context.tar")
     with tempfile.NamedTemporaryFile(prefix="flotilla-context-") as packed:
         try:
-            Context(build.src, build.dockerfile, build.inline).pack(t.cast("t.IO[bytes]", packed))
+            pack(build, t.cast("t.IO[bytes]", packed))
         except OSError as error:
             raise CtlError(f"cannot read {error.filename}: {error.strerror}") from None
         packed.flush()
         action._transfer_file(packed.name, remote)
     script = f"{build_script(build)} <{shell.quote(remote)}{f'; {note_script(build)}' if temporary else ''}"
-    run_on_host(action, f"The build of {build.name}", script)
+    run_on_host(action, f"The build of {build.image or build.name}", script)

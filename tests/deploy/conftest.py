@@ -21,4 +21,5 @@ def program() -> Path:
 @pytest.fixture
 def files(program: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Files:
     monkeypatch.setenv("PATH", f"{program}:{os.environ['PATH']}")
+    monkeypatch.setattr("flotilla.compose.program.find_newer_compose", lambda _path: None)  # no download
     return Files(tmp_path)

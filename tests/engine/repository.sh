@@ -56,6 +56,7 @@ for version; do
     pack docker-ce-cli "5:$version-1~debian" libc6
 done
 pack containerd.io 1.7.28-1~debian libc6,libseccomp2
+pack docker-buildx-plugin 0.29.1-1~debian ""
 pack busybox-static 99:1-1 ""
 
 sign() { gpg --batch --quiet --yes --local-user "$1" "$2" --output "$4" "$3"; }

@@ -25,9 +25,11 @@ from flotilla.cli.flotilla.context import Context
 from flotilla.client.applications import Cluster
 from flotilla.common.machine_requests import Image
 from flotilla.common.network import READY, UNHEALTHY, Endpoint, Link
+from flotilla.common.releases import ClusterMachine
 from flotilla.common.unit import actions
 from flotilla.fleetd.host.systemd import ActiveState
 from flotilla.fleetd.releases import rollout
+from flotilla.spec.deployment import Build
 
 MIGRATION = "migrate: {image: 'migrate:%s', deploy: {mode: replicated-job}}"
 
@@ -109,24 +111,64 @@ def test_a_version_whose_health_is_not_known_is_rolled_back(shop: Shop) -> None:
     assert set(shop.cluster.running().values()) == {"web:1"}
 
 
-def test_a_built_image_reaches_all_machines_and_one_that_lacks_it_later(
-    shop: Shop, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    built = shop.cluster.built
-    monkeypatch.setattr(releases, "_build", lambda _context, build, machine: built[machine.id[0]].add(build.name))
-    (shop.folder / "Dockerfile").write_text("FROM x")
-    assert shop.up(1, "api: {build: .}").count("Building shop-api:") == 1
-    assert built["a"] == built["b"] == built["c"] != set()
-    late = shop.cluster.machines[2].id
+@pytest.fixture
+def builds(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The images that were built. The content of each is the first word of the Dockerfile."""
+    done = []
 
-    def labels() -> list[str]:
-        return [key for one in shop.cluster.run(shop.cluster.api.machines()) if one.id == late for key in one.metadata]
+    def build(_context: object, wanted: Build, machine: ClusterMachine) -> None:
+        shop.cluster.built[machine.id[0]].add(wanted.name)
+        shop.cluster.images[wanted.name] = Image(
+            "sha256:1", content=(shop.folder / "Dockerfile").read_text().split()[0]
+        )
+        done.append(wanted.image)
 
-    (label,) = labels()
-    built["c"].clear()
-    shop.cluster.run(shop.cluster.api.patch_metadata([(late, label, "")]))
-    wait("the machine's label", SECONDS, labels, pause=0.05)
-    assert built["c"] == {name for name in built["a"] if name.startswith("shop-api:")} != set()
+    monkeypatch.setattr(releases, "_build", build)
+    (shop.folder / "Dockerfile").write_text("one")
+    (shop.folder / ".dockerignore").write_text("*")  # the cluster's own files are in this folder too
+    return done
+
+
+def test_a_built_image_reaches_all_machines_and_only_another_result_is_a_release(shop: Shop, builds: list[str]) -> None:
+    built, name = shop.cluster.built, "shop-api:flotilla-one"
+    assert "Copied shop-api to 1 machine," in shop.up(1, "api: {build: .}")
+    wait(
+        "the leader's copy", SECONDS, lambda: all(one.metadata for one in shop.cluster.run(shop.cluster.api.machines()))
+    )
+    built["c"].remove(name)
+    shop.ok("up")
+    assert (len(builds), name in built["c"]) == (1, True)
+    for text, count in (("one # a comment", 1), ("two", 2)):
+        (shop.folder / "Dockerfile").write_text(text)
+        shop.ok("up")
+        shop.ok("up")
+        assert (len(builds), len(shop.cluster.states())) == (count + 1, count)
+
+
+@pytest.mark.usefixtures("builds")
+def test_a_release_waits_for_a_copy_that_the_leader_makes(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("flotilla.deploy.images.choose_receivers", lambda *_arguments: [])
+    monkeypatch.setattr("flotilla.common.unit.actions._UNPLACED_SECONDS", 0)
+    monkeypatch.setattr("flotilla.fleetd.releases.images.COPIES_AT_ONCE", 1)
+    shop.up(1, "api: {build: ., deploy: {replicas: 3, placement: {max_replicas_per_node: 1}}}")
+    assert all("shop-api:flotilla-one" in names for names in shop.cluster.built.values())
+
+
+def test_a_published_image_is_run_until_a_build_is_asked_for(shop: Shop, builds: list[str]) -> None:
+    shop.cluster.images |= {"api:1": None, "own:1": None}
+    shop.cluster.registry |= {"api:1": Image("sha256:2", ("api@sha256:22",))}
+    shop.up(1, "api: {image: 'api:1', build: missing}")
+    assert "missing" in shop.refused("up", "--build")
+    shop.write(1, "api: {image: 'api:1', build: .}")
+    shop.ok("up", "--build")
+    shop.ok("up")
+    assert (builds, len(shop.cluster.states())) == (["api:1"], 2)
+    shop.up(1, "api: {image: 'api:1', build: ., pull_policy: always}")
+    assert (builds, len(shop.cluster.states())) == (["api:1"], 3)
+    assert "cannot pull own:1" in shop.up(1, "api: {image: 'own:1', build: .}")
+    shop.up(1, "api: {image: 'own:1', build: ., pull_policy: build}")
+    shop.ok("up")
+    assert (builds[1:], len(shop.cluster.states())) == (["own:1"] * 3, 4)
 
 
 def test_nothing_is_removed_or_rolled_back_by_a_slip(shop: Shop) -> None:

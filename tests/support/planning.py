@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 
 from flotilla.client.applications import Cluster, FileContent, Json
 from flotilla.common import codec, releases
+from flotilla.common.image_names import is_kept_name
 from flotilla.common.machine_calls import (
     CheckLego,
     FindUnknownHosts,
@@ -118,7 +119,7 @@ class StillCluster(Cluster):
     def read(self, application: str, request: MachineRequest) -> tuple[ClusterState, Sequence[MachineReport]]:
         call = request.find(InspectImages)
         assert call
-        images = {name: self.images.get(name, Image("")) for name in call.images}
+        images = {name: self.images.get(name, Image("", content="built" * is_kept_name(name))) for name in call.images}
         reports = [
             one if one.unreachable else one.with_result(InspectImages, one.get(InspectImages) or images)
             for one in self.reports
@@ -127,9 +128,10 @@ class StillCluster(Cluster):
 
     def ask(self, *requests: MachineRequest) -> list[MachineReport]:
         self.requests += requests
-        return [
-            one for request in requests for one in self.reports if one.machine in (request.machines or [one.machine])
-        ]
+        calls = filter(None, (request.find(InspectImages) for request in requests))
+        built = {name: Image("") for call in calls for name in call.images if name.endswith("-built")}
+        reports = [one.with_result(InspectImages, built) if built else one for one in self.reports]
+        return [one for request in requests for one in reports if one.machine in (request.machines or [one.machine])]
 
     def volume_statuses(self) -> Sequence[VolumeStatus]:
         return ()

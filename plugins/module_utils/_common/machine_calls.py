@@ -98,6 +98,17 @@ class FetchImages(Call[int]):
 
 
 @dataclass(frozen=True)
+class MeasureFetch(Call[int]):
+    """Return how many bytes of an image have arrived, uncompressed; 0 unless the machine is fetching it."""
+
+    name = "measure-fetch"
+    seconds = QUICK_SECONDS
+    empty = 0
+
+    image: str
+
+
+@dataclass(frozen=True)
 class ProvideImages(Call[None]):
     """Get images from wherever they are: another machine, or else their registry."""
 

@@ -154,6 +154,7 @@ class Image:
     :ivar content: a hash of its layers and settings, which depends neither on the store nor on when it was made
     :ivar ports: that it exposes, such as ``80/tcp``
     :ivar volumes: folders for which the engine makes a volume
+    :ivar size: in bytes, as the engine counts it
     """
 
     id: str
@@ -164,6 +165,7 @@ class Image:
     volumes: tuple[str, ...] = ()
     architecture: str = ""
     invents_digests: bool = False
+    size: int = 0
 
     @classmethod
     def from_inspection(cls, known: Mapping[str, Any]) -> Image:
@@ -182,6 +184,7 @@ class Image:
             known.get("Architecture") or "",
             # Only podman has the first field, and only in containerd's store is a digest the id.
             "Digest" in known or any(digest.endswith(f"@{known['Id']}") for digest in digests),
+            known.get("Size") or 0,
         )
 
 

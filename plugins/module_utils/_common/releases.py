@@ -50,7 +50,7 @@ def certificates_group(application: str) -> str:
 
 
 def image_label(application: str, image: str) -> str:
-    """Return the metadata key of the machines that have an image which was built for an application."""
+    """Return the metadata key of the machines that have an application's image which is in no registry."""
     return f"{BUILT}{application}.{hashlib.sha256(image.encode()).hexdigest()[:8]}"
 
 
@@ -82,7 +82,7 @@ class ImagePin:
     :ivar stale: ids of older images that some machines still have under the name
     :ivar ports: that the image exposes, such as ``80/tcp``
     :ivar volumes: folders for which the engine makes a volume
-    :ivar built: whether it was built for the release; its tag is a hash of its sources, and needs no pin
+    :ivar built_from: the tag that is a hash of its sources; "" unless a deployment has built it
     """
 
     reference: str
@@ -91,7 +91,7 @@ class ImagePin:
     stale: tuple[str, ...] = ()
     ports: tuple[str, ...] = ()
     volumes: tuple[str, ...] = ()
-    built: bool = False
+    built_from: str = ""
 
 
 @dataclass(frozen=True)

@@ -241,7 +241,7 @@ def recipes(origin: Origin) -> dict[str, Image]:
     """The layers by kind, each with the hash of everything it is made from."""
     system = first_layer(origin, "system", packages.SYSTEM, _SYSTEM_SCRIPT).parts
     # Debian 12 has docker's command in docker.io.
-    roles = packages.ROLES if origin.suite == "bookworm" else (*packages.ROLES, "docker-cli")
+    roles = packages.ROLES if origin.suite == "bookworm" else (*packages.ROLES, "docker-cli", "docker-buildx")
     vagrant, libvirt = (script.replace("KEY", packages.VAGRANT_KEY) for script in (_VAGRANT_SCRIPT, _LIBVIRT_SCRIPT))
     layers: list[Mapping[str, Any]] = [
         system,

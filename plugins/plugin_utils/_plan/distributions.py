@@ -20,8 +20,12 @@ SELF_UPDATING = {FLATCAR: 4081, FEDORA_COREOS: 41}
 NAMES: dict[str, dict[str, list[str]]] = {
     # its docker-compose is version 1; the name is Ubuntu's
     r"debian 12": {"docker-compose-v2": []},
-    # docker.io only recommends its command; testing has no version
-    r"debian (1[3-9])?": {"docker.io": ["docker.io", "docker-cli"], "docker-compose-v2": ["docker-compose"]},
+    # docker.io only recommends its command and BuildKit; testing has no version
+    r"debian (1[3-9])?": {
+        "docker.io": ["docker.io", "docker-cli", "docker-buildx"],
+        "docker-compose-v2": ["docker-compose"],
+    },
+    r"ubuntu .*": {"docker.io": ["docker.io", "docker-buildx"]},
 }
 
 

@@ -26,6 +26,9 @@ IMAGE = re.compile(r"[a-z0-9]+([._/-]+[a-z0-9]+)*(:[A-Za-z0-9_][A-Za-z0-9_.-]{0,
 
 File = dict[str, t.Any]
 
+#: BuildKit in docker's own repository. Its versions are not those of docker.
+_BUILDX = "docker-buildx-plugin"
+
 
 @dataclasses.dataclass(frozen=True)
 class Repository:
@@ -272,9 +275,9 @@ class Machine:
             return None
         names = asked.repository_packages
         if names is None:
-            names = ["docker-ce", "docker-ce-cli", "containerd.io"]
+            names = ["docker-ce", "docker-ce-cli", "containerd.io", _BUILDX]
             names += ["docker-ce-rootless-extras"] if asked.rootless_user else []
-        versions = {name: asked.version for name in names if name != "containerd.io"}
+        versions = {name: "" if name == _BUILDX else asked.version for name in names if name != "containerd.io"}
         versions |= {"containerd.io": asked.containerd_version} if "containerd.io" in names else {}
         codename = self.host.facts.get("os", {}).get("codename", "")
         suite = codename if asked.repository_suite is None else asked.repository_suite
@@ -434,7 +437,7 @@ class Machine:
 
     def service(self, repository: Repository | None) -> dict[str, t.Any]:
         asked = self.asked
-        sums = [name for name in repository.packages if not name.endswith("-cli")] if repository else []
+        sums = [name for name in repository.packages if not name.endswith(("-cli", "-plugin"))] if repository else []
         rules = self.rules_check()
         probe = {
             "type": "command",

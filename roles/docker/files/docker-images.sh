@@ -3,12 +3,16 @@
 # role flotilla.cluster.docker.
 #
 # Each is noted in an empty file: what was pulled by its id, what was built by its name, with "+" for "/". "docker-images
-# ID|NAME..." notes images, and "docker-images --daily" only starts the day's pass.
-# docker refuses to remove what a container still has, even
-# one that is stopped, and what has another name or images on top of it.
+# ID|NAME..." notes images, and "docker-images --daily" only starts the day's pass. "docker-images --make-room" is for
+# a disk that fills: it waits an hour in place of a week, and also trims the cache of builds.
+# docker refuses to remove what a container still has, even one
+# that is stopped, and what has another name or images on top of it.
 set -u
 notes=/var/lib/flotilla/images
-if [ $# -gt 0 ]; then
+urgent=
+if [ "${1-}" = --make-room ]; then
+    urgent=yes
+elif [ $# -gt 0 ]; then
     mkdir -p "$notes"
     for image; do
         [ "$image" = --daily ] || : >"$notes/$(echo "${image#sha256:}" | tr / +)"
@@ -33,6 +37,8 @@ units() {
 cd "$notes" 2>/dev/null || exit 0
 for note in *; do
     [ -e "$note" ] || continue
+    # a deployment notes its images before it stores its release
+    [ -z "$urgent" ] || [ -n "$(find "$note" -mmin +60)" ] || continue
     case $note in
     *:*) image=$(echo "$note" | tr + /) ;;
     *) image=sha256:$note ;;
@@ -48,9 +54,9 @@ for note in *; do
     fi
     if [ -n "$named$(docker ps --all --quiet --filter "ancestor=${image#sha256:}")" ]; then
         : >"$note"
-    elif [ ! -s "$note" ]; then
+    elif [ -z "$urgent" ] && [ ! -s "$note" ]; then
         echo "unused since this was written" >"$note"
-    elif [ -n "$(find "$note" -mmin +10080)" ]; then
+    elif [ -n "$urgent$(find "$note" -mmin +10080)" ]; then
         if said=$(docker image rm "$image" 2>&1) || [ -z "${said##*No such image*}" ] || [ -z "${said##*image not known*}" ]; then
             rm "$note"
         else
@@ -58,3 +64,7 @@ for note in *; do
         fi
     fi
 done
+# BuildKit's cache holds the layers of removed images too. podman has no such cache, and would remove others' images.
+if [ -n "$urgent" ] && ! docker --version | grep -q podman; then
+    docker builder prune --force --keep-storage=1GB >/dev/null
+fi

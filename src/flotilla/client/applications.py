@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, Protocol, TypeVar
+from contextlib import AbstractContextManager
+from typing import Any, NamedTuple, Protocol, TypeVar, runtime_checkable
 from urllib.parse import urlencode
 
 from ..common import codec, protocol
@@ -46,6 +47,13 @@ class Transport(Protocol):
 
     def send(self, requests: Sequence[Request]) -> list[tuple[int, Json]]:
         """Return status and body of each answer, up to the first error. Raises UnreachableError."""
+
+
+@runtime_checkable
+class ParallelTransport(Protocol):
+    """A transport that can open a second connection to its fleetd."""
+
+    def open_another(self) -> AbstractContextManager[Transport]: ...
 
 
 class FileContent(Protocol):
@@ -132,6 +140,13 @@ class Cluster:
         """Have machines answer requests, one request after the other."""
         answers = self._send(*map(_machine_request, requests))
         return [report for answer in answers for report in _read_reports(answer)]
+
+    def ask_meanwhile(self, request: MachineRequest) -> list[MachineReport]:
+        """Have machines answer while another thread waits in :meth:`ask`. Only a ParallelTransport gives reports."""
+        if not isinstance(self._transport, ParallelTransport):
+            return []
+        with self._transport.open_another() as transport:
+            return Cluster(transport).ask(request)
 
     def store_files(self, application: str, files: Sequence[FileContent]) -> None:
         self._send(*_file_requests(application, files))

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Iterable, Sequence
+from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 from ..common.unit.name import append_suffix
@@ -96,6 +97,10 @@ class Session:
             if answers[-1][0] >= 300:
                 break
         return answers
+
+    def open_another(self) -> closing[Session]:
+        """Return a session with the same options and a connection of its own, for another thread."""
+        return closing(Session(self.options))
 
     def mend(self) -> None:
         """For what goes on for long: when the tunnel has ended, the next request opens another one."""

@@ -2,11 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Folders of the controller that images are built from."""
+"""Packs the folders that an image is built from into one archive, and hashes them."""
 
 from __future__ import annotations
 
-import dataclasses
 import hashlib
 import io
 import os
@@ -14,62 +13,88 @@ import re
 import tarfile
 import typing as t
 
-#: Name of a Dockerfile that the compose file holds itself.
-INLINE = ".flotilla.Dockerfile"
+from ..spec.deployment import Build
+
+#: The archive's two folders. A machine unpacks the second into its memory.
+FILES, SECRETS = "files", "secrets"
 
 
-@dataclasses.dataclass(frozen=True)
-class Context:
-    """What ``docker build`` gets.
+def name_folder(build: Build, number: int = 0) -> str:
+    """Return the name below FILES of the build's context (0), or of one of its further ones."""
+    # BuildKit remembers a folder by its name, and takes files of the same size and time for unchanged
+    return f"{hashlib.sha256(build.name.encode()).hexdigest()[:12]}-{number}"
 
-    :ivar dockerfile: path of the Dockerfile below the folder
-    :ivar inline: its text, "" when it is in the folder
+
+def name_dockerfile(build: Build) -> str:
+    """Return the path below FILES of the build's Dockerfile. It is outside the context, so that no COPY finds it."""
+    return f"{name_folder(build)}.d/Dockerfile"
+
+
+def pack(build: Build, stream: t.IO[bytes], for_hash: bool = False) -> None:
+    """Write all that a build needs as a tar archive. Raises OSError.
+
+    :param for_hash: whether to leave out secrets, and what differs between two checkouts of one commit
     """
+    dockerfile = os.path.join(build.src, build.dockerfile)
+    with tarfile.open(fileobj=stream, mode="w|", format=tarfile.GNU_FORMAT) as archive:
+        for number, folder in enumerate([build.src, *build.contexts.values()]):
+            own = [] if number or build.inline else [f"{dockerfile}.dockerignore"]
+            for name in (".", *_list_files(folder, _read_rules(*own, os.path.join(folder, ".dockerignore")))):
+                target = os.path.normpath(f"{FILES}/{name_folder(build, number)}/{name}")
+                _add_file(archive, os.path.join(folder, name), target, for_hash)
+        with io.BytesIO(build.inline.encode()) if build.inline else open(dockerfile, "rb") as file:
+            _add_bytes(archive, f"{FILES}/{name_dockerfile(build)}", file.read())
+        # this overrides the context's .dockerignore, which is applied already or was overridden by the user
+        _add_bytes(archive, f"{FILES}/{name_dockerfile(build)}.dockerignore", b"# nothing\n")
+        for number, text in enumerate(() if for_hash else build.secrets.values()):
+            _add_bytes(archive, f"{SECRETS}/{number}", text.encode("utf-8", "surrogateescape"))
 
-    folder: str
-    dockerfile: str = "Dockerfile"
-    inline: str = ""
 
-    def pack(self, stream: t.IO[bytes], with_times: bool = True) -> None:
-        """Write all of it as a tar archive. Without times the same files give the same bytes. Raises OSError."""
-        # docker takes an archive that begins with a header of the newer format for a Dockerfile
-        with tarfile.open(fileobj=stream, mode="w|", format=tarfile.GNU_FORMAT) as archive:
-            for name in self._names():
-                entry = t.cast("tarfile.TarInfo | None", archive.gettarinfo(os.path.join(self.folder, name), name))
-                if entry is None:  # a socket, which docker leaves out too
-                    continue
-                entry.uid = entry.gid = 0
-                entry.uname = entry.gname = ""
-                entry.mode = 0o755 if entry.mode & 0o100 else 0o644
-                entry.mtime = int(entry.mtime) if with_times else 0
-                if entry.isreg():
-                    with open(os.path.join(self.folder, name), "rb") as file:
-                        archive.addfile(entry, file)
-                else:
-                    archive.addfile(entry)
-            if self.inline:
-                text = self.inline.encode()
-                entry = tarfile.TarInfo(INLINE)
-                entry.size = len(text)
-                archive.addfile(entry, io.BytesIO(text))
+def hash_sources(build: Build) -> str:
+    """Return a hash of the files and options of a build that has no name yet. Raises OSError."""
+    summed = _Sum()
+    pack(build, t.cast("t.IO[bytes]", summed), for_hash=True)
+    summed.write("\0".join([*build.options, *build.contexts, *build.secrets]).encode())
+    return summed.sum.hexdigest()[:12]
 
-    def digest(self, *texts: str) -> str:
-        """Return a hash of the packed folder and of these build options, for the image's tag. Raises OSError."""
-        summed = _Sum()
-        self.pack(t.cast("t.IO[bytes]", summed), with_times=False)
-        summed.write("\0".join([self.dockerfile, *texts]).encode())
-        return summed.sum.hexdigest()[:12]
 
-    def _names(self) -> t.Iterator[str]:
-        """Paths below the folder, without those that its .dockerignore names."""
-        rules = _rules(self.folder, self.dockerfile)
-        keeps_some = any(keep for _pattern, keep in rules)
-        for folder, folders, files in os.walk(self.folder, onerror=_fail):
-            below = os.path.relpath(folder, self.folder)
-            names = {name: os.path.normpath(os.path.join(below, name)) for name in sorted([*folders, *files])}
-            kept = {name: path for name, path in names.items() if not _is_ignored(path, rules)}
-            yield from kept.values()
-            folders[:] = [name for name in sorted(folders) if name in kept or keeps_some]
+def _add_file(archive: tarfile.TarFile, path: str, name: str, for_hash: bool) -> None:
+    entry = t.cast("tarfile.TarInfo | None", archive.gettarinfo(path, name))
+    if entry is None:  # a socket, which docker leaves out too
+        return
+    entry.uid = entry.gid = 0
+    entry.uname = entry.gname = ""
+    if for_hash:
+        # the usual umasks, 022 and 002, differ in one bit; the mode of the context itself reaches no image
+        entry.mtime, entry.mode = 0, 0 if entry.issym() or path.endswith("/.") else entry.mode & 0o757
+    if entry.isreg():
+        with open(path, "rb") as file:
+            archive.addfile(entry, file)
+    else:
+        archive.addfile(entry)
+
+
+def _add_bytes(archive: tarfile.TarFile, name: str, content: bytes) -> None:
+    entry = tarfile.TarInfo(name)
+    entry.size = len(content)
+    archive.addfile(entry, io.BytesIO(content))
+
+
+def _list_files(top: str, rules: t.Sequence[tuple[re.Pattern[str], bool]]) -> t.Iterator[str]:
+    """Yield the paths below a folder, without those that the rules ignore."""
+    keeps_some = any(keep for _pattern, keep in rules)
+
+    def fail(error: OSError) -> None:
+        # an ignored folder, such as a database's, is entered only to look for exceptions
+        if error.filename == top or not _is_ignored(os.path.relpath(error.filename, top), rules):
+            raise error
+
+    for folder, folders, files in os.walk(top, onerror=fail):
+        below = os.path.relpath(folder, top)
+        names = {name: os.path.normpath(os.path.join(below, name)) for name in sorted([*folders, *files])}
+        kept = {name: path for name, path in names.items() if not _is_ignored(path, rules)}
+        yield from kept.values()
+        folders[:] = [name for name in sorted(folders) if name in kept or keeps_some]
 
 
 class _Sum:
@@ -83,22 +108,13 @@ class _Sum:
         return len(data)
 
 
-def _fail(error: OSError) -> None:
-    raise error
-
-
-def _rules(folder: str, dockerfile: str) -> list[tuple[re.Pattern[str], bool]]:
-    """Patterns of .dockerignore with whether they keep what they match; the last one that matches counts."""
-    for name in (f"{dockerfile}.dockerignore", ".dockerignore"):
-        if os.path.exists(path := os.path.join(folder, name)):
-            with open(path, encoding="utf-8") as file:
-                lines = [line.strip() for line in file]
-            break
-    else:
+def _read_rules(*paths: str) -> list[tuple[re.Pattern[str], bool]]:
+    """Return the patterns in the first of these files that exists, each with whether it keeps what it matches."""
+    if not (path := next(filter(os.path.exists, paths), "")):
         return []
-    rules = [(line.lstrip("!").strip().strip("/"), line.startswith("!")) for line in lines if line[:1] not in ("", "#")]
-    # the Dockerfile itself is always sent
-    return [(_pattern(text), keep) for text, keep in [*rules, (dockerfile, True)]]
+    with open(path, encoding="utf-8-sig", errors="surrogateescape") as file:
+        lines = [line for line in map(str.strip, file) if line[:1] not in ("", "#")]
+    return [(_pattern(os.path.normpath(line.lstrip("!").strip()).strip("/")), line[0] == "!") for line in lines]
 
 
 def _pattern(text: str) -> re.Pattern[str]:

@@ -36,7 +36,39 @@ _ADDRESS = Key(
     "no effect, with a warning: the service's name leads to a fixed address. Refused if a service's settings or files"
     " hold the address, or the network has no `ipam`"
 )
-_BUILDKIT = _refused("build the image yourself and set only `image`")
+
+#: The keys of ``build`` that are options of ``docker build``; that have no effect, and why; and that are refused.
+BUILD_OPTIONS = {
+    "args": "--build-arg",
+    "extra_hosts": "--add-host",
+    "labels": "--label",
+    "network": "--network",
+    "no_cache": "--no-cache",
+    "no_cache_filter": "--no-cache-filter",
+    "platforms": "--platform",
+    "pull": "--pull",
+    "shm_size": "--shm-size",
+    "target": "--target",
+    "ulimits": "--ulimit",
+}
+BUILD_IGNORED = {
+    **dict.fromkeys(("cache_from", "cache_to"), "the machine that builds keeps its own cache"),
+    **dict.fromkeys(("provenance", "sbom", "tags"), "the image is pushed to no registry"),
+}
+BUILD_REFUSED = {
+    **dict.fromkeys(("entitlements", "privileged"), "build the image yourself and set only `image`"),
+    "isolation": _WINDOWS.text,
+    "ssh": "give the key in `build.secrets`, or build the image yourself and set only `image`",
+}
+_BUILD_TEXTS = {
+    **{key: f"`docker build {option}`" for key, option in BUILD_OPTIONS.items()},
+    **{key: f"no effect, with a warning: {reason}" for key, reason in BUILD_IGNORED.items()},
+    **{key: f"**refused** if the image is built: {hint}" for key, hint in BUILD_REFUSED.items()},
+    "additional_contexts": "`docker build --build-context`, which docker 20.10 lacks. `service:NAME` is refused",
+    "context": "a folder, without what `.dockerignore` names. No URL",
+    "platforms": "`docker build --platform`; of several, the service's `platform` or that of the machine",
+    "secrets": "`docker build --secret`; the cluster does not store them",
+}
 
 #: "*" stands for a name. A key that is not listed goes with the one above it.
 KEYS: dict[str, Key] = {
@@ -77,30 +109,8 @@ KEYS: dict[str, Key] = {
     "services.*.blkio_config.device_read_iops": _option("--device-read-iops"),
     "services.*.blkio_config.device_write_bps": _option("--device-write-bps"),
     "services.*.blkio_config.device_write_iops": _option("--device-write-iops"),
-    "services.*.build": Key("the image is built on one machine, from which the others fetch it"),
-    "services.*.build.additional_contexts": _BUILDKIT,
-    "services.*.build.args": Key("`docker build --build-arg`"),
-    "services.*.build.cache_from": Key("no effect"),
-    "services.*.build.cache_to": Key("no effect"),
-    "services.*.build.context": Key("a folder beside the compose file, without what `.dockerignore` names. No URL"),
-    "services.*.build.entitlements": _BUILDKIT,
-    "services.*.build.extra_hosts": Key("`docker build --add-host`"),
-    "services.*.build.isolation": _WINDOWS,
-    "services.*.build.labels": Key("`docker build --label`"),
-    "services.*.build.network": Key("`docker build --network`"),
-    "services.*.build.no_cache": Key("no effect: it is built only when something has changed"),
-    "services.*.build.no_cache_filter": Key("no effect: it is built only when something has changed"),
-    "services.*.build.platforms": _BUILDKIT,
-    "services.*.build.privileged": _BUILDKIT,
-    "services.*.build.provenance": Key("no effect"),
-    "services.*.build.pull": Key("no effect"),
-    "services.*.build.sbom": Key("no effect"),
-    "services.*.build.secrets": _BUILDKIT,
-    "services.*.build.shm_size": Key("`docker build --shm-size`"),
-    "services.*.build.ssh": _BUILDKIT,
-    "services.*.build.tags": Key("no effect: the tag identifies what the image was built from"),
-    "services.*.build.target": Key("`docker build --target`"),
-    "services.*.build.ulimits": Key("`docker build --ulimit`"),
+    "services.*.build": Key("the image is [built on one machine](builds.md), from which the others fetch it"),
+    **{f"services.*.build.{key}": Key(text) for key, text in sorted(_BUILD_TEXTS.items())},
     "services.*.cap_add": _option("--cap-add"),
     "services.*.cap_drop": _option("--cap-drop"),
     "services.*.cgroup": _option("--cgroupns"),
@@ -209,7 +219,9 @@ KEYS: dict[str, Key] = {
     "services.*.privileged": _option("--privileged"),
     "services.*.profiles": Key("docker compose resolves it; `COMPOSE_PROFILES` says which count"),
     "services.*.provider": _refused("run the provided resource as a service"),
-    "services.*.pull_policy": Key("`pull`; what asks for a pull at times is `always`"),
+    "services.*.pull_policy": Key(
+        "`pull`; what asks for a pull at times is `always`; `build` builds at each deployment"
+    ),
     "services.*.pull_refresh_after": Key("no effect"),
     "services.*.read_only": _option("--read-only"),
     "services.*.restart": Key(

@@ -15,12 +15,15 @@ import typing as t
 
 import yaml
 
-from .install import ComposeError, find_compose
+from .branches import Use, list_uses
+from .install import ComposeError, find_compose, find_newer_compose
 
 #: Names of a folder's files, each with those that add to it.
 _NAMES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 _MORE = ("compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml")
 _SECONDS = 120
+_NESTED = re.compile(r"\$\{[^}]*\$")
+_UNUSED = "flotilla-unused-variable"
 
 #: What docker compose says, and what to do then.
 _HINTS = {
@@ -108,8 +111,34 @@ class Compose:
         warnings = [str(json.loads(match[1])) if match[1][0] == '"' else match[1] for match in logged]
         return _single(json.loads(process.stdout)), warnings
 
-    def model(self) -> tuple[dict[str, t.Any], list[str]]:
-        """Return the model of ``config``, with relative paths as written, and warnings. Raises ComposeError."""
+    def model(self, written: str) -> tuple[dict[str, t.Any], list[str]]:
+        """Return the model of ``config``, with relative paths as written, and warnings. Raises ComposeError.
+
+        :param written: all keys and values of the files, before variables are filled in
+        """
+        uses: list[Use] = []
+        if _NESTED.search(written):
+            values = self.variables({use.name for use in list_uses(written, {})}, "unnamed")
+            uses = [use for use in list_uses(written, values) if not values.get(use.name)]
+        # docker compose 2 requires a variable with "?" even in a branch that it does not use
+        required = {use.name for use in uses if "?" in use.operator} - {use.name for use in uses if use.counts}
+        self._environment |= dict.fromkeys(required, _UNUSED)
+        model, warnings = self._read_files()
+        if required and _UNUSED in json.dumps(model):  # as by "environment: [NAME]"
+            raise ComposeError(f"{', '.join(sorted(required))} is required: {_HINTS['is missing a value']}")
+        unneeded = {use.name for use in uses if not use.counts} - {
+            use.name for use in uses if use.counts and not use.operator
+        }
+        return model, [text for text in warnings if not any(f'The "{name}" variable' in text for name in unneeded)]
+
+    def _read_files(self) -> tuple[dict[str, t.Any], list[str]]:
+        """Return what ``config`` says; that of a newer docker compose if this one does not know a key or a value."""
+        try:
+            return self._config(self._words)
+        except ComposeError as error:
+            if not re.search("validating|decoding", str(error)) or not (newer := find_newer_compose(self._program[0])):
+                raise
+        self._program = newer
         return self._config(self._words)
 
     def variables(self, names: t.Iterable[str], project: str) -> dict[str, str]:

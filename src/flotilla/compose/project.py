@@ -119,7 +119,7 @@ def read_project(paths: Iterable[str], folder: str, name: str, variables: Mappin
     source = Source({path: _text_of(path) for path in files}, _text_of, shown)
     compose = program.Compose(files, name, variables)
     try:
-        model, said = compose.model()
+        model, said = compose.model(repr(source.contents()))
     except ComposeError as error:
         is_key = "additional propert" in str(error).lower()
         raise ComposeError(str(error), *(services.unknown_keys(source, str(error)) if is_key else ())) from None

@@ -91,13 +91,9 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     used = {volume for mount in mounted.values() for volume, _origin in mount.origins}
     _refuse_missing(mounts.external(project.model, used.difference(known.mounted)), known, report)
     drafts = {name: container.describe(name, project, mounted[name], name in awaited, report) for name in services}
-    built: dict[str, Build] = {}
-    for name in services:
-        if build := builds.read(name, project, report):
-            # what is made of the same, and has no name of its own, is one image
-            known_as = build.name if services[name].get("image") else build.name.rpartition(":")[2]
-            drafts[name]["image"] = built.setdefault(known_as, build).name
-    _share_built(services, drafts)
+    built = builds.read_all(project, report)
+    for name, build in built.items():
+        drafts[name]["image"] = build.image
     ours = extension.read_section(project.model, report)
     sites = {name: published.take_sites(more) for name, more in ours.items()}
     for name, draft in drafts.items():
@@ -115,7 +111,6 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     extension.merge_section(ours, drafts)
     for name, draft in drafts.items():
         _name_concurrent_volumes(services[name], draft, mounted[name])
-    _keep_to_images(drafts, {build.name: build.key for build in built.values()})
     described = [
         {
             key: value
@@ -127,21 +122,8 @@ def read(project: Project, source: Source, known: Known) -> Imported:
     ]
     external = sorted(mounts.external(project.model, used).values())
     uncopied = {volume: error for mount in mounted.values() for volume, error in mount.uncopied.items()}
-    return Imported(
-        described, configs, proxies, list(built.values()), external, uncopied, report.errors, report.warnings
-    )
-
-
-def _share_built(services: Model, drafts: Model) -> None:
-    """A service that only names the image which another one builds gets that one, and none from a registry."""
-
-    def tag(name: str) -> str:
-        return str(services[name].get("image") or "").removesuffix(":latest")
-
-    built = {tag(name): drafts[name]["image"] for name in services if services[name].get("build") and tag(name)}
-    for name in services:
-        if not services[name].get("build") and tag(name) in built:
-            drafts[name]["image"] = built[tag(name)]
+    distinct = list({build.image: build for build in built.values()}.values())
+    return Imported(described, configs, proxies, distinct, external, uncopied, report.errors, report.warnings)
 
 
 def unknown_keys(source: Source, said: str) -> list[str]:
@@ -299,13 +281,3 @@ def _keep_together(drafts: Model, mounted: t.Mapping[str, mounts.Mounts], known:
         if any(volume.startswith("/var/lib/docker/containers") for volume in draft["volumes"]):
             hint = "read them by the engine's socket, or give services a logging.driver of json-file"
             report.warn(f"services.{name}.volumes", f"containers write to the journal, and to no files there: {hint}")
-
-
-def _keep_to_images(drafts: Model, key_of: t.Mapping[str, str]) -> None:
-    """What is built runs only on machines to which it was brought: no other could pull it."""
-    for draft in drafts.values():
-        constraints = draft["constraints"] = draft["constraints"] or {}
-        # what has another type is refused later
-        if draft["image"] in key_of and isinstance(constraints, dict):
-            metadata = constraints.get("metadata") or []
-            constraints["metadata"] = [*metadata, f"{key_of[draft['image']]}=yes"]

@@ -43,6 +43,7 @@ class Options:
     :ivar allow_downtime: whether it succeeds although a replica that was waiting for its machine still does
     :ivar probe_image: an image with ``nc`` that machines have
     :ivar builder: None if builds are switched off
+    :ivar rebuild: whether to build images even if they are published, or their sources are unchanged
     :ivar check: returns more errors of a plan
     """
 
@@ -55,6 +56,7 @@ class Options:
     author: str = ""
     commit: str = ""
     builder: Builder | None = None
+    rebuild: bool = False
     check: Callable[[ReleasePlan], Iterable[str]] = lambda _plan: ()
 
     def make_request(self, state: ClusterState) -> ReleaseRequest:
@@ -103,7 +105,7 @@ class _Run:
         self._state, reports = cluster.read(self._name, request)
         self._reports: Sequence[MachineReport] = reports
         self._outdated = self._list_outdated(reports)
-        image_options = ImageOptions(options.dry_run, options.pull, options.builder)
+        image_options = ImageOptions(options.dry_run, options.pull, options.builder, options.rebuild)
         self._images = ImageSupply(self._draft, cluster, self._state, reports, image_options, observer.note)
         self._other_changes: list[str] = []
         self._request = options.make_request(self._state)

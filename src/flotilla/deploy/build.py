@@ -15,18 +15,57 @@ from ..client.errors import CtlError
 from ..client.ssh import no_program
 from ..common.layout import OPT, USR
 from ..common.releases import ClusterMachine
-from ..compose.context import Context
+from ..compose.context import FILES, SECRETS, name_dockerfile, name_folder, pack
 from ..spec.deployment import Build
 
 #: Builds an image, on the given machine if it can choose. Raises CtlError.
 Builder = Callable[[Build, ClusterMachine], None]
 
+#: The options that some builders lack, each with its key in a compose file.
+_NEWER_OPTIONS = {
+    "--build-context": "additional_contexts",
+    "--no-cache-filter": "no_cache_filter",
+    "--secret": "secrets",
+    "--shm-size": "shm_size",
+    "--ulimit": "ulimits",
+}
+# podman's default, the OCI format, has no HEALTHCHECK. docker has BuildKit built in before 23, and since then a plugin.
+_PREPARE = """set -e
+umask 022
+work=$(mktemp -d /var/tmp/flotilla-build.XXXXXX) memory=$(mktemp -d /dev/shm/flotilla-build.XXXXXX)
+trap 'rm -rf "$work" "$memory"' EXIT
+trap 'exit 1' HUP INT PIPE TERM
+export BUILDAH_FORMAT=docker DOCKER_BUILDKIT=1 BUILDX_NO_DEFAULT_ATTESTATIONS=1
+if ! usage=$(docker build --help 2>/dev/null </dev/null); then
+    echo "$(uname -n) builds without BuildKit: install docker-buildx or docker-buildx-plugin there" >&2
+    DOCKER_BUILDKIT=0
+    usage=$(docker build --help </dev/null)
+fi
+require() {
+    case $usage in *"$1 "*) return ;; esac
+    echo "build.$2 needs $1, which the builder on $(uname -n) lacks: remove it, or use docker 23 or later" >&2
+    exit 1
+}"""
+
 
 def build_script(build: Build) -> str:
-    """Return the shell command that builds an image from the packed folder on its standard input."""
-    words = ["docker", "build", f"--tag={build.name}", f"--file={build.dockerfile}", *build.options, "-"]
-    # podman's default, the OCI format, has no HEALTHCHECK; docker ignores the variable
-    return f"BUILDAH_FORMAT=docker {shlex.join(words)}"
+    """Return the shell command that builds an image from the archive of ``pack`` on its standard input."""
+    options = [
+        *build.options,
+        *(f"--build-context={name}=./{name_folder(build, number)}" for number, name in enumerate(build.contexts, 1)),
+        *(f"--secret=id={name},src={SECRETS}/{number}" for number, name in enumerate(build.secrets)),
+    ]
+    used = {option.partition("=")[0] for option in options}
+    words = ["docker", "build", f"--tag={build.name}", f"--file={name_dockerfile(build)}", *options, name_folder(build)]
+    lines = [
+        _PREPARE,
+        *(f"require {option} {key}" for option, key in _NEWER_OPTIONS.items() if option in used),
+        f'tar --warning=no-timestamp -xpf - -C "$work" {FILES}' + (f' -C "$memory" {SECRETS}' if build.secrets else ""),
+        f'cd "$work/{FILES}"',
+        f'ln -s "$memory/{SECRETS}" .',
+        shlex.join(words),
+    ]
+    return shlex.join(["sh", "-c", "\n".join(lines)])
 
 
 def note_script(build: Build) -> str:
@@ -42,11 +81,11 @@ def run_build(build: Build, command: Callable[[Sequence[str]], list[str]] = list
     """
     words = command(["sh", "-c", f"{build_script(build)} && {note_script(build)}"])
     with tempfile.TemporaryFile() as context:
-        Context(build.src, build.dockerfile, build.inline).pack(context)
+        pack(build, context)
         context.seek(0)
         try:
             done = subprocess.run(words, stdin=context, stdout=sys.stderr, check=False)
         except FileNotFoundError:
             raise no_program(words) from None
     if done.returncode:
-        raise CtlError(f"Nothing was changed. The build of {build.name} failed: see the lines above")
+        raise CtlError(f"Nothing was changed. The build of {build.image} failed: see the lines above")

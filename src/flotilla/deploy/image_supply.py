@@ -5,21 +5,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from ..client.applications import Cluster
-from ..common.image_names import is_kept_name, kept_name
+from ..common.image_names import format_kept_name, is_kept_name, kept_name
 from ..common.machine_calls import FetchImages, InspectImages, PullImages
 from ..common.machine_requests import Image, ImageFetch, MachineReport, MachineRequest
-from ..common.releases import ClusterState, ImagePin
+from ..common.releases import ClusterState, ImagePin, image_label
 from ..spec.deployment import Build, Deployment
 from . import images
 from .build import Builder
 from .errors import RefusedError
+from .image_copies import Copier, report_progress
 
-#: How many machines fetch an image at a time, for each one that has it.
-COPIES_PER_SOURCE = 3
+#: How many machines are tried for the second copy of an image that a registry has.
+MACHINES_TRIED = 3
 
 
 @dataclass(frozen=True)
@@ -29,11 +30,17 @@ class ImageOptions:
     dry_run: bool = False
     pull: str = ""
     builder: Builder | None = None
+    rebuild: bool = False
 
 
 def make_inspection(draft: Deployment) -> InspectImages:
     """Return the call whose answers :class:`ImageSupply` starts from."""
-    return InspectImages(tuple(sorted({one.image for one in draft.services})))
+    return InspectImages(tuple(sorted({*(one.image for one in draft.services), *(one.name for one in draft.builds)})))
+
+
+def _find_holders(reports: Iterable[MachineReport], name: str) -> dict[str, Image]:
+    """Map the id of each machine that has an image of this name to that image."""
+    return {one.machine: one.get(InspectImages)[name] for one in reports if name in one.get(InspectImages)}
 
 
 class ImageSupply:
@@ -52,161 +59,198 @@ class ImageSupply:
         options: ImageOptions,
         note: Callable[[str], None],
     ) -> None:
-        self._draft, self._cluster, self._state, self._reports = draft, cluster, state, reports
-        self._options, self._note = options, note
-        self._image_request = MachineRequest.of(make_inspection(draft))
+        self._draft, self._cluster, self._reports, self._options, self._note = draft, cluster, reports, options, note
+        self._answering = [one.machine for one in reports if not one.unreachable]
+        self._state = replace(state, machines=tuple(one for one in state.machines if one.id in self._answering))
+        self._previous = {pin.reference: pin for pin in state.release.images}
+        self._copier = Copier(cluster, state, note)
         self.warnings: list[str] = []
         self.changes: list[str] = []
 
     def resolve(self) -> tuple[dict[str, ImagePin], dict[str, Image]]:
-        """Build and pull what is missing. Returns the pin of each image, and what is known of it, by its name."""
-        self._build()
-        return self._resolve_images()
+        """Pull and build what is missing. Returns the pin of each image, and what is known of it, by its name."""
+        builds, pins, errors = {build.image: build for build in self._draft.builds}, {}, list[str]()
+        for name in sorted({service.image for service in self._draft.services}):
+            try:
+                if pin := self._pin_published(name, builds.get(name)):
+                    pins[name] = pin
+            except RefusedError as error:
+                errors += error.errors
+        due = [build for name, build in builds.items() if name not in pins]
+        if errors := [*errors, *(error for build in due for error in build.errors)]:
+            raise RefusedError(dict.fromkeys(errors))
+        reports = self._inspect([pin.pinned for pin in self._previous.values() if pin.built_from])
+        pins |= {build.image: self._pin_built(build, reports) for build in due}
+        return pins, {name: Image("", ports=pin.ports, volumes=pin.volumes) for name, pin in pins.items()}
 
-    def _build(self) -> None:
-        """Have the built images on all machines that answer, and label those that have them."""
-        labels: dict[str, list[str]] = {}
-        for build in self._draft.builds:
-            if self._lacking(self._having(build.name)):
-                self.changes.append(f"the image {build.name} is built or copied")
-                if not self._options.dry_run:
-                    self._provide(build)
-            for machine in self._state.machines:
-                if machine.id in self._having(build.name) and build.key not in machine.metadata:
-                    labels.setdefault(machine.id, []).append(build.key)
-        if labels and not self._options.dry_run:
-            self._cluster.label(labels)
+    def _inspect(self, names: Sequence[str]) -> list[MachineReport]:
+        request = MachineRequest.of(InspectImages(tuple(names)), machines=self._answering)
+        return self._cluster.ask(request) if names and self._answering else []
 
-    def _provide(self, build: Build) -> None:
-        """Build an image unless a machine has it, and copy it to all others. Raises CtlError."""
-        if not self._having(build.name):
-            if self._options.builder is None:
-                hint = "allow builds (service_builds), or push the image to a registry and remove build"
-                raise RefusedError([f"no machine has the image {build.name}, and builds are switched off: {hint}"])
-            # always the same machine, which has the cache of the builds before
-            lacking = self._lacking(())
-            machine = min((one for one in self._state.machines if one.id in lacking), key=lambda one: one.draining)
-            self._note(f"Building {build.name}")
-            self._options.builder(build, machine)
-            self._reports = self._cluster.ask(self._image_request)
-        if not self._having(build.name):
-            raise RefusedError([f"{build.name} was built, and no machine that answers has it: deploy on a machine"])
-        self._copy(build.name, self._having(build.name))
-        self._reports = self._cluster.ask(self._image_request)
+    def _rank_machines(self, name: str) -> list[str]:
+        service = next(one for one in self._draft.services if one.image == name)
+        return images.rank_machines(service, self._state.machines)
 
-    def _lacking(self, having: Sequence[str]) -> list[str]:
-        """Return the ids of the machines that answer and are not among these."""
-        return [one.machine for one in self._reports if not one.unreachable and one.machine not in having]
+    def _require_machines(self) -> None:
+        if not self._answering:
+            raise RefusedError(
+                f"{one.name} cannot tell which images it has: {one.unreachable}" for one in self._reports
+            )
 
-    def _copy(self, image: str, having: Sequence[str], label: str = "") -> None:
-        """Have all machines that answer fetch an image from those that have it. Raises RefusedError.
+    # images that machines or registries have
 
-        :param label: its name for the user, if that is another one
+    def _pin_published(self, name: str, build: Build | None) -> ImagePin | None:
+        """Return the pin of an image, after a pull if one is due; None if it is to be built. Raises RefusedError."""
+        if build and (self._options.rebuild or not build.may_be_published):
+            return None
+        policies = {self._options.pull or one.pull for one in self._draft.services if one.image == name}
+        previous, found, pulled = self._previous.get(name), images.found_on(self._reports, name), None
+        # as under docker compose, an image that was built has replaced the published one until the next pull
+        stays_built = bool(build and previous and previous.built_from)
+        previous = None if previous and previous.built_from else previous
+        is_missing = not (found or previous or stays_built)
+        if is_missing and "never" in policies:
+            if build:
+                return None
+            raise RefusedError([f"no machine has the image {name}, and pull is never: load it with image_load"])
+        if (is_missing or "always" in policies) and self._options.dry_run:
+            self.warnings.append(f"{name} would be pulled, which may change more than is shown")
+        elif is_missing or "always" in policies:
+            pulled = self._pull(name, is_optional=bool(build))
+        if build and not pulled and (stays_built or (is_missing and not self._options.dry_run)):
+            return None
+        if build and (pulled or not is_missing):
+            self._note(f"The image {name} exists, so it is not built without --build or pull_policy: build")
+        pin, warning = images.resolve(name, previous, found, pulled)
+        self.warnings += [warning] if warning else []
+        return images.with_config(pin or ImagePin(name), [*found.values(), *filter(None, [pulled])], previous)
+
+    def _pull(self, name: str, is_optional: bool) -> Image | None:
+        """Pull an image on two machines, and return it. A failure raises RefusedError unless it is optional."""
+        self._require_machines()
+        self._note(f"Pulling {name}")
+        machines = self._rank_machines(name)[: images.LEAST_COPIES]
+        with report_progress(self._note, lambda: "still pulling"):
+            reports = self._cluster.ask(
+                MachineRequest.of(PullImages((name,)), InspectImages((name,)), machines=machines)
+            )
+        # one machine that has it is enough: the other may be unable to reach the registry, and gets a copy then
+        report = min(reports, key=lambda one: (bool(one.failure), bool(one.unreachable)))
+        if not report.failure:
+            return report.get(InspectImages).get(name)
+        if report.unreachable:
+            raise RefusedError([f"{report.name} did not pull an image: {report.unreachable}"])
+        if not is_optional:
+            hint = "correct its name, or if it is in no registry, give its service build, or load it with image_load"
+            raise RefusedError([f"{report.name} {report.failure}; {hint}"])
+        self._note(f"{report.name} {report.failure}")
+        return None
+
+    # images that are built
+
+    def _pin_built(self, build: Build, of_release: Sequence[MachineReport]) -> ImagePin:
+        """Build an image if that is due, bring it to the machines that need it, and return its pin.
+
+        The pin names the image's content, so that other sources with the same result change no replica.
+
+        :param of_release: which built images of the current release machines have
         """
-        reports: list[MachineReport] = []
-        while now := self._lacking(having)[: COPIES_PER_SOURCE * len(having)]:
-            fetch = FetchImages((ImageFetch(image, tuple(having)),))
-            reports += self._cluster.ask(MachineRequest.of(fetch, machines=now))
-            errors = [f"{one.name} {error}" for one in reports for error in one.errors]
-            errors += [f"{one.name} did not fetch {image}: {one.unreachable}" for one in reports if one.unreachable]
-            if errors:
-                raise RefusedError(errors)
-            having = [*having, *now]
-        self._note_copies(label or image, reports)
+        self.warnings += build.warnings
+        pin = previous = self._previous.get(build.image) or ImagePin(build.image)
+        holders = _find_holders(of_release, pin.pinned)
+        is_forced = (build.always or self._options.rebuild) and self._options.builder is not None
+        if is_forced and self._options.dry_run:
+            self.warnings.append(f"{build.image} would be built, which may change more than is shown")
+            is_forced = False
+        if is_forced or pin.built_from != build.name or not holders:
+            results = {} if is_forced else _find_holders(self._reports, build.name)
+            if not results and self._options.dry_run:
+                self.changes.append(f"the image {build.image} is built")
+                return images.with_config(ImagePin(build.image, build.name, built_from=build.name), (), previous)
+            results = results or self._build(build)
+            image = max(results.values(), key=lambda one: one.created)
+            pinned = format_kept_name(build.image, image.content)
+            pin = ImagePin(build.image, pinned, ports=image.ports, volumes=image.volumes, built_from=build.name)
+            if pinned != previous.pinned or not holders:
+                holders = results if self._options.dry_run else self._tag_result(pinned, results)
+        if self._spread(pin, holders):
+            self.changes.append(f"the image {build.image} is copied")
+        return pin
 
-    def _note_copies(self, image: str, reports: Iterable[MachineReport]) -> None:
-        if sizes := [one.get(FetchImages) for one in reports if one.get(FetchImages)]:
-            machines = f"{len(sizes)} machine{'s' * (len(sizes) > 1)}"
-            self._note(f"Copied {image} to {machines}, {sum(sizes) / 1e6:.2f} MB in all")
+    def _build(self, build: Build) -> dict[str, Image]:
+        """Build an image, and return it by the id of its machine. Raises CtlError."""
+        self._require_machines()
+        if self._options.builder is None:
+            hint = "allow builds (service_builds), or push the image to a registry and remove build"
+            raise RefusedError([f"no machine has the image {build.image}, and builds are switched off: {hint}"])
+        self._note(f"Building {build.image}")
+        # always the same machine, which has the cache of the builds before
+        self._options.builder(build, min(self._state.machines, key=lambda one: one.draining))
+        if not (results := _find_holders(self._inspect([build.name]), build.name)):
+            raise RefusedError([f"{build.image} was built, and no machine that answers has it: deploy on a machine"])
+        return results
+
+    def _tag_result(self, pinned: str, builders: Iterable[str]) -> dict[str, Image]:
+        """Give a built image its pinned name, and return it by the ids of all machines that have that."""
+        reports = self._cluster.ask(
+            MachineRequest.of(FetchImages((ImageFetch(pinned),)), machines=builders),
+            MachineRequest.of(InspectImages((pinned,)), machines=self._answering),
+        )
+        if not (holders := _find_holders(reports, pinned)):
+            raise RefusedError([f"{reports[0].name} has lost {pinned} ({reports[0].failure}): deploy again"])
+        return holders
+
+    # copies
+
+    def _spread(self, pin: ImagePin, holders: Mapping[str, Image]) -> bool:
+        """Copy an image without a registry to the machines that need it now; returns whether any did.
+
+        Those that have it get a label, by which the leader then brings it to all others. Raises RefusedError.
+        """
+        label = image_label(self._draft.name, pin.pinned)
+        labelled = {one.id for one in self._state.machines if label in one.metadata}
+        # the leader takes a label on trust, also after somebody has removed the image
+        targets = sorted({*images.choose_receivers(pin, self._draft, self._state, holders), *labelled} - {*holders})
+        if not self._options.dry_run:
+            self._copier.copy(pin, holders, targets)
+            having = {*holders, *targets}
+            if having - labelled and (pin.built_from or len(having) < len(self._reports)):
+                self._cluster.label({machine: [label] for machine in sorted(having - labelled)})
+        return bool(targets)
 
     def keep(self, pins: Iterable[ImagePin]) -> Iterator[str]:
-        """Have machines keep the images that are new in a release, for failovers and rollbacks; yields warnings.
+        """Have machines keep the pulled and loaded images that are new in a release; yields warnings.
 
-        Those that have one give it a tag of ours. One that is in no registry then goes to all others.
+        Those that have one give it a tag of ours, for failovers and rollbacks.
         """
-        known = {pin.pinned for pin in self._state.release.images}
-        new = [pin for pin in pins if pin.pinned and pin.pinned not in known]
-        if not new or not (answering := tuple(self._lacking(()))):
+        known = {pin.pinned for pin in self._previous.values()}
+        new = [pin for pin in pins if pin.pinned and pin.pinned not in known and not pin.built_from]
+        if not new or not self._answering:
             return
         names, fetches = tuple(kept_name(pin.pinned) for pin in new), tuple(ImageFetch(pin.pinned) for pin in new)
-        reports = self._cluster.ask(MachineRequest.of(FetchImages(fetches), InspectImages(names), machines=answering))
+        request = MachineRequest.of(FetchImages(fetches), InspectImages(names), machines=self._answering)
+        reports = self._cluster.ask(request)
         for pin, name in zip(new, names, strict=True):
-            if not (having := [one.machine for one in reports if name in one.get(InspectImages)]):
+            if not (holders := _find_holders(reports, name)):
                 yield f"no machine could keep {pin.reference}: {'; '.join(one.failure for one in reports)}"
                 continue
             try:
                 if is_kept_name(pin.pinned):
-                    self._copy(pin.pinned, having, pin.reference)
-                elif len(having) < images.REGISTRY_COPIES:
-                    self._copy_once(pin, having)
+                    self._spread(pin, holders)
+                elif len(holders) < images.LEAST_COPIES:
+                    self._copy_once(pin, holders)
             except RefusedError as error:
                 # its replicas may never go there; one that does fetches the image itself, or fails with this reason
                 yield f"{pin.reference} is not on all machines: {'; '.join(error.errors)}"
 
-    def _copy_once(self, pin: ImagePin, having: Sequence[str]) -> None:
-        """Have one more machine fetch an image of a registry. Raises RefusedError if none of the first three can."""
-        service = next(one for one in self._draft.services if one.image == pin.reference)
-        ranked, errors = images.rank_machines(service, self._state.machines, self._reports), []
-        for machine in [one for one in ranked if one not in having][:COPIES_PER_SOURCE]:
-            fetch = FetchImages((ImageFetch(pin.pinned, tuple(having)),))
-            reports = self._cluster.ask(MachineRequest.of(fetch, machines=[machine]))
-            if not (failures := [f"{one.name} {one.failure}" for one in reports if one.failure]):
-                self._note_copies(pin.reference, reports)
+    def _copy_once(self, pin: ImagePin, holders: Mapping[str, Image]) -> None:
+        """Have one more machine fetch an image of a registry. Raises RefusedError if none of those tried can."""
+        errors: list[str] = []
+        for machine in [one for one in self._rank_machines(pin.reference) if one not in holders][:MACHINES_TRIED]:
+            try:
+                self._copier.copy(pin, holders, [machine])
                 return
-            errors += failures
+            except RefusedError as error:
+                errors += error.errors
         if errors:
             raise RefusedError(errors)
-
-    def _having(self, image: str) -> list[str]:
-        return [report.machine for report in self._reports if image in report.get(InspectImages)]
-
-    def _pull(self, previous: dict[str, ImagePin]) -> dict[str, Image]:
-        """Pull the images that are to be looked up in their registries, on two machines each; returns them by name."""
-        tags, requests = images.tags_of(self._draft), {}
-        for service in self._draft.services:
-            policy = self._options.pull or service.pull
-            is_missing = not self._having(service.image) and service.image not in previous
-            if service.image not in tags or not (is_missing or policy == "always"):
-                continue
-            if policy == "never":
-                raise RefusedError(
-                    [f"no machine has the image {service.image}, and pull is never: load it with image_load"]
-                )
-            machines = images.rank_machines(service, self._state.machines, self._reports)[: images.REGISTRY_COPIES]
-            requests[service.image] = MachineRequest.of(
-                PullImages((service.image,)), InspectImages((service.image,)), machines=machines
-            )
-        if requests and self._options.dry_run:
-            self.warnings += [f"{name} would be pulled, which may change more than is shown" for name in requests]
-            return {}
-        if requests and all(report.unreachable for report in self._reports):
-            raise RefusedError(
-                f"{one.name} cannot tell which images it has: {one.unreachable}" for one in self._reports
-            )
-        if requests:
-            self._note(f"Pulling {', '.join(requests)}")
-        answers = [self._cluster.ask(request) for request in requests.values()]
-        # one machine that has it is enough: the other may be unable to reach the registry, and gets a copy then
-        reports = [next((one for one in some if not one.failure), some[0]) for some in answers if some]
-        hint = "correct its name, or if it is in no registry, give its service build, or load it with image_load"
-        errors = [f"{one.name} {error}; {hint}" for one in reports for error in one.errors]
-        errors += [f"{one.name} did not pull an image: {one.unreachable}" for one in reports if one.unreachable]
-        if errors:
-            raise RefusedError(errors)
-        return {name: image for report in reports for name, image in report.get(InspectImages).items()}
-
-    def _resolve_images(self) -> tuple[dict[str, ImagePin], dict[str, Image]]:
-        """Return the pin of each image, and what is known of it, by its name."""
-        previous = {pin.reference: pin for pin in self._state.release.images}
-        pulled = self._pull(previous)
-        pins = {build.name: ImagePin(build.name, built=True) for build in self._draft.builds}
-        for tag in images.tags_of(self._draft):
-            pin, warning = images.resolve(tag, previous.get(tag), images.found_on(self._reports, tag), pulled.get(tag))
-            pins[tag] = pin or ImagePin(tag)
-            self.warnings += [warning] if warning else []
-        described = {}
-        for name, pin in pins.items():
-            found = [*images.found_on(self._reports, name).values(), *([pulled[name]] if name in pulled else [])]
-            pins[name] = pin = images.with_config(pin, found, previous.get(name))
-            described[name] = Image("", ports=pin.ports, volumes=pin.volumes)
-        return pins, described

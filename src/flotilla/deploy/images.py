@@ -1,26 +1,28 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Decides which image a tag stands for in a release, so that all replicas run the same one. Pure.
+"""Decides which image a tag stands for in a release, and which machines need it first. Pure.
 
 Machines are asked what they have under the tag. A registry is asked only if none has anything, or if the user says so.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from ..common.image_names import format_kept_name, parse_repository
 from ..common.machine_calls import InspectImages
 from ..common.machine_requests import Image, MachineReport
 from ..common.network import allowed_values
-from ..common.releases import ClusterMachine, ImagePin
+from ..common.releases import ClusterMachine, ClusterState, ImagePin, StoredUnit
+from ..plan.network import socket_readers
 from ..spec.deployment import Deployment
-from ..spec.service import Service
+from ..spec.service import Constraints, Resources, Service
 
-#: How many machines get an image of a registry, so that a release outlives the loss of the registry and a machine.
-REGISTRY_COPIES = 2
+#: How many machines get any image, so that a release outlives the loss of a registry and a machine.
+LEAST_COPIES = 2
 
 
 def _digest(reference: str, images: Sequence[Image]) -> str:
@@ -92,12 +94,6 @@ def with_config(pin: ImagePin, found: Iterable[Image], previous: ImagePin | None
     return replace(pin, ports=image.ports, volumes=image.volumes) if image else pin
 
 
-def tags_of(deployment: Deployment) -> list[str]:
-    """Return the names of the deployment's images, without those that are built."""
-    built = {build.name for build in deployment.builds}
-    return sorted({service.image for service in deployment.services} - built)
-
-
 def found_on(reports: Iterable[MachineReport], reference: str) -> dict[str, Image]:
     """Map the name of each host that has an image of this name to that image."""
     return {
@@ -107,13 +103,54 @@ def found_on(reports: Iterable[MachineReport], reference: str) -> dict[str, Imag
     }
 
 
-def rank_machines(service: Service, machines: Iterable[ClusterMachine], reports: Iterable[MachineReport]) -> list[str]:
-    """Return the ids of the machines that answer, first those on which the service may run."""
-    answering = {report.machine for report in reports if not report.unreachable}
+def _fits(service: Service, machine: ClusterMachine) -> bool:
     limits = service.constraints
+    has_metadata = all(machine.metadata.get(key) in values for key, values in allowed_values(limits.metadata).items())
+    return has_metadata and machine.id.startswith(limits.machine_id)
 
-    def rank(machine: ClusterMachine) -> tuple[bool, bool]:
-        fits = all(machine.metadata.get(key) in values for key, values in allowed_values(limits.metadata).items())
-        return not (fits and machine.id.startswith(limits.machine_id)), machine.draining
 
-    return [one.id for one in sorted(machines, key=rank) if one.id in answering]
+def rank_machines(service: Service, machines: Iterable[ClusterMachine]) -> list[str]:
+    """Return the ids of these machines, first those on which the service may run."""
+    return [one.id for one in sorted(machines, key=lambda one: (not _fits(service, one), one.draining))]
+
+
+def _runs_anywhere(service: Service, deployment: Deployment, state: ClusterState) -> bool:
+    """Return whether any machine with the right metadata will do for a new replica."""
+    is_tied = replace(service.constraints, metadata=(), machine_id="") != Constraints()
+    is_followed = any(one.constraints.machine_of == service.unit("1") for one in deployment.services)
+    needs_room = service.resources != Resources() or service.host_ports or service.config.network_mode == "host"
+    return not (
+        is_tied or is_followed or needs_room or service.config.volumes or socket_readers(service.networks, state)
+    )
+
+
+def _find_machines(unit: StoredUnit) -> set[str]:
+    return {unit.last_machine, *(replica.machine for replica in unit.replicas)} - {""}
+
+
+def choose_receivers(pin: ImagePin, deployment: Deployment, state: ClusterState, having: Collection[str]) -> list[str]:
+    """Return the ids of the machines that must fetch an image without a registry before its release starts.
+
+    Those are the machines that run its replicas or may get a new one, and a spare one for each service's failover.
+
+    :param state: with only the machines that answer
+    """
+    load = Counter(machine for unit in state.units for machine in _find_machines(unit))
+    in_use = {machine for unit in state.own_units for machine in _find_machines(unit)}
+    machines = sorted(state.machines, key=lambda one: (one.draining, one.id not in in_use, load[one.id], one.id))
+    has_standby, chosen = any(one.standby for one in deployment.services), {*having}
+    for service in (one for one in deployment.services if one.image == pin.reference):
+        fitting = [one.id for one in machines if _fits(service, one) and not one.draining]
+        count = 1 if service.replicas is None else service.replicas
+        names = {service.unit(str(number)) for number in range(1, count + 1)}
+        units = [unit for unit in state.own_units if unit.name in names and not unit.unplaced]
+        needed = {machine for unit in units for machine in _find_machines(unit)}
+        new = count - sum(_find_machines(unit) <= {*fitting} for unit in units)
+        # only the replicas of a built image are kept to the machines that have it
+        is_open = new and not (pin.built_from and _runs_anywhere(service, deployment, state))
+        others = [one for one in fitting if one not in needed]
+        needed.update(others if is_open or service.is_global or has_standby else others[:new])
+        spares = sorted((one for one in fitting if one not in needed), key=lambda one: one not in chosen)
+        chosen |= {*needed, *spares[:1]}
+    chosen.update([one.id for one in machines if one.id not in chosen][: max(0, LEAST_COPIES - len(chosen))])
+    return [one.id for one in state.machines if one.id in chosen and one.id not in having]

@@ -191,18 +191,34 @@ def _accept(receiver: Receiver) -> tuple[ssl.SSLSocket, Offer]:
                 return connection, offer
 
 
-def _load(connection: ssl.SSLSocket) -> tuple[int, str]:
+def _locate_counter(name: str) -> Path:
+    """Return the sparse file whose size is the number of an image's bytes that have arrived."""
+    return Path(STATE, f"image-fetch-{hashlib.sha256(name.encode()).hexdigest()[:16]}")
+
+
+def measure_fetch(name: str) -> int:
+    """Return how many bytes of an image another process has given to the engine; 0 if none is fetching it."""
+    try:
+        return _locate_counter(name).stat().st_size
+    except FileNotFoundError:
+        return 0
+
+
+def _load(connection: ssl.SSLSocket, name: str) -> tuple[int, str]:
     """Have the engine load what comes; returns the number of bytes, and the engine's error or ""."""
     # podman 4.3.1 loads no compressed archive (findings/podman-load-gzip.sh)
     received, unpacker = 0, zlib.decompressobj(wbits=zlib.MAX_WBITS | 16)
-    with tempfile.TemporaryFile() as said:
+    loaded, path = 0, _locate_counter(name)
+    with tempfile.TemporaryFile() as said, path.open("wb") as counter, contextlib.ExitStack() as cleanup:
+        cleanup.callback(path.unlink)
         with subprocess.Popen(["docker", "load"], stdin=subprocess.PIPE, stdout=said, stderr=said) as engine:
             assert engine.stdin is not None
             # an engine that stops reading says why
             with contextlib.suppress(BrokenPipeError), engine.stdin:
                 while data := connection.recv(1 << 16):
                     received += len(data)
-                    engine.stdin.write(unpacker.decompress(data))
+                    loaded += engine.stdin.write(unpacker.decompress(data))
+                    counter.truncate(loaded)
         said.seek(0)
         error = " ".join(said.read().decode(errors="replace").split())[-500:] or "docker load has failed"
     return received, error if engine.returncode else ""
@@ -226,7 +242,7 @@ def receive(receiver: Receiver, whole: bool) -> int:
         skipped = 0 if whole else images.shared_layers(offer.layers)
         is_podman = "podman" in output("docker", "--version")
         connection.sendall(json.dumps({"skipped": skipped, "with_oci": not is_podman}).encode() + b"\n")
-        received, error = _load(connection)
+        received, error = _load(connection, name)
     if error:
         raise (LoadError if skipped else CtlError)(error)
     return received

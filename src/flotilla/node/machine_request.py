@@ -265,6 +265,12 @@ def _fetch_images(context: Context, call: calls.FetchImages) -> int:
     return received
 
 
+def _measure_fetch(_context: Context, call: calls.MeasureFetch) -> int:
+    from . import image_transfer
+
+    return image_transfer.measure_fetch(call.image)
+
+
 def _provide_images(context: Context, call: calls.ProvideImages) -> None:
     from . import image_transfer
 
@@ -285,6 +291,7 @@ HANDLERS: Mapping[type[Call[Any]], Callable[[Context, Any], object]] = {
     calls.InspectImages: _inspect_images,
     calls.PullImages: _pull_images,
     calls.FetchImages: _fetch_images,
+    calls.MeasureFetch: _measure_fetch,
     calls.ProvideImages: _provide_images,
     calls.DeliverImage: _deliver_image,
     calls.ListOutdatedUnits: _list_outdated_units,

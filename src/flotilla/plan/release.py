@@ -12,6 +12,7 @@ import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from ..common.image_names import is_kept_name
 from ..common.machine_requests import MachineReport
 from ..common.network import ApplicationNetwork, Route
 from ..common.releases import (
@@ -217,9 +218,12 @@ def plan_units(base: Release, state: ClusterState, rollback: bool) -> ReleasePla
     return ReleasePlan(release, _changes(release, state))
 
 
-def _with_image(service: Service, pins: Mapping[str, ImagePin]) -> Service:
+def _with_image(service: Service, pins: Mapping[str, ImagePin], application: str) -> Service:
     """Return the service with its pinned image."""
     pin = pins.get(service.image) or ImagePin(service.image)
+    if pin.built_from:  # no machine can pull it, so its replicas go only to those that have it
+        metadata = (*service.constraints.metadata, f"{image_label(application, pin.pinned)}=yes")
+        return replace(service, pinned_image=pin.pinned, constraints=replace(service.constraints, metadata=metadata))
     return replace(service, pinned_image="" if "@" in service.image else pin.pinned)
 
 
@@ -252,7 +256,9 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
     state = known.state
     services = network.with_affinities(deployment, state)
     resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), known.versions)
-    resolved = replace(resolved, services=[_with_image(service, pins) for service in resolved.services])
+    resolved = replace(
+        resolved, services=[_with_image(service, pins, deployment.name) for service in resolved.services]
+    )
     machine = next((one.address for one in state.machines if one.address and not one.draining), "")
     specs = _build_spec_files(resolved.services, deployment.name)
     base = Release(
@@ -261,7 +267,7 @@ def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Kn
         description=resolved.to_json(),
         images=tuple(pins[image] for image in sorted({one.image for one in services}.intersection(pins))),
         files=tuple(known.versions.get(file.name, file.name) for file in (*files.files_of(deployment), *specs)),
-        labels=tuple(image_label(deployment.name, name) for name, pin in pins.items() if pin.built),
+        labels=tuple(image_label(deployment.name, pin.pinned) for pin in pins.values() if is_kept_name(pin.pinned)),
         volumes=tuple(sorted(_own_volumes(deployment))),
         addresses=tuple(proxy.addresses(deployment.proxies, machine)),
         timeout=max(

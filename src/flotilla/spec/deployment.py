@@ -34,19 +34,31 @@ def service_name(application: str, service: str) -> str:
 
 @dataclass(frozen=True)
 class Build:
-    """An image that is made of a folder, as the module ``image_build`` takes it.
+    """An image that is made of a folder on the client's computer. Only the client reads this.
 
-    :ivar name: with a tag that is a hash of what it is made of
-    :ivar key: in the metadata of the machines that have it
+    :ivar name: the tag that the build gives it; in a deployment that is a hash of its sources
     :ivar inline: the text of a Dockerfile that the compose file holds itself, or ""
+    :ivar options: of ``docker build``
+    :ivar image: the name by which services use it
+    :ivar may_be_published: whether a machine's or a registry's image of that name is run in its place
+    :ivar always: whether it is built although its sources are unchanged
+    :ivar contexts: further folders, by the names that the Dockerfile has for them
+    :ivar secrets: by their ids; bytes that are not UTF-8 are surrogates
+    :ivar errors: why it cannot be built; these and ``warnings`` do not count if the published image is run
     """
 
     name: str
-    key: str
     src: str
-    dockerfile: str
-    inline: str
-    options: Sequence[str]
+    dockerfile: str = "Dockerfile"
+    inline: str = ""
+    options: Sequence[str] = ()
+    image: str = ""
+    may_be_published: bool = False
+    always: bool = False
+    contexts: Mapping[str, str] = field(default_factory=dict)
+    secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
+    errors: Sequence[str] = ()
+    warnings: Sequence[str] = ()
 
 
 @codec.exact

@@ -50,7 +50,7 @@ from ..spec.replica import OneOff
 from .containers import Containers
 from .engine import Engine
 from .factory import Factory
-from .images import prune_daily
+from .images import prune_images
 from .inspection import Inspection
 from .network import announcer, checks, haproxy, kernel, leases, mesh, probe, proxy
 from .network.gateway_unit import GatewayUnit
@@ -469,7 +469,7 @@ class Supervisor:
         works = [job.run() for job in self._jobs if job not in self._local_jobs]
         works += [self._registry.run(), self._containers.follow(), self._containers.attach()]
         works += [kernel.watch(self._repair), self._tick(), self._serve(sockets)]
-        works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_daily()]
+        works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_images(self._engine)]
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()
         await _within(ETCD_SECONDS, self._tunnel.done())

@@ -6,7 +6,9 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import logging
+import os
 from weakref import WeakValueDictionary
 
 from ..common.image_names import kept_name
@@ -18,6 +20,9 @@ from .engine import Engine
 log = logging.getLogger(__name__)
 SCRIPT = f"{installed().library}/docker-images"
 FETCH_SECONDS = 3600
+LOOK_SECONDS, LOOKS_AN_HOUR = 300, 12
+#: The share of the engine's disk in use from which images go early. By default a notice follows at 0.85.
+FILLING = 0.8
 
 
 class Images:
@@ -57,13 +62,24 @@ class Images:
 
 async def _run_script(argument: str) -> None:
     try:
-        await host.run_outside(SCRIPT, argument)
+        await host.run_outside(SCRIPT, argument, seconds=FETCH_SECONDS)
     except OSError as error:
         log.warning("unused images may stay on the disk: %s", error)
 
 
-async def prune_daily() -> None:
-    """Have the images removed that no release has needed for a week, for ever."""
-    while True:
-        await asyncio.sleep(3600)
-        await _run_script("--daily")
+def _is_filling(folder: str) -> bool:
+    try:
+        usage = os.statvfs(host.ROOT + folder)
+    except OSError:  # a disk that fails is a fault, which the machine reports elsewhere
+        return False
+    return usage.f_bavail < (1 - FILLING) * usage.f_blocks
+
+
+async def prune_images(engine: Engine) -> None:
+    """Have the images removed that no kept release needs, for ever: after a week, or sooner if the disk fills."""
+    for look in itertools.count(1):
+        await asyncio.sleep(LOOK_SECONDS)
+        if (folder := await engine.root()) and await asyncio.to_thread(_is_filling, folder):
+            await _run_script("--make-room")
+        if look % LOOKS_AN_HOUR == 0:
+            await _run_script("--daily")

@@ -16,17 +16,17 @@ import typing as t
 import pytest
 
 from flotilla.compose import builds
-from flotilla.compose.context import Context
+from flotilla.compose.context import pack
 from flotilla.compose.report import Project, Report
 from flotilla.compose.source import Source
 
 
 def packed(folder: pathlib.Path, **more: t.Any) -> list[str]:
     stream = io.BytesIO()
-    Context(str(folder), **more).pack(stream)
+    pack(builds.Build("a", str(folder), **more), stream)
     stream.seek(0)
     with tarfile.open(fileobj=stream) as archive:
-        return sorted(entry.name for entry in archive if not entry.isdir())
+        return sorted(entry.name.partition("-0/")[2] for entry in archive if "-0/" in entry.name and not entry.isdir())
 
 
 def fill(folder: pathlib.Path, *names: str) -> None:
@@ -39,8 +39,8 @@ def fill(folder: pathlib.Path, *names: str) -> None:
     ("ignored", "sent"),
     [
         ("", ["Dockerfile", "a.txt", "node/a.js", "node/deep/b.js", "src/x.log"]),
-        ("node\n*.txt\n", ["Dockerfile", "src/x.log"]),
-        ("# all\n*\n!src/\nDockerfile", ["Dockerfile", "src/x.log"]),
+        ("./node\n*.txt\n", ["Dockerfile", "src/x.log"]),
+        ("# all\n*\n!src/\nDockerfile", ["src/x.log"]),
         ("**/*.log\n/node/**\n!node/deep/b.js", ["Dockerfile", "a.txt", "node/deep/b.js"]),
     ],
 )
@@ -54,7 +54,7 @@ def build(folder: pathlib.Path, image: str = "", **keys: t.Any) -> builds.Build:
     service = {"build": {"context": ".", **keys}, "image": image}
     report = Report(Source({}))
     made = builds.read("web", Project({"name": "shop", "services": {"web": service}}, str(folder)), report)
-    assert made, report.errors
+    assert not report.errors
     return made
 
 
@@ -64,8 +64,8 @@ def test_the_name_of_an_image_tells_what_it_is_made_of(tmp_path: pathlib.Path) -
     assert first.name.startswith("shop-web:")
     os.utime(tmp_path / "a", (1, 1))
     assert build(tmp_path).name == first.name
-    other = build(tmp_path, args={"A": "1"}, target="run")
-    assert other.options == ["--build-arg=A=1", "--target=run"]
+    other = build(tmp_path, args={"A": "1", "UNSET": None}, pull=True, target="run")
+    assert other.options == ["--build-arg=A=1", "--pull", "--target=run"]
     (tmp_path / "a").write_text("b")
     changed = build(tmp_path)
     (tmp_path / "a").chmod(0o755)
@@ -76,16 +76,14 @@ def test_the_name_of_an_image_tells_what_it_is_made_of(tmp_path: pathlib.Path) -
 def test_a_dockerfile_in_the_compose_file(tmp_path: pathlib.Path) -> None:
     fill(tmp_path, "a")
     made = build(tmp_path, dockerfile_inline="FROM x")
-    assert packed(tmp_path, inline=made.inline) == [".flotilla.Dockerfile", "a"]
-    assert made.dockerfile == ".flotilla.Dockerfile"
+    assert packed(tmp_path, inline=made.inline) == ["a"]
+    assert made.name != build(tmp_path, dockerfile_inline="FROM y").name
 
 
-def test_an_archive_begins_as_old_engines_expect_it(tmp_path: pathlib.Path) -> None:
-    """Docker 20.10 takes one with a header of the newer format for a Dockerfile."""
-    fill(tmp_path, "Dockerfile")
-    stream = io.BytesIO()
-    Context(str(tmp_path)).pack(stream)
-    assert stream.getvalue().startswith(b"Dockerfile\0")
+def test_what_cannot_be_built_is_noted_for_the_case_that_no_image_is_published(tmp_path: pathlib.Path) -> None:
+    made = build(tmp_path, "web:1", ssh=["default"], tags=["a"], additional_contexts={"a": "service:a"})
+    keys = [text.split(": ")[1].removeprefix("services.web.") for text in (*made.errors, *made.warnings)]
+    assert keys == ["build.additional_contexts", "build.ssh", "build", "build.tags"]
 
 
 def test_a_socket_in_the_folder_is_left_out(tmp_path: pathlib.Path) -> None:

@@ -48,9 +48,37 @@ def test_what_is_built_runs_only_on_machines_that_have_it(files: Files) -> None:
     (files.folder / "Dockerfile").write_text("FROM x")
     text = "services: {web: {build: ., deploy: {placement: {constraints: [node.labels.az==a]}}}, other: {image: x}}"
     plan = files.read(text, reports=[report("a"), report("b", unreachable="no answer")])
-    constraints = {name: service.get("constraints") for name, service in files.described(text).items()}
-    assert constraints == {"web": {"metadata": ["az=a", f"{plan.builds[0].key}=yes"]}, "other": None}
-    assert plan.planned.cluster.labels == {"a": [plan.builds[0].key]}
+    units = {unit["name"]: re.findall("(?m)^MachineMetadata=(.*)", unit["content"]) for unit in plan.planned.units}
+    (label,) = plan.planned.plan.release.labels
+    assert (units["shop-web@1.service"], units["shop-other@1.service"]) == (["az=a", f"{label}=yes"], [])
+    assert plan.planned.cluster.labels == {"a": [label]}
+    assert plan.planned.specs["shop-web"].pull == "never"
+
+
+@pytest.mark.parametrize(
+    ("text", "value"),
+    [("x${A:+/${A}}", "x"), ("${SET:-${B}}", "1"), ("${SET-${B:?no}}", "1"), ("${A:-${B}}", ""), ("${A+$B}$B", "")],
+)
+def test_a_variable_in_an_unused_branch_needs_no_value(files: Files, text: str, value: str) -> None:
+    plan = files.read(json.dumps({"services": {"a": {"image": "x", "user": text}}}), variables={"SET": "1"})
+    assert [error.partition(":")[0] for error in plan.errors] == ([] if value else ["variable B has no value"])
+    assert not value or plan.configs["shop-a"].user == value
+
+
+def test_a_newer_docker_compose_reads_what_an_old_one_does_not_know(
+    files: Files, program: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old = tmp_path / "docker-compose"
+    old.write_text('#!/bin/sh\necho 2.9.0; echo validating: too new >&2; test "$1" = version\n')
+    old.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    monkeypatch.setattr(install, "POOL", tmp_path.as_uri())
+    monkeypatch.setattr("flotilla.compose.program.find_newer_compose", install.find_newer_compose)
+    assert "too new" in files.read("services: {a: {image: x}}").errors[0]
+    (tmp_path / "flotilla").mkdir()
+    (tmp_path / f"flotilla/docker-compose-{install.NEWER_VERSION}").symlink_to(program / "docker-compose")
+    assert files.read("services: {a: {image: x}}").errors == []
 
 
 def test_a_missing_image_is_refused_if_builds_are_switched_off(files: Files) -> None:
@@ -254,7 +282,8 @@ def test_a_computer_with_an_old_docker_compose_downloads_one_if_it_has_its_check
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(install, "_PLUGIN_FOLDERS", ())
     monkeypatch.setattr(install, "POOL", tmp_path.as_uri())
-    monkeypatch.setattr(install, "PACKAGES", {os.uname().machine: ("any", hashlib.sha256(package).hexdigest())})
+    monkeypatch.setattr(install, "ARCHITECTURES", {os.uname().machine: "any"})
+    monkeypatch.setattr(install, "CHECKSUMS", {(install.VERSION, "any"): hashlib.sha256(package).hexdigest()})
     with pytest.raises(install.ComposeError, match=r"cannot download docker compose from .*: install docker compose"):
         install.find_compose()
     served.write_bytes(deb(b"something else"))

@@ -371,7 +371,7 @@ def test_services_that_are_built_from_the_same_have_one_image(tmp_path: pathlib.
     imported = read({"web": build, "work": build, "named": {**build, "image": "mine"}}, str(tmp_path))
     web, work, named = (service["image"] for service in imported.services)
     assert (web, named.partition(":")[0]) == (work, "mine")
-    assert [built.name for built in imported.builds] == [web, named]
+    assert [built.image for built in imported.builds] == [web, named]
 
 
 @pytest.mark.parametrize(("given", "told"), [(400, ["secrets"]), (0o400, []), ("0400", [])])

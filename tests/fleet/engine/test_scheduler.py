@@ -354,7 +354,7 @@ def test_a_unit_begins_where_its_data_are_from_before() -> None:
 
 
 ONE, TWO = "built-image.shop.1", "built-image.shop.2"
-LACKS = "lacks the image that was built for it (deploy its compose file again)"
+LACKS = "lacks the image that was built for it (wait for its copy, or deploy again)"
 
 
 def test_what_was_built_runs_only_where_its_image_is() -> None:

@@ -20,7 +20,6 @@ from .records import NO_IMAGE, Machine, Unit, UnitState
 # a machine that no unit could go to may only be late, as after a reboot
 _UNPLACED_SECONDS = 10.0
 _PLACEMENT_HINTS = {
-    NO_IMAGE: "deploy again while that machine can be reached",
     "is being drained": "undrain it",
     "sticks to": "switch it on, as it has the unit's data",
     "": "add a machine that fits, ask for fewer replicas, or change what the unit demands",
@@ -211,6 +210,8 @@ class StepWait:
         pending, waits = [], []
         for action in self.pending:
             step = self.progress[action.name] = judge(action, seen)
+            if step.kind == UNPLACED and NO_IMAGE in step.text:  # the leader is copying it there
+                step = self.progress[action.name] = step._replace(kind=WAITING)
             if (far := step.there + (step.kind == DONE)) > self._furthest.get(action.name, 0):
                 self._furthest[action.name], self._deadline = far, now + self._seconds
             left = self._patience.left(action.name, step, now)

@@ -83,7 +83,7 @@ def _add_up(parser: argparse.ArgumentParser) -> None:
         "--remove-orphans", action="store_true", help="accepted; services that the file lacks always go"
     )
     parser.add_argument(
-        "--build", action="store_true", help="accepted; an image is built whenever its folder has changed"
+        "--build", action="store_true", help="build images even if they are published, or their folders are unchanged"
     )
     parser.add_argument(
         "--pull", choices=("always", "missing", "never"), default="", help="when to ask registries for tags"

@@ -103,6 +103,7 @@ def up_command(context: Context) -> int:
         dry_run=given.dry_run,
         wait=given.wait,
         pull=given.pull,
+        rebuild=given.build,
         allow_downtime=given.allow_downtime,
         builder=partial(_build, context),
     )
@@ -177,7 +178,7 @@ def pull_command(context: Context) -> int:
     services, state = context.services(context.arguments.services), context.state
     operations.described(state)
     wanted = {unit.claims.image for unit in state.own_units if unit.service in services}
-    tags = tuple(pin.reference for pin in state.release.images if pin.reference in wanted and not pin.built)
+    tags = tuple(pin.reference for pin in state.release.images if pin.reference in wanted and not pin.built_from)
     reports = context.cluster.ask(MachineRequest.of(PullImages(tags), InspectImages(tags))) if tags else []
     if errors := [f"{one.name}: {error}" for one in reports for error in (*one.errors, one.unreachable) if error]:
         raise CtlError("\n".join(errors))

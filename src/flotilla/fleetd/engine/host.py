@@ -114,7 +114,7 @@ class Host:
     def no_image(self, needs: Requirements) -> str:
         """What to do when the unit's image was built and has not been brought here, or ""."""
         lacks = any(key not in self.machine.metadata for key in images_of(needs))
-        return f"{NO_IMAGE} (deploy its compose file again)" if lacks else ""
+        return f"{NO_IMAGE} (wait for its copy, or deploy again)" if lacks else ""
 
     def unfit(self, needs: Requirements) -> str:
         """Why the machine cannot run the unit, whatever else it holds, or ""."""

@@ -1,13 +1,14 @@
 # Copyright (c) 2026, flotilla.cluster contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The leader's job that brings built images to the machines that lack them, as those that have joined or were away."""
+"""The leader's job that brings built and loaded images to the machines for which a deployment has not waited."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
+from collections import Counter
 from functools import partial
 from typing import NamedTuple
 
@@ -37,12 +38,14 @@ class Copy(NamedTuple):
 
 
 def missing_copies(registry: Image) -> list[Copy]:
-    """Return what machines lack of the built images that units need, as far as another machine has them."""
-    units = [one for one in registry.units.values() if any(pair[0].startswith(BUILT) for pair in one.needs.metadata)]
-    needed = {key for unit in units for key, _values in unit.needs.metadata}
-    names = {image_label(unit.application, unit.mark("Image")): unit.mark("Image") for unit in units}
-    machines, copies = registry.machines().values(), []
-    for label in sorted(needed.intersection(names)):
+    """Return what machines lack of the images that units need, as far as another machine has their label."""
+    machines, copies = registry.machines().values(), list[Copy]()
+    holders = Counter(key for one in machines for key in one.metadata if key.startswith(BUILT))
+    if all(count == len(machines) for count in holders.values()):
+        return []
+    pinned = {(unit.application, unit.mark("Pinned")) for unit in registry.units.values()}
+    names = {image_label(application, name): name for application, name in pinned}
+    for label in sorted(names):
         if sources := tuple(one.id for one in machines if label in one.metadata):
             copies += [
                 Copy(one.id, label, ImageFetch(names[label], sources)) for one in machines if one.id not in sources

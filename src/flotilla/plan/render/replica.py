@@ -176,8 +176,9 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
     marks = [("Backup", service.backup_file)] if service.backup_file else []
     marks += [("FinalBackup", "true")] if leaves else []
     marks += [("Saves", name) for name in saved_data(service)]
-    # what a standby machine has to have
-    marks += [("Pinned", service.pinned_image or service.image)] if service.standby_seconds else []
+    # what the leader brings to a standby machine, or to all machines as no registry has it
+    is_copied = service.standby_seconds or is_kept_name(service.pinned_image)
+    marks += [("Pinned", service.pinned_image or service.image)] if is_copied else []
     marks += [] if service.restart_unhealthy else [("RestartUnhealthy", "false")]
     marks += [("Job", "true")] if service.ends else []
     marks += [("Needs", " ".join(needed))] if needed else []

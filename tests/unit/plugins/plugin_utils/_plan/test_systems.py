@@ -75,7 +75,8 @@ SYSTEMS = {
         rsync="3.2.7", btrfs_progs="6.2", zstd="1.5.4",
     ),
     "debian-13": debian(
-        13, "trixie", "3.13.5", docker_io="26.1.5", docker_cli="26.1.5", etcd_server="3.5.16", etcd_client="3.5.16",
+        13, "trixie", "3.13.5", docker_io="26.1.5", docker_cli="26.1.5", docker_buildx="0.13.1",
+        etcd_server="3.5.16", etcd_client="3.5.16",
         iptables="1.8.11", busybox_static="1.37.0", python3_aiohttp="3.11.16", python3_cryptography="43.0.0",
         python3_requests="2.32.3", python3_dbus_fast="2.44.1",
         python3_yaml="6.0.2", haproxy="3.0.11", iproute2="6.15.0", lego="4.9.1", nftables="1.1.3", restic="0.18.0",
@@ -150,7 +151,12 @@ def test_every_system_is_judged_by_one_of_the_two() -> None:
 @pytest.mark.parametrize(
     ("name", "cli"),
     [
-        (name, ["docker-cli"] if name in ("debian-13", "debian-testing") else [])
+        (
+            name,
+            ["docker-cli", "docker-buildx"]
+            if name in ("debian-13", "debian-testing")
+            else ["docker-buildx"] * (name[:3] == "ubu"),
+        )
         for name in SYSTEMS
         if name[:3] in ("deb", "ubu")
     ],
