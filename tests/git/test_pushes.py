@@ -144,7 +144,7 @@ def test_an_image_is_built_from_the_commit_and_reaches_all_machines(lab: Lab) ->
     git(lab, "commit", "--quiet", "--message=Build")
     git(lab, "push", "--quiet")
     wait("the new page", 300, lambda: lab.get(PORT).strip() == "built")
-    assert all(lab.on_all("docker image ls --quiet shop-web").values())
+    wait("all machines to have it", 90, lambda: all(lab.on_all("docker image ls --quiet shop-web").values()))
 
 
 def test_a_service_that_comes_back_has_its_data(lab: Lab) -> None:

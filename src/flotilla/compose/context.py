@@ -11,6 +11,7 @@ import io
 import os
 import re
 import tarfile
+import time
 import typing as t
 
 from ..spec.deployment import Build
@@ -43,7 +44,7 @@ def pack(build: Build, stream: t.IO[bytes], for_hash: bool = False) -> None:
                 target = os.path.normpath(f"{FILES}/{name_folder(build, number)}/{name}")
                 _add_file(archive, os.path.join(folder, name), target, for_hash)
         with io.BytesIO(build.inline.encode()) if build.inline else open(dockerfile, "rb") as file:
-            _add_bytes(archive, f"{FILES}/{name_dockerfile(build)}", file.read())
+            _add_bytes(archive, f"{FILES}/{name_dockerfile(build)}", file.read(), 0 if for_hash else time.time())
         # this overrides the context's .dockerignore, which is applied already or was overridden by the user
         _add_bytes(archive, f"{FILES}/{name_dockerfile(build)}.dockerignore", b"# nothing\n")
         for number, text in enumerate(() if for_hash else build.secrets.values()):
@@ -74,9 +75,9 @@ def _add_file(archive: tarfile.TarFile, path: str, name: str, for_hash: bool) ->
         archive.addfile(entry)
 
 
-def _add_bytes(archive: tarfile.TarFile, name: str, content: bytes) -> None:
+def _add_bytes(archive: tarfile.TarFile, name: str, content: bytes, moment: float = 0) -> None:
     entry = tarfile.TarInfo(name)
-    entry.size = len(content)
+    entry.size, entry.mtime = len(content), moment
     archive.addfile(entry, io.BytesIO(content))
 
 

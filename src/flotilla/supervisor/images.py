@@ -68,6 +68,8 @@ async def _run_script(argument: str) -> None:
 
 
 def _is_filling(folder: str) -> bool:
+    if not folder:  # the engine does not answer
+        return False
     try:
         usage = os.statvfs(host.ROOT + folder)
     except OSError:  # a disk that fails is a fault, which the machine reports elsewhere
@@ -79,7 +81,7 @@ async def prune_images(engine: Engine) -> None:
     """Have the images removed that no kept release needs, for ever: after a week, or sooner if the disk fills."""
     for look in itertools.count(1):
         await asyncio.sleep(LOOK_SECONDS)
-        if (folder := await engine.root()) and await asyncio.to_thread(_is_filling, folder):
+        if await asyncio.to_thread(_is_filling, await engine.root()):
             await _run_script("--make-room")
         if look % LOOKS_AN_HOUR == 0:
             await _run_script("--daily")

@@ -46,10 +46,11 @@ def test_a_start_does_not_wait_for_ports_that_are_all_at_loopback(
 
 def test_a_service_gets_the_image_that_another_one_builds(files: Files) -> None:
     (files.folder / "Dockerfile").write_text("FROM x\n")
-    described = files.described(text(a={"image": "own", "build": "."}, b={"image": "own:latest"}, c={"image": "own:1"}))
-    assert described["a"]["image"] == described["b"]["image"] != "own:latest"
-    assert described["a"]["constraints"]["metadata"] == described["b"]["constraints"]["metadata"]
-    assert described["c"]["image"] == "own:1"
+    builder = {"image": "own", "build": ".", "pull_policy": "build"}
+    services = text(a=builder, b={"image": "own:latest"}, c={"image": "own:1"})
+    planned = files.read(services).planned
+    assert [planned.specs[f"shop-{name}"].image for name in "abc"] == ["own:flotilla-built"] * 2 + ["own:1"]
+    assert {unit["name"][:6] for unit in planned.units if "=built-image." in unit["content"]} == {"shop-a", "shop-b"}
 
 
 def test_a_fixed_address_that_nobody_is_told_is_ignored(files: Files) -> None:
