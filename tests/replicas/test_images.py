@@ -24,11 +24,12 @@ SLEEP = {"command": "sleep 1000", "stop_grace_period": "1s"}
 def test_a_build_has_buildkits_syntax_its_secrets_and_the_modes_of_files(project: Project) -> None:
     mounts = "--mount=type=cache,target=/cache --mount=type=secret,id=word"
     project.write({"Dockerfile": f"{FROM}COPY . /app\nRUN {mounts} cat /run/secrets/word >/word", "app/key": ""})
+    project.write({"app/.dockerignore": "key", "Dockerfile.dockerignore": "other", "app/other": ""})
     (project.folder / "app/key").chmod(0o600)
     build = Build("kit:1", str(project.folder / "app"), "../Dockerfile", secrets={"word": "hush"})
     run_build(build, lambda words: [*project.lab.ssh(project.host), shlex.join(words)])
     seen = project.on("docker run --rm --network=none kit:1 sh -c 'ls -A /app; stat -c %a /app/key; cat /word'")
-    assert seen.split() == ["key", "600", "hush"]
+    assert seen.split() == [".dockerignore", "key", "600", "hush"]
     assert not project.on("find /var/tmp /dev/shm -maxdepth 1 -name 'flotilla-build.*'")
 
 

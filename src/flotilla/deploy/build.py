@@ -56,14 +56,16 @@ def build_script(build: Build) -> str:
         *(f"--secret=id={name},src={SECRETS}/{number}" for number, name in enumerate(build.secrets)),
     ]
     used = {option.partition("=")[0] for option in options}
-    words = ["docker", "build", f"--tag={build.name}", f"--file={name_dockerfile(build)}", *options, name_folder(build)]
+    words = [f"--tag={build.name}", f"--file={name_dockerfile(build)}", *options, name_folder(build)]
     lines = [
         _PREPARE,
         *(f"require {option} {key}" for option, key in _NEWER_OPTIONS.items() if option in used),
         f'tar --warning=no-timestamp -xpf - -C "$work" {FILES}' + (f' -C "$memory" {SECRETS}' if build.secrets else ""),
         f'cd "$work/{FILES}"',
         f'ln -s "$memory/{SECRETS}" .',
-        shlex.join(words),
+        # podman 4.3 does not look for this file by itself
+        f"case $usage in *--ignorefile*) set -- --ignorefile={name_dockerfile(build)}.dockerignore ;; esac",
+        f'docker build "$@" {shlex.join(words)}',
     ]
     return shlex.join(["sh", "-c", "\n".join(lines)])
 

@@ -173,7 +173,7 @@ class ImageSupply:
             pin = ImagePin(build.image, pinned, ports=image.ports, volumes=image.volumes, built_from=build.name)
             if pinned != previous.pinned or not holders:
                 holders = results if self._options.dry_run else self._tag_result(pinned, results)
-        if self._spread(pin, holders):
+        if self._spread(pin, holders) and pin.pinned == previous.pinned:  # the plan shows a new image
             self.changes.append(f"the image {build.image} is copied")
         return pin
 

@@ -297,7 +297,10 @@ def _fetch_and_name(session: Session, name: str, source: str) -> int:
     # podman saves a name without a registry with this one
     if not (found := images.images([kept]) or images.images([f"localhost/{kept}"])):
         raise CtlError(f"the engine has loaded the archive, and has no image {kept}")
-    images.tag(next(iter(found.values())), kept)
+    ((loaded_as, image),) = found.items()
+    images.tag(image, kept)
+    if loaded_as != kept:  # an image stays on the disk as long as it has any name
+        images.note(loaded_as)
     return received
 
 
