@@ -140,7 +140,7 @@ def test_a_built_image_reaches_all_machines_and_only_another_result_is_a_release
     assert (len(builds), name in built["c"]) == (1, True)
     for text, count in (("one # a comment", 1), ("two", 2)):
         (shop.folder / "Dockerfile").write_text(text)
-        shop.ok("up")
+        assert "constraints" not in shop.ok("up")
         shop.ok("up")
         assert (len(builds), len(shop.cluster.states())) == (count + 1, count)
 

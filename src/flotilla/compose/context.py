@@ -45,8 +45,8 @@ def pack(build: Build, stream: t.IO[bytes], for_hash: bool = False) -> None:
                 _add_file(archive, os.path.join(folder, name), target, for_hash)
         with io.BytesIO(build.inline.encode()) if build.inline else open(dockerfile, "rb") as file:
             _add_bytes(archive, f"{FILES}/{name_dockerfile(build)}", file.read(), 0 if for_hash else time.time())
-        # this overrides the context's .dockerignore, which is applied already or was overridden by the user
-        _add_bytes(archive, f"{FILES}/{name_dockerfile(build)}.dockerignore", b"# nothing\n")
+        # This overrides the context's .dockerignore, which is dealt with. podman skips a file without a pattern.
+        _add_bytes(archive, f"{FILES}/{name_dockerfile(build)}.dockerignore", b".flotilla-nothing\n")
         for number, text in enumerate(() if for_hash else build.secrets.values()):
             _add_bytes(archive, f"{SECRETS}/{number}", text.encode("utf-8", "surrogateescape"))
 

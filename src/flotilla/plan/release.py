@@ -29,6 +29,7 @@ from ..common.releases import (
 )
 from ..common.unit.file import requirements, runs_once
 from ..common.unit.name import expand
+from ..common.unit.records import BUILT
 from ..common.volumes import Volume
 from ..spec.container import ContainerConfig, list_changes
 from ..spec.deployment import Deployment
@@ -168,9 +169,16 @@ def _changes(release: Release, state: ClusterState) -> tuple[Change, ...]:
     return tuple(changes)
 
 
+def _drop_image_label(service: Service) -> Service:
+    """Return a service with only the constraints that the user has written."""
+    metadata = tuple(text for text in service.constraints.metadata if not text.startswith(BUILT))
+    return replace(service, constraints=replace(service.constraints, metadata=metadata))
+
+
 def _changed_keys(old: Service | None, new: Service | None) -> str:
     if old is None or new is None:
         return ""
+    old, new = _drop_image_label(old), _drop_image_label(new)
     changed = (one.name for one in dataclasses.fields(Service) if getattr(old, one.name) != getattr(new, one.name))
     of_compose = list_changes(old.compose_config or ContainerConfig(), new.compose_config or ContainerConfig())
     return ", ".join(filter(None, dict.fromkeys(_SHOWN_AS.get(name, name) for name in (*changed, *of_compose))))
