@@ -126,6 +126,8 @@ def test_a_container_changes_the_files_of_a_writable_folder_and_reads_a_large_on
         "ports": [f"{PORT}:8000"],
         "volumes": ["./site:/www", "./large:/large:ro"],
     }
+    for path in ("site", "site/index.html"):
+        os.chown(project.folder / path, 1000, 1000)
     project.up(web=web)
     project.serves("one edited")
     assert project.flotilla("exec", "web", "cat", "/large") == large
@@ -137,11 +139,13 @@ def test_a_container_changes_the_files_of_a_writable_folder_and_reads_a_large_on
 
     project.write({"site/index.html": "two @"})
     (project.folder / "site/old.html").unlink()
+    assert "would replace what a container has written" in project.up(fails=True)
+    project.serves("mine")
+    ours = {"web": {"overwrite_files": ["./site"]}}
+    project.write({"compose.yaml": json.dumps({"services": {"web": web}, "x-flotilla": ours})})
     project.up()
     project.serves("two edited")
-    assert project.flotilla("exec", "web", "sh", "-c", "cat /www/.flotilla/replaced/*; ls /www").split() == [
-        *("mine", "index.html", "logo.png")
-    ]
+    assert project.flotilla("exec", "web", "ls", "-A", "/www").split() == ["index.html", "logo.png"]
 
     project.write({"site/index.html": "broken"})
     assert "was rolled back" in project.up(fails=True)

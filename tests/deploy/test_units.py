@@ -236,7 +236,6 @@ def test_secret_variables_are_in_a_file_that_the_supervisor_reads() -> None:
         ([{"path": "secret", "content": ""}], 'files holds the path "secret": give an absolute one'),
         ([{"path": "/a", "content": "1"}, {"path": "/a", "content": "2"}], "and each once"),
         ([{"path": "/a", "content": "é" * 8_000_001}], "file /a has 16000002 bytes, and 16000000 are allowed"),
-        ([{"path": "/a", "content": "", "writable": True}], "file /a is writable, and lies in none of volumes"),
     ],
 )
 def test_what_is_wrong_with_files(files: list[dict[str, str]], sentence: str) -> None:

@@ -200,6 +200,7 @@ def test_each_line_of_output_is_in_the_journal_once(project: Project, more: dict
 
 def test_a_shutdown_stops_dependants_first_and_their_folders_are_there_after_it(project: Project) -> None:
     project.write({"site/page": "text"})
+    (project.folder / "site/page").chmod(0o666)
     db = polite("db", "echo more >>/site/page", user="nobody", volumes=["./site:/site"])
     web = polite("web", "echo row >>/part/rows", depends_on=["db"], volumes=["./site/part:/part", "/tmp/new:/new"])
     ours = {"db": {"constraints": {"machine_id": project.lab.machine_id(project.host)}}}  # web follows its data

@@ -27,6 +27,7 @@ from flotilla.common.network import ApplicationNetwork
 from flotilla.common.releases import ClusterMachine, ClusterState, Release, ReleaseStatus, StoredUnit
 from flotilla.common.unit.claim import NO_CLAIMS
 from flotilla.common.unit.file import parse_unit, serialize
+from flotilla.common.unit.records import FILES
 from flotilla.common.volumes import Volume, VolumeStatus
 from flotilla.deploy.application import Application, Sources
 from flotilla.deploy.apply import Options, apply
@@ -35,6 +36,7 @@ from flotilla.deploy.follow import Observer
 from flotilla.plan import planner
 from flotilla.plan.release import Known, ReleasePlan, list_served_certificates
 from flotilla.plan.render.files import files_of
+from flotilla.spec.project_files import unpack
 from flotilla.spec.replica import ReplicaSpec
 from flotilla.spec.request import Policy, ReleaseRequest
 
@@ -196,6 +198,17 @@ class Planned(Observer):
         """By service, as a supervisor reads them."""
         assert self.errors == []
         return {spec.service: spec for spec in (ReplicaSpec.from_json(file.content) for file in self.plan.specs)}
+
+    def read_project_files(self, service: str) -> dict[str, tuple[bytes, int, int]]:
+        """Return content, mode and owner of what a service gets of its project, by path in the container or volume."""
+        stored = {f"{FILES}/{one.name}@{VERSION}": one.content for one in self.cluster.files}
+        found = {}
+        for files in (one for one in self.specs[service].project_files if one.parts):
+            listing, contents = unpack("".join(stored[part] for part in files.parts).encode("utf-8", "surrogateescape"))
+            for path in [files.file] if files.file else listing:
+                name = f"{files.target or files.volume}/{'' if files.file else path}".rstrip("/")
+                found[name] = bytes(contents[path]), listing[path].mode, listing[path].uid
+        return found
 
     @property
     def public_text(self) -> str:

@@ -27,6 +27,7 @@ from compose.images import IMAGES
 from flotilla.common import codec
 from flotilla.common.machine_requests import Image
 from flotilla.deploy.application import Sources
+from flotilla.spec.project_files import unpack
 from support import docker_compose
 from support.commands import ROOT
 from support.planning import Planned, StillCluster, plan_sources, report
@@ -107,6 +108,14 @@ def _format_spec(content: str) -> str:
     return "".join(list_lines("", json.loads(content)))
 
 
+def _format_file(name: str, content: str) -> str:
+    """Return a file's text; a tree's is without modes and owners, which differ between checkouts."""
+    if "/Tree." not in name:
+        return content
+    _listing, contents = unpack(content.encode())
+    return "".join(f"--> {path}\n{bytes(data).decode()}" for path, data in contents.items() if path)
+
+
 def _text(plan: Planned) -> str:
     """Units in their order, each service's after its spec, files, and the network; a repeated text is only named."""
     parts, first_with = [], {}
@@ -117,7 +126,7 @@ def _text(plan: Planned) -> str:
         first = first_with.setdefault(unit["content"], unit["name"])
         claims = f"claims: {json.dumps(codec.encode(unit['claims']))}\n" if "claims" in unit else ""
         parts.append(("unit", unit, unit["content"] + claims if first == unit["name"] else f"(the same as {first})\n"))
-    parts += [("file", file, file["content"]) for file in plan.files]
+    parts += [("file", file, _format_file(file["name"], file["content"])) for file in plan.files]
     lines = []
     for kind, entry, content in parts:
         others = {key: value for key, value in entry.items() if key not in ("name", "content", "claims")}

@@ -51,13 +51,15 @@ class Resources:
     """The result of :class:`ListResources`.
 
     :ivar missing_programs: the Debian packages that would bring them
-    :ivar volumes: names of all that the machine has, and those of the folders asked for that hold anything
+    :ivar volumes: names of all but ``copies``, and those of the folders asked for that hold anything
+    :ivar copies: names of the volumes with a project's files that the cluster has not recorded as data
     """
 
     missing_programs: tuple[str, ...] = ()
     volumes: tuple[str, ...] = ()
     listeners: tuple[Listener, ...] = ()
     containers: tuple[ForeignContainer, ...] = ()
+    copies: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

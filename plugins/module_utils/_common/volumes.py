@@ -30,6 +30,10 @@ ASIDE = "aside-"
 OLD, OLD_COPY_SECONDS = "old-", 86400
 #: Where a machine has the volumes with snapshots, and the unit that mounts a file there if no disk is.
 POOL_FOLDER, POOL_UNIT = "/var/lib/flotilla/pool", "flotilla-pool.service"
+#: The file beside a volume's data by which a machine knows that the cluster has a record of it.
+MARKER = "flotilla.json"
+#: Has a file for each volume of a machine that has got files of a project, and of which the cluster has no record.
+UNRECORDED = "/var/lib/flotilla/volumes/unrecorded"
 #: Seconds after which the leader tries a standby copy again.
 STANDBY_RETRY = 15.0
 

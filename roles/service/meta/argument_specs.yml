@@ -179,13 +179,6 @@ argument_specs:
               Its mode. It belongs to root.
             type: str
             default: "0444"
-          writable:
-            description: >-
-              Whether it is copied into the volume that holds C(path), where it belongs to the container's user, who may
-              change it. New content replaces it; a version that the container has changed is then kept in
-              C(.flotilla/replaced) of that volume.
-            type: bool
-            default: false
       schedule:
         description: >-
           A systemd calendar event, such as V(daily) or V(*-*-* 03:30:00), at which the container runs to completion, on
@@ -402,6 +395,12 @@ argument_specs:
         description: >-
           Those of its volumes and folders that two containers may write to at once, such as one for uploads, and never
           that of a database. V(start-first) requires this of all that it writes to.
+        type: list
+        elements: str
+      overwrite_files:
+        description: >-
+          Those of its writable paths in a compose project, such as V(./config), in which an edit replaces a file that a
+          container has changed too. Without this such an edit is refused.
         type: list
         elements: str
       pull:

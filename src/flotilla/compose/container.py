@@ -92,7 +92,6 @@ def describe(name: str, project: Project, mounts: Mounts, is_awaited: bool, repo
         "image": service.get("image"),
         **texts,
         "secret_environment": secret,
-        "files": mounts.files,
         "ports": ports,
         "everywhere": everywhere,
         "replicas": replicas,

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterator, Mapping
 
@@ -29,14 +28,15 @@ def _texts(value: object) -> Iterator[str]:
 
 def _settings(service: Model, mounts: Mounts) -> str:
     """Return all that a service is told, in its keys and in its files."""
-    return "\n".join([*_texts([service.get(key) for key in _SETTINGS]), *(file["content"] for file in mounts.files)])
+    contents = (one.read().decode(errors="replace") for entries in mounts.brought.trees.values() for one in entries)
+    return "\n".join([*_texts([service.get(key) for key in _SETTINGS]), *contents])
 
 
 def _holds(text: str, word: str) -> bool:
     return word in text and bool(re.search(rf"(?<![\w.-]){re.escape(word)}(?![\w-]|\.\w)", text))
 
 
-def _fixed_addresses(name: str, project: Project, settings: Mapping[str, str], report: Report) -> None:
+def _fixed_addresses(name: str, project: Project, mounted: Mapping[str, Mounts], report: Report) -> None:
     """Files give a container a fixed address so that its name keeps leading to it, which it does here anyway."""
     for network, given in (project.model["services"][name].get("networks") or {}).items():
         declared = (project.model.get("networks") or {}).get(network) or {}
@@ -44,6 +44,7 @@ def _fixed_addresses(name: str, project: Project, settings: Mapping[str, str], r
             if not (address := (given or {}).get(key)):
                 continue
             path, hint = f"services.{name}.networks.{network}.{key}", "use the service's name in place of the address"
+            settings = {other: _settings(one, mounted[other]) for other, one in project.model["services"].items()}
             if users := [other for other, text in settings.items() if _holds(text, address)]:
                 report.refuse(path, f"unsupported in a cluster, and {', '.join(users)} would not reach it: {hint}")
             elif not (declared.get("ipam") or {}).get("config"):  # the network is not this file's, so others know it
@@ -87,28 +88,11 @@ def _ports(name: str, service: Model, report: Report) -> None:
             report.warn(f"services.{name}.ports", f"{sentence}: {hint}")
 
 
-def _folders(project: Project, report: Report) -> None:
-    """A folder beside the compose file is a volume for who writes to it, and a copy for who only reads."""
-    binds = [
-        (name, mount, project.path(mount["source"]))
-        for name, service in project.model["services"].items()
-        for mount in service.get("volumes") or ()
-        if mount["type"] == "bind" and not str(mount.get("source") or "/").startswith("/")
-    ]
-    writers = {path: name for name, mount, path in binds if not mount.get("read_only") and not os.path.isfile(path)}
-    for name, mount, path in binds:
-        if mount.get("read_only") and path in writers:
-            sentence = f"{mount['source']} is a copy, without what {writers[path]} writes to it"
-            report.warn(f"services.{name}.volumes", f"{sentence}: remove :ro, or give both a named volume")
-
-
 def judge(project: Project, mounted: Mapping[str, Mounts], report: Report) -> None:
     """Refuse what cannot work, and tell what may not."""
     services = project.model["services"]
-    settings = {name: _settings(service, mounted[name]) for name, service in services.items()}
     for name, service in services.items():
-        _fixed_addresses(name, project, settings, report)
+        _fixed_addresses(name, project, mounted, report)
         if not networks.describe(name, project).get("internal"):  # else it publishes none
             _ports(name, service, report)
         _judge_swarm_keys(name, project.model, report)
-    _folders(project, report)

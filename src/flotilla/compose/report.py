@@ -12,6 +12,7 @@ import typing as t
 
 from ..spec.deployment import service_name
 from .source import Source
+from .trees import Tree
 
 #: What docker compose has made of the files, or a part of it.
 Model = t.Mapping[str, t.Any]
@@ -27,6 +28,7 @@ class Project:
     :ivar filled: commands with the values of their variables, by how they are written
     :ivar digests: hashes of build contexts by service, filled as they are needed: a context may be large
     :ivar volumes: names of those that the application has on the cluster already
+    :ivar trees: the mounted files and folders that have been read, so that each is read once
     """
 
     model: Model
@@ -35,6 +37,7 @@ class Project:
     filled: t.Mapping[str, str] = dataclasses.field(default_factory=dict)
     digests: dict[str, str] = dataclasses.field(default_factory=dict)
     volumes: t.Collection[str] = ()
+    trees: dict[tuple[str, ...], Tree] = dataclasses.field(default_factory=dict)
 
     def path(self, text: str) -> str:
         """Return the absolute path for one that is relative to the project's folder."""

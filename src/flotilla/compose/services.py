@@ -15,6 +15,7 @@ from ..common.machine_requests import Image
 from ..spec import order as _service_order
 from ..spec.container import ContainerConfig
 from ..spec.deployment import Build
+from ..spec.project_files import Entry, ProjectFiles
 from . import builds, container, differences, extension, jobs, keys, mounts, networks, published, secret_arguments
 from .container import Description
 from .extension import OURS
@@ -60,6 +61,7 @@ class Imported:
     :ivar proxies: as ``service_proxies`` takes them
     :ivar external: names of the volumes that somebody else has made
     :ivar uncopied: for each volume whose folder has files that cannot be brought to it, the error that says so
+    :ivar project_files: by the names of services; ``trees`` has their contents
     """
 
     services: list[Description]
@@ -70,6 +72,8 @@ class Imported:
     uncopied: dict[str, str]
     errors: list[str]
     warnings: list[str]
+    project_files: dict[str, list[ProjectFiles]]
+    trees: dict[str, t.Sequence[Entry]]
 
 
 def read(project: Project, source: Source, known: Known) -> Imported:
@@ -121,9 +125,19 @@ def read(project: Project, source: Source, known: Known) -> Imported:
         for draft in drafts.values()
     ]
     external = sorted(mounts.external(project.model, used).values())
-    uncopied = {volume: error for mount in mounted.values() for volume, error in mount.uncopied.items()}
-    distinct = list({build.image: build for build in built.values()}.values())
-    return Imported(described, configs, proxies, distinct, external, uncopied, report.errors, report.warnings)
+    uncopied = {volume: error for mount in mounted.values() for volume, error in mount.brought.uncopied.items()}
+    return Imported(
+        described,
+        configs,
+        proxies,
+        list({build.image: build for build in built.values()}.values()),
+        external,
+        uncopied,
+        report.errors,
+        report.warnings,
+        project_files={project.named(name): one.brought.files for name, one in mounted.items()},
+        trees={name: entries for one in mounted.values() for name, entries in one.brought.trees.items()},
+    )
 
 
 def unknown_keys(source: Source, said: str) -> list[str]:

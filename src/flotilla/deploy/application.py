@@ -119,6 +119,7 @@ class Application:
         proxies = read_descriptions(Proxy, imported.proxies, errors)
         if errors:
             raise RefusedError(errors)
+        services = [replace(one, project_files=tuple(imported.project_files.get(one.name, ()))) for one in services]
         deployment = Deployment(
             self.name,
             [*others.services, *(replace(one, compose_config=imported.configs.get(one.name)) for one in services)],
@@ -126,5 +127,6 @@ class Application:
             imported.builds,
             imported.external,
             imported.uncopied,
+            imported.trees,
         )
         return deployment, [*imported.warnings, *project.warnings]

@@ -393,7 +393,9 @@ def from_git(session: Session, arguments: list[str]) -> int:
     if "vault" in secrets:
         os.environ["ANSIBLE_VAULT_PASSWORD_FILE"] = str(secrets["vault"])
     branch = session.options.text("branch")
-    repository = Repository(url, branch, Path(mkdtemp(dir="/var/tmp")), secrets)
+    # containers that mount "." get the mode of this folder, so the private one is that above it
+    (checkout := Path(mkdtemp(dir="/var/tmp"), "checkout")).mkdir()
+    repository = Repository(url, branch, checkout, secrets)
     deployer = Deployer(session, repository, playbook, settings, state, given.get("rollback", ""))
     known = deployer.record.reason
     is_ready = False

@@ -118,7 +118,7 @@ def volumes_of(cluster: Cluster, state: ClusterState) -> dict[str, list[str]]:
     found = {
         report.machine: sorted(
             (
-                {*report.get(ListResources).volumes} & {*state.release.volumes}
+                {*report.get(ListResources).volumes, *report.get(ListResources).copies} & {*state.release.volumes}
                 | {v.name for v in recorded if v.machine == report.machine}
             )
             - shared

@@ -294,6 +294,7 @@ class Daemon:
     def _on_health(self, health: Health) -> None:
         self.presence.tell_faults(health.faults, "vitals")
         self.presence.tell_recovering(health.recovering)
+        self.presence.tell_written(health.written)
         self.executor.faults = {kind: text for kind, text in health.faults.items() if kind not in health.recovering}
         self._unhealthy = (*health.unhealthy, *health.paused)
         self.agent.stops.has_faults = bool(self.executor.faults)

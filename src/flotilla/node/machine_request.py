@@ -32,7 +32,7 @@ from ..common.machine_requests import (
     MachineRequest,
     VolumeReport,
 )
-from ..common.volumes import is_folder
+from ..common.volumes import UNRECORDED, is_folder
 from . import supervisor
 from .images import images, pull
 from .programs import output, run
@@ -113,12 +113,14 @@ def _inspect(ids: Sequence[str]) -> list[dict[str, Any]]:
 
 def _list_resources(_context: Context, call: calls.ListResources) -> calls.Resources:
     containers = _inspect(output("docker", "ps", "--all", "--quiet").split())
+    copies = {path.name for path in Path(UNRECORDED).glob("[!.]*")}
     return calls.Resources(
         missing_programs=tuple(package for package, program in PROGRAMS.items() if not shutil.which(program)),
         volumes=(
-            *sorted(output("docker", "volume", "ls", "--quiet").split()),
+            *sorted({*output("docker", "volume", "ls", "--quiet").split()} - copies),
             *(path for path in call.folders if not Storage(path).is_empty()),
         ),
+        copies=tuple(sorted(copies)),
         listeners=_listeners(containers),
         containers=tuple(_foreign(containers)),
     )
@@ -189,6 +191,10 @@ def _check_backups(context: Context, call: calls.CheckBackups) -> None:
 def _remove_volume(context: Context, call: calls.RemoveVolume) -> None:
     try:
         if not is_folder(call.volume):
+            if Path(UNRECORDED, call.volume).exists():
+                # the supervisor may be removing this copy too; any other error comes again below
+                with contextlib.suppress(CtlError, OSError):
+                    Storage(call.volume).remove()
             Storage(call.volume).remove()
     except (CtlError, OSError) as error:
         context.errors.append(f"cannot remove the volume {call.volume}: {error}")

@@ -23,7 +23,7 @@ from typing import Any
 from ..client.errors import CtlError
 from ..common import codec
 from ..common.atomic_file import write_atomic
-from ..common.volumes import VOLUME_NAME, is_folder, overlaps
+from ..common.volumes import MARKER, UNRECORDED, VOLUME_NAME, is_folder, overlaps
 from . import pool
 from .programs import output, reason, run
 from .required_volumes import release
@@ -196,7 +196,7 @@ class Storage:
     def _marker_file(self) -> Path | None:
         if is_folder(self.name) or not self.is_plain:
             return FOLDER_MARKERS / f"{digest(self.name)}.marker"
-        return self.entry.with_name("flotilla.json") if self.path else None
+        return self.entry.with_name(MARKER) if self.path else None
 
     def marker(self) -> Marker | None:
         """Return its marker; None if it has none, or a damaged one."""
@@ -253,6 +253,8 @@ class Storage:
         self.forget()
         _entry_file(self.name).unlink(missing_ok=True)
         release(self.name)
+        if not is_folder(self.name):
+            Path(UNRECORDED, self.name).unlink(missing_ok=True)
         self.path = None
 
     def _release(self) -> None:

@@ -293,16 +293,17 @@ def receive(task: VolumeTask) -> VolumeReport:
 
 
 def copy(task: VolumeTask) -> VolumeReport:
-    """Make a volume of a copy of another volume or folder of this machine, to which nothing may write."""
+    """Make a volume of a copy of another volume, folder or file of this machine, to which nothing may write."""
     source = Storage(task.source)
     if writers := source.containers(writable=True):
         raise CtlError(f"runs {', '.join(writers)}, which writes to {task.source}: stop it first")
     with _alone(task.name) as storage:
         storage.check_free()
         incoming = storage.incoming()
-        origin, folder = source.folder, incoming.create()
+        is_file = source.path and source.path.is_file() and source.path.resolve() == source.path
+        origin, folder = str(source.path) if is_file else f"{source.folder}/", incoming.create()
         _make_room(folder, (size := source.size()) - incoming.size(), task)
-        rsync(task.name, "--ignore-times", f"{origin}/", f"{folder}/")
+        rsync(task.name, "--ignore-times", origin, f"{folder}/")
         storage.install(Marker(task.generation, task.token))
     return VolumeReport(task.name, exists=True, size=size)
 

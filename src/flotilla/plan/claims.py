@@ -25,7 +25,9 @@ def host_port(address: str, first: int, last: int = 0, protocol: str = "tcp") ->
 def compute_claims(service: Service) -> Claims:
     """Return what each replica of a service holds."""
     config = service.config
-    mounts = dict.fromkeys((one.source, one.read_only) for one in config.volumes if one.source)
+    mounts = dict.fromkeys(
+        (one.source, one.read_only) for one in config.volumes if one.source not in ("", *service.unwritten_volumes)
+    )
     borrowed = [text.partition(":") for text in config.volumes_from]
     return Claims(
         container=config.container_name or service.container,

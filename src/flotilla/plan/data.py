@@ -58,7 +58,7 @@ def holds_data(mount: Mount) -> bool:
 
 def data_mounts(service: Service) -> list[Mount]:
     """Return the mounts with a service's data."""
-    return list(filter(holds_data, local_mounts(service)))
+    return [one for one in local_mounts(service) if holds_data(one) and one.source not in service.unwritten_volumes]
 
 
 def own_data(service: Service) -> list[str]:
@@ -86,7 +86,7 @@ def with_image_volumes(deployment: Deployment, images: Mapping[str, Image]) -> t
     """
     services, warnings = [], []
     for service in deployment.services:
-        mounted = {one.target for one in service.config.mounts}
+        mounted = {one.target for one in service.config.mounts} | {one.target for one in service.project_files}
         borrows = service.config.volumes_from
         folders = [one.rstrip("/") for one in images.get(service.image, Image("")).volumes]
         nameless = {one.rstrip("/").replace("%%", "%"): one for one in service.volumes if re.fullmatch("/[^:]+", one)}

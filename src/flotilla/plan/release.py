@@ -35,7 +35,7 @@ from ..spec.container import ContainerConfig, list_changes
 from ..spec.deployment import Deployment
 from ..spec.request import Policy
 from ..spec.service import Service
-from . import guards, network, ordering, ports, standby, update_order
+from . import guards, network, ordering, ports, project_files, standby, update_order
 from .claims import compute_claims
 from .data import warn_of_separate_data
 from .errors import Conflict
@@ -54,6 +54,8 @@ _SHOWN_AS = {
     "affinity": "",
     "compose_config": "",
     "placed_files": "files",
+    "project_files": "files",
+    "unwritten_volumes": "volumes",
     "namespace_unit": "namespaces",
     "joined_by": "namespaces",
     "data": "",
@@ -262,6 +264,7 @@ def _with_certificates(release: Release, deployment: Deployment, state: ClusterS
 def plan_release(deployment: Deployment, pins: Mapping[str, ImagePin], known: Known, policy: Policy) -> ReleasePlan:
     """Plan the release of a deployment that :func:`.validation.validate` has accepted; ``pins`` are by name."""
     state = known.state
+    deployment = project_files.mark_unwritten(deployment, state, known.reports or ())
     services = network.with_affinities(deployment, state)
     resolved = units.resolve(replace(deployment, services=ports.keep_apart(services)), known.versions)
     resolved = replace(
@@ -325,7 +328,7 @@ def _own_volumes(deployment: Deployment) -> set[str]:
         numbers = range(1, (service.replicas or 1) + 1)
         names_of_volumes |= {
             expand(name, service.unit(str(number)))
-            for name in (*held.volumes, *held.read_volumes)
+            for name in (*held.volumes, *held.read_volumes, *service.unwritten_volumes)
             for number in numbers
         }
     return {name for name in names_of_volumes if "/" not in name} - deployment.external

@@ -59,10 +59,11 @@ def _copies(deployment: Deployment, report: MachineReport) -> Iterator[tuple[str
     for container in report.get(ListResources).containers:
         service = deployment.service(service_name(deployment.name, container.service))
         mounts = local_mounts(service) if service and container.project == deployment.name else []
+        files = {one.volume: one.file for one in service.project_files} if service else {}
         for mount in mounts:
             source = container.mounts.get(mount.target, mount.source)
-            # a folder inside a volume comes with that
-            if source != mount.source and not (is_folder(mount.source) or mount.subfolder or mount.has_device):
+            is_inside = mount.part != files.get(mount.source, "")  # then it comes with its volume
+            if source != mount.source and not (is_folder(mount.source) or is_inside or mount.has_device):
                 yield source, mount.source
 
 

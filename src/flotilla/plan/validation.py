@@ -22,12 +22,12 @@ from ..spec.container import ContainerConfig, list_changes, map_texts
 from ..spec.deployment import Deployment
 from ..spec.proxy import Proxy
 from ..spec.replica import SPECIFIERS
-from ..spec.run_options import parse_arguments, parse_volume
+from ..spec.run_options import parse_arguments
 from ..spec.service import PORT, Constraints, Health, Service
-from . import network, standby
+from . import network, project_files, standby
 from . import ports as _ports
 from .claims import compute_claims
-from .data import machine_mounts, own_data, saved_mounts
+from .data import own_data, saved_mounts
 from .render import backup as _backup
 from .render import files as _files
 from .render import proxy as _proxy
@@ -190,9 +190,6 @@ def _file_errors(service: Service) -> list[str]:
         if size > _files.JOINED_MAX:
             hint = "put it into the image"
             errors.append(f"file {file.path} has {size} bytes, and {_files.JOINED_MAX} are allowed: {hint}")
-        folders = (one.target for one in machine_mounts(map(parse_volume, service.volumes)) if not one.read_only)
-        if file.writable and not any(file.path.startswith(f"{folder}/") for folder in folders):
-            errors.append(f"file {file.path} is writable, and lies in none of volumes: add one for its folder")
     return errors
 
 
@@ -330,6 +327,7 @@ def validate(deployment: Deployment, now: float) -> list[str]:
     ]
     return errors or [
         *_clashes(deployment),
+        *project_files.find_errors(deployment),
         *_file_clashes(services, group),
         *_ports.clashes_within(deployment),
         *_reserved_ports(services, proxies),

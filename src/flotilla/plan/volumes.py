@@ -22,7 +22,7 @@ from ..common.unit.records import BUILT
 from ..common.volumes import Home, Volume, VolumeIndex, is_folder, overlaps
 from ..spec.deployment import Deployment
 from ..spec.service import Service
-from . import data
+from . import data, project_files
 
 NEW_VOLUMES = "begin without those data (--new-volumes, service_new_volumes)"
 
@@ -74,7 +74,8 @@ class VolumePlanner:
         self._index = VolumeIndex(state.volumes)
 
     def _is_needed(self, name: str) -> bool:
-        return any(overlaps(name, needed) for needed in self._needed)
+        copies = (one for service in self._deployment.services for one in service.unwritten_volumes)
+        return any(overlaps(name, needed) for needed in (*self._needed, *copies))
 
     def _record(self, name: str, machine: str) -> Volume:
         return Volume(name, machine, "" if name in self._external else self._deployment.name)
@@ -99,6 +100,8 @@ class VolumePlanner:
         self._inherit_orphans()
         if not self._new_volumes:
             self._plan.errors += self.replaced(new if self._reports is not None else set())
+            before = Deployment.from_json(self._state.release.description) or Deployment("")
+            self._plan.errors += project_files.find_losses(self._deployment, before)
         if self._reports is not None and not self._new_volumes:
             self._plan.errors += [text for name, text in self._deployment.uncopied.items() if name in new]
             self._warn_of_unused(new)
@@ -225,8 +228,9 @@ class VolumePlanner:
                 mount, leaves = mounts.get(folder), f"at {folder}, and leave its data in {old_name}"
                 name = expand(mount.source, service.unit("1")) if mount else ""
                 # volumes of global services are not recorded
-                is_new = name in new or (service.is_global and name not in recorded)
-                if not name and (mount or (is_known and old_name.endswith(f"_{data.word_of(folder)}"))):
+                is_new = name in (*new, *service.unwritten_volumes) or (service.is_global and name not in recorded)
+                is_covered = mount or any(one.target == folder for one in service.project_files)
+                if not name and (is_covered or (is_known and old_name.endswith(f"_{data.word_of(folder)}"))):
                     yield (
                         f"service {service.name} would start with no volume {leaves}: mount that there by its name, or"
                         f" {NEW_VOLUMES}"

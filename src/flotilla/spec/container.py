@@ -25,6 +25,7 @@ class Mount:
     :ivar options: of the volume's driver, each as ``KEY=VALUE``
     :ivar flags: of the mount, such as ``nocopy``, ``z`` or ``rshared``
     :ivar must_exist: whether a missing path is an error; else the engine makes a folder there
+    :ivar file: the name of the one file in the volume, or in its ``subfolder``, that is mounted; "" for the folder
     """
 
     source: str
@@ -35,6 +36,12 @@ class Mount:
     options: tuple[str, ...] = ()
     flags: tuple[str, ...] = ()
     must_exist: bool = False
+    file: str = ""
+
+    @property
+    def part(self) -> str:
+        """The path inside the volume of what is mounted; "" for all of it."""
+        return f"{self.subfolder}/{self.file}".strip("/")
 
     @property
     def is_on_machine(self) -> bool:

@@ -15,6 +15,7 @@ from typing import TypeVar
 from ..client.errors import VersionError
 from ..common import codec, protocol
 from . import keys
+from .project_files import Entry
 from .proxy import Proxy
 from .service import Service
 
@@ -68,6 +69,7 @@ class Deployment:
 
     :ivar external_volumes: names of volumes that somebody else has made, and that are never removed
     :ivar uncopied: for each volume that stands for a folder with files which cannot be brought to it, the error
+    :ivar trees: the contents of its services' ``project_files``, by name
     """
 
     name: str
@@ -76,6 +78,7 @@ class Deployment:
     builds: Sequence[Build] = ()
     external_volumes: Sequence[str] = ()
     uncopied: Mapping[str, str] = field(default_factory=dict)
+    trees: Mapping[str, Sequence[Entry]] = field(default_factory=dict, repr=False)
 
     def service(self, name: str) -> Service | None:
         return next((service for service in self.services if service.name == name), None)
@@ -109,7 +112,7 @@ class Deployment:
             )
             for one in self.proxies
         ]
-        record = codec.encode(replace(self, services=services, proxies=proxies, builds=()))
+        record = codec.encode(replace(self, services=services, proxies=proxies, builds=(), trees={}))
         return json.dumps({key: value for key, value in record.items() if key != "uncopied"}, sort_keys=True)
 
     @classmethod

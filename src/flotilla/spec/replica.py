@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from ..common import codec
 from ..common.unit.records import FILES
 from .container import ContainerConfig
+from .project_files import ProjectFiles
 
 #: The orders of an update. With the last, the supervisor starts first if the old container listens on a port.
 START_FIRST, STOP_FIRST, BY_PORTS = "start-first", "stop-first", "by-ports"
@@ -31,7 +32,6 @@ class PlacedFile:
 
     path: str
     parts: Sequence[str]
-    writable: bool = False
 
 
 @codec.exact
@@ -54,6 +54,7 @@ class ReplicaSpec:
     image: str
     config: ContainerConfig = field(default_factory=ContainerConfig)
     files: Sequence[PlacedFile] = ()
+    project_files: Sequence[ProjectFiles] = ()
     hostnames: Mapping[str, str] = field(default_factory=dict)
     pull: str = "missing"
     stop_timeout: int = 10
@@ -73,6 +74,7 @@ class ReplicaSpec:
         """The paths of the cluster's files that it needs on its machine."""
         paths = [*self.config.env_file, *(one.source for one in self.config.volumes)]
         paths += [part for file in self.files for part in file.parts]
+        paths += [part for files in self.project_files for part in files.parts]
         return [path for path in dict.fromkeys(paths) if path.startswith(f"{FILES}/")]
 
     def to_json(self) -> str:

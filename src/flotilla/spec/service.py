@@ -17,6 +17,7 @@ from collections.abc import Mapping, Sequence
 from ..common.network import ETCD_ENDPOINT
 from .container import ContainerConfig, merge_configs
 from .keys import key
+from .project_files import ProjectFiles
 from .replica import START_FIRST, STOP_FIRST, PlacedFile
 from .run_options import parse_arguments, parse_port, parse_size, parse_volume
 
@@ -33,12 +34,6 @@ class File:
     path: str = key("Where containers see it, such as V(/run/secrets/db).")
     content: str = key("Its content, at most 16 MB.", secret=True)
     mode: str = key("Its mode. It belongs to root.", default="0444", guard=True)
-    writable: bool = key(
-        "Whether it is copied into the volume that holds C(path), where it belongs to the container's user, who may"
-        " change it. New content replaces it; a version that the container has changed is then kept in"
-        " C(.flotilla/replaced) of that volume.",
-        default=False,
-    )
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -312,6 +307,11 @@ class Service:
         " that of a database. V(start-first) requires this of all that it writes to.",
         default=(),
     )
+    overwrite_files: Sequence[str] = key(
+        "Those of its writable paths in a compose project, such as V(./config), in which an edit replaces a file that a"
+        " container has changed too. Without this such an edit is refused.",
+        default=(),
+    )
     pull: str = key(
         "When the tag is looked up in its registry: V(missing) only while no machine has the image, V(always) at"
         " each deployment.",
@@ -357,6 +357,8 @@ class Service:
 
     compose_config: ContainerConfig | None = None
     """What a compose file says of its containers, beyond the keys above."""
+    project_files: Sequence[ProjectFiles] = ()
+    """What its containers get of a compose project: files, folders, configs and secrets."""
 
     # What the planner adds.
     placed_files: Sequence[PlacedFile] = ()
@@ -373,6 +375,8 @@ class Service:
     """The path at which machines have the settings of its backup."""
     data: Sequence[str] = ()
     """The volumes and folders that decide its machine: its own, and those of the services that it has to be beside."""
+    unwritten_volumes: Sequence[str] = ()
+    """Its volumes that hold only files of the project, and become data when a container writes to them."""
     separate_data: bool = False
     """Whether each replica has its own of these, on its own machine."""
     may_leave_data: bool = False

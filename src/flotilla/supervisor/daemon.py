@@ -385,7 +385,13 @@ class Supervisor:
         told, due = None, 0.0
         while True:
             changed, faults = self._health_changed, self._vitals.faults
-            health = Health(faults, self._vitals.recovering, self._containers.unhealthy, self._containers.paused)
+            health = Health(
+                faults,
+                self._vitals.recovering,
+                self._containers.unhealthy,
+                self._containers.paused,
+                self._factory.files.written,
+            )
             if health != told or time.monotonic() >= due:
                 told, due = health, time.monotonic() + HEARTBEAT
                 writer.write(json.dumps(codec.encode(health)).encode() + b"\n")
@@ -470,6 +476,7 @@ class Supervisor:
         works += [self._registry.run(), self._containers.follow(), self._containers.attach()]
         works += [kernel.watch(self._repair), self._tick(), self._serve(sockets)]
         works += [self._vitals.run(), self._watch_proxy(), self._replicas.run(), prune_images(self._engine)]
+        works.append(self._factory.files.watch(self._on_change))
         tasks = [asyncio.ensure_future(work) for work in (*works, stop.wait())]
         self._on_change()
         await _within(ETCD_SECONDS, self._tunnel.done())

@@ -163,6 +163,10 @@ class Engine:
         body = {"Name": mount.source, "Driver": mount.driver, "DriverOpts": options}
         return _pick(known or await self._exchange("POST", "/volumes/create", body, {}, SECONDS), "Mountpoint")
 
+    async def remove_volume(self, name: str) -> None:
+        """Remove a volume. The engine refuses that while a container has it."""
+        await self._ask("DELETE", f"/volumes/{name}")
+
     async def create(self, name: str, body: Json, platform: str | None) -> str:
         """Create a container, and return its id."""
         query = {"name": name, **({"platform": platform} if platform else {})}
@@ -197,14 +201,6 @@ class Engine:
                 pass
         ended = await self._ask("GET", f"{path}/json")
         return int(_pick(ended, "ExitCode")) or int(bool(ended.get("Running")))
-
-    async def read_users(self, container: str) -> str:
-        """Return a text that has the lines of a container's /etc/passwd."""
-        path, data = f"/containers/{container}/archive", b""
-        async with self._open("GET", path, None, {"path": "/etc/passwd"}, SECONDS) as response:
-            while len(data) < 1 << 20 and (part := await response.content.readany()):
-                data += part
-        return data.replace(b"\0", b"\n").decode(errors="replace")  # a tar archive of that one file
 
     async def follow_output(self, container: Inspection, since: float) -> AsyncGenerator[list[tuple[int, bytes]], None]:
         """Yield frames of what a container has written since a moment (seconds since the epoch), until it ends."""

@@ -11,14 +11,14 @@ import hashlib
 import json
 import logging
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
 from ..fleetd.host.docker_api import is_podman
 from ..node import required_volumes
-from ..spec.container import ContainerConfig, merge_configs
+from ..spec.container import ContainerConfig, Mount, merge_configs
 from ..spec.replica import OneOff, ReplicaSpec
 from . import host, resolve
 from .containers import Containers
@@ -27,6 +27,7 @@ from .engine import Engine, RefusalError
 from .images import Images
 from .inspection import DIGEST_LABEL, JOINS_LABEL, LEASE_LABEL, NAME_LABEL, UNIT_LABEL, Inspection
 from .network.leases import derive_mac
+from .project_files.manager import FileManager
 
 log = logging.getLogger(__name__)
 #: Seconds for which one request to create or start keeps others waiting.
@@ -99,6 +100,7 @@ class Factory:
     def __init__(self, engine: Engine, containers: Containers, network: Network, machine: str) -> None:
         self.engine, self.containers, self.network, self._machine = engine, containers, network, machine
         self._images, self._mounting = Images(engine), asyncio.Lock()
+        self.files = FileManager(engine, containers)
         self._turns = asyncio.Semaphore(os.cpu_count() or 1)
 
     @contextlib.asynccontextmanager
@@ -122,6 +124,14 @@ class Factory:
         if is_podman() and (ignored := [key for key in NOT_IN_PODMAN if getattr(spec.config, key)]):
             raise OSError(f"podman's API ignores {ignored[0]}: remove the key, or use a machine with docker")
         return Wanted(unit, spec, hashlib.sha256(spec.to_json().encode()).hexdigest())
+
+    async def deliver_again(self, path: str, unit: str) -> Sequence[str]:
+        """Put back the project files of the spec at a path, and return lines for the unit's log."""
+        spec = read_spec(path)
+        if not any(one.volume for one in spec.project_files):
+            return ()
+        spec = await asyncio.to_thread(resolve.resolve_texts, spec, unit, self._machine)
+        return await self.files.deliver(spec, may_go_back=True)
 
     def _share_namespaces(self, spec: ReplicaSpec) -> ContainerConfig:
         if not spec.namespaces:
@@ -148,7 +158,7 @@ class Factory:
         for one in (one for one in own if one is not kept):
             await self.remove_leftover(one)
         await self.rename(kept, kept.labels[NAME_LABEL])
-        await resolve.provide_mounts(spec, self.engine, self._mounting)
+        await self._provide_mounts(spec)
         await self.network.join(spec.service, wanted.unit, spec.network_mode, kept.labels[LEASE_LABEL])
         return kept
 
@@ -183,8 +193,12 @@ class Factory:
             raise OSError(problem)
         return created
 
+    async def _provide_mounts(self, spec: ReplicaSpec) -> list[Mount]:
+        of_project = await self.files.provide_mounts(spec)
+        return [*await resolve.provide_mounts(spec, self.engine, self._mounting), *of_project]
+
     async def _build_body(self, spec: ReplicaSpec, image: str, unit: str) -> Json:
-        mounts = await resolve.provide_mounts(spec, self.engine, self._mounting)
+        mounts = await self._provide_mounts(spec)
         own = await asyncio.to_thread(resolve.apply_client_settings, spec.config)
         joined = await self.network.join(spec.service, unit, spec.network_mode)
         by_target = {one.target: resolve.relabel(one) for one in (*joined.volumes, *mounts)}
@@ -230,7 +244,13 @@ class Factory:
         body = await self._build_body(replace(spec, config=config), await self._images.provide(spec), "")
         body |= dict.fromkeys(("AttachStdin", "AttachStdout", "AttachStderr", "StdinOnce"), True)
         body["HostConfig"]["AutoRemove"] = True
-        return (await self._create(f"{spec.name}-run-{os.urandom(6).hex()}", body, config.platform)).id
+        created = await self._create(f"{spec.name}-run-{os.urandom(6).hex()}", body, config.platform)
+        try:
+            await self.files.deliver(spec, may_go_back=True)
+        except OSError:
+            await self.remove(created)
+            raise
+        return created.id
 
     async def start(self, container: Inspection) -> None:
         """Start a container, also one whose network has been made anew since it last ran."""

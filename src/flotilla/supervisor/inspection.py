@@ -28,7 +28,6 @@ class Mounted(NamedTuple):
 
     source: str
     target: str
-    is_writable: bool
     volume: str = ""
 
 
@@ -57,7 +56,6 @@ class Inspection:
     last_check: str = ""
     hostname: str = ""
     address: str = ""
-    user: str = ""
     has_terminal: bool = False
     has_annotations: bool = False
     log_driver: str = ""
@@ -95,7 +93,7 @@ def _parse_health_command(config: Mapping[str, Any]) -> tuple[str, ...]:
 
 def _parse_mount(mount: Mapping[str, Any]) -> Mounted:
     is_named = mount.get("Driver") == "local" and not re.fullmatch("[0-9a-f]{64}", mount["Name"])
-    return Mounted(mount.get("Source", ""), mount["Destination"], bool(mount["RW"]), mount["Name"] if is_named else "")
+    return Mounted(mount.get("Source", ""), mount["Destination"], mount["Name"] if is_named else "")
 
 
 def parse_inspection(known: Any) -> Inspection:
@@ -129,7 +127,6 @@ def _parse(known: Mapping[str, Any]) -> Inspection:
         last_check=f"{last.get('ExitCode')}: {last.get('Output')}".strip() if last else "",
         hostname=config.get("Hostname") or "",
         address=attached.get("IPAddress") or "",
-        user=str(config.get("User") or ""),
         has_terminal=bool(config.get("Tty")),
         has_annotations=bool((known.get("HostConfig") or {}).get("Annotations")),
         log_driver=((known.get("HostConfig") or {}).get("LogConfig") or {}).get("Type") or "",

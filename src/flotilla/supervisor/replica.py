@@ -11,7 +11,7 @@ import time
 from contextlib import suppress
 
 from ..spec.replica import ReplicaSpec
-from . import files, host, update
+from . import host, update
 from .calls import Call
 from .containers import is_alive
 from .engine import RefusalError
@@ -102,10 +102,9 @@ class Replica:
         resolved_at, wanted = time.time(), await self._factory.resolve(read_spec(call.arguments[0]), call.unit)
         await self._clean_up()
         container, spec = await self._factory.provide(wanted), wanted.spec
-        if copied := await self.own.copy_files(spec, container, call):
-            await asyncio.to_thread(files.commit, copied)
+        await self.own.deliver_files(spec, call, may_go_back=True)
         self.own.record = Record(call.id, container.id, container.started_at, 0, spec.config.env_file, resolved_at)
-        self.own.save()
+        self.own.save(spec=call.arguments[0])
         try:
             started = await self.own.start(container, call)
         except RefusalError as error:

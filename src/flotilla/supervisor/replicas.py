@@ -100,6 +100,7 @@ class Replicas:
         for container in replica.own.list_all():
             await self._factory.remove(container)
         files.remove_unused_joined()
+        await self._factory.files.remove_unused_copies()
         if not replica.is_wanted:
             shutil.rmtree(replica.own.folder)
             del self._replicas[replica.own.unit]

@@ -11,18 +11,17 @@ import os
 import re
 import socket
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 from ..common.layout import installed
 from ..common.unit.name import expand, instance_of
 from ..fleetd.host.docker_api import is_podman
-from ..node import subfolders
 from ..spec.container import ContainerConfig, Mount, map_texts
 from ..spec.replica import SECRET_PREFIX, ReplicaSpec, reveal_secrets
 from . import files, host
 from .engine import Engine
 from .inspection import JOURNAL_FIELD
+from .project_files import parts
 
 DAEMON_SETTINGS, CLIENT_SETTINGS = "/etc/docker/daemon.json", "/root/.docker/config.json"
 # systemd makes it for a docker that was started without a limit on its lines. With one, a container that says much
@@ -57,7 +56,8 @@ def _expand_specifiers(text: str, unit: str, machine: str) -> str:
 
 def resolve_texts(spec: ReplicaSpec, unit: str, machine: str) -> ReplicaSpec:
     """Return a spec with specifiers and secrets filled in, and with the variables of its files. Raises OSError."""
-    spec = map_texts(spec, lambda text: _expand_specifiers(text, unit, machine))
+    expanded = map_texts(spec, lambda text: _expand_specifiers(text, unit, machine))
+    spec = replace(expanded, project_files=spec.project_files)  # a percent sign in their paths is literal
     variables: dict[str, str] = {}
     for path in spec.config.env_file:
         variables |= parse_variables(_read_text(path, "environment_files"))
@@ -109,22 +109,6 @@ def relabel(mount: Mount) -> Mount:
     return replace(mount, flags=(*mount.flags, "z")) if is_needed else mount
 
 
-async def _mount_subfolder(mount: Mount, root: str) -> str:
-    """Mount a folder of a volume at a path that no container can change, and return that path. Raises OSError."""
-    os.makedirs(subfolders.MOUNTS, mode=0o700, exist_ok=True)
-    path = Path(subfolders.MOUNTS, mount.source, mount.subfolder.replace("%", "%25").replace("/", "%2F"))
-    path.mkdir(parents=True, exist_ok=True)
-    descriptor = await asyncio.to_thread(subfolders.open_below, str(host.locate(root)), mount.subfolder)
-    try:
-        if not os.path.samestat(os.fstat(descriptor), host.locate(str(path)).stat()):
-            # first that of a volume which has been removed since, if there is one
-            script = 'umount --lazy "$1" 2>/dev/null; mount --no-canonicalize --bind "$0" "$1"'
-            await host.run_outside("sh", "-c", script, f"/proc/{os.getpid()}/fd/{descriptor}", str(path))
-    finally:
-        os.close(descriptor)
-    return str(path)
-
-
 def _provide_path(mount: Mount) -> None:
     # a socket or a secret that is missing must not become a folder
     is_required = mount.must_exist or mount.source.startswith(("/run/", "/var/run/", "/dev/") if is_podman() else _OURS)
@@ -146,11 +130,8 @@ async def provide_mounts(spec: ReplicaSpec, engine: Engine, lock: asyncio.Lock) 
             mounts.append(replace(mount, source=installed().relocated(mount.source)))
             await asyncio.to_thread(_provide_path, mounts[-1])
             continue
-        if mount.source and (mount.subfolder or mount.options or mount.driver != "local"):
+        if mount.source and (mount.options or mount.driver != "local"):
             async with lock:
-                root = await engine.provide_volume(mount)
-                if mount.subfolder:
-                    mounts.append(Mount(await _mount_subfolder(mount, root), mount.target, mount.read_only))
-                    continue
-        mounts.append(mount)
-    return mounts + [Mount(files.join_parts(one), one.path, read_only=True) for one in spec.files if not one.writable]
+                await engine.provide_volume(mount)
+        mounts.append(Mount(parts.provide_mount_point(mount), mount.target, mount.read_only) if mount.part else mount)
+    return mounts + [Mount(files.join_parts(one), one.path, read_only=True) for one in spec.files]

@@ -18,7 +18,7 @@ from ..common import codec
 from ..common.atomic_file import write_atomic
 from ..node import required_volumes
 from ..spec.replica import ReplicaSpec
-from . import files, host, logs
+from . import host, logs
 from .calls import Call
 from .containers import is_alive
 from .factory import Factory
@@ -36,7 +36,6 @@ class PendingUpdate:
     :ivar container: the id of the new container
     :ivar deadline: by the monotonic clock
     :ivar old_ports: on which the old container has listened
-    :ivar copied: how to undo the copy of writable files; None before it was made
     """
 
     call: str
@@ -44,7 +43,6 @@ class PendingUpdate:
     stops_first: bool
     deadline: float
     old_ports: Sequence[int] = ()
-    copied: Sequence[files.Copied] | None = None
 
 
 @dataclass(frozen=True)
@@ -56,6 +54,7 @@ class Record:
     :ivar pid: of the container's first process, once it is up
     :ivar env_files: the machine's files with variables that the container has
     :ivar resolved_at: when these were read, in seconds since the epoch
+    :ivar spec: the path of the container's spec
     """
 
     call: str = ""
@@ -65,6 +64,7 @@ class Record:
     env_files: Sequence[str] = ()
     resolved_at: float = 0.0
     update: PendingUpdate | None = None
+    spec: str = ""
 
 
 class UnitContainers:
@@ -118,19 +118,10 @@ class UnitContainers:
         if self.is_busy(verb, container):
             await asyncio.wait([self._tasks[verb, container]], timeout=seconds)
 
-    async def copy_files(self, spec: ReplicaSpec, container: Inspection, call: Call) -> list[files.Copied]:
-        """Bring a spec's writable files into the volumes of a container that has not started. Raises OSError."""
-        if not (writable := [one for one in spec.files if one.writable]):
-            return []
-        users = await self.factory.engine.read_users(container.id) if files.has_user_name(container) else ""
-        said: list[str] = []
-        try:
-            return await asyncio.to_thread(files.copy_writable, writable, container, users, said.append)
-        except OSError as error:
-            raise OSError(f"cannot copy a file into its volume, where no symbolic link is followed: {error}") from None
-        finally:
-            for text in said:
-                call.say(text)
+    async def deliver_files(self, spec: ReplicaSpec, call: Call, may_go_back: bool) -> None:
+        """Bring the project's files into the volumes of a container that is about to start. Raises OSError."""
+        for text in await self.factory.files.deliver(spec, may_go_back):
+            call.say(text)
 
     async def start(self, container: Inspection, main: Call) -> Inspection:
         """Start a container while the unit's main process waits, and return it as it is then. Raises OSError."""

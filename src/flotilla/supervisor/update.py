@@ -17,7 +17,6 @@ from functools import partial
 
 from ..fleetd.cluster.files import is_versioned
 from ..spec.replica import BY_PORTS, STOP_FIRST, ReplicaSpec
-from . import files
 from .calls import Call
 from .factory import Wanted, read_spec
 from .inspection import NAME_LABEL, Inspection
@@ -58,9 +57,8 @@ async def _replace_container(own: UnitContainers, main: Call, call: Call) -> Non
     # fleetd reloads a unit when a file without versions has changed, which only a new container sees
     if not (old and old.pid and wanted.is_met_by(old) and all(map(is_versioned, wanted.spec.cluster_files))):
         pending = own.record.update or await _begin(own, wanted, PendingUpdate(call.id, "", False, deadline), order)
-        new, copied = await _bring_up(own, wanted.spec, pending, main)
-        own.save(container=new.id, pid=new.pid, update=None)
-        await asyncio.to_thread(files.commit, copied)
+        new = await _bring_up(own, wanted.spec, pending, main)
+        own.save(container=new.id, pid=new.pid, update=None, spec=path)
     # The new version runs, so nothing may fail the update any more, or hold it up until systemd does.
     with suppress(OSError):  # at worst the next deployment restarts it for its variables
         own.save(env_files=wanted.spec.config.env_file, resolved_at=resolved_at)
@@ -72,6 +70,7 @@ async def _begin(own: UnitContainers, wanted: Wanted, pending: PendingUpdate, or
     try:
         async with asyncio.timeout(pending.deadline - time.monotonic()):
             await asyncio.wait([retire_others(own)])
+            has_written = await own.factory.files.check_update(wanted.spec)
             new = await own.factory.create_successor(wanted)
     except TimeoutError:
         raise NotUpError("was not created in time: if its image is large, raise start_timeout") from None
@@ -80,23 +79,20 @@ async def _begin(own: UnitContainers, wanted: Wanted, pending: PendingUpdate, or
     pending = replace(
         pending,
         container=new.id,
-        stops_first=order == STOP_FIRST or (order == BY_PORTS and not listens),
+        stops_first=has_written or order == STOP_FIRST or (order == BY_PORTS and not listens),
         old_ports=sorted(port for port in tcp if port < FIRST_EPHEMERAL_PORT),
     )
     own.save(update=pending)
     return pending
 
 
-async def _bring_up(
-    own: UnitContainers, spec: ReplicaSpec, pending: PendingUpdate, main: Call
-) -> tuple[Inspection, list[files.Copied]]:
-    """Start the new container, and return it with the files copied for it once it gets connections."""
+async def _bring_up(own: UnitContainers, spec: ReplicaSpec, pending: PendingUpdate, main: Call) -> Inspection:
+    """Start the new container, and return it once it gets connections."""
     if not (new := own.find(pending.container)):
         raise NotUpError("was removed")
     if pending.stops_first:  # that of the update before may still be within its grace
         await asyncio.gather(*(own.stop(one.id) for one in own.list_all() if one.id != new.id))
-    if (copied := pending.copied) is None:
-        own.save(update=replace(pending, copied=(copied := await own.copy_files(spec, new, main))))
+    await own.deliver_files(spec, main, may_go_back=False)
     new = own.adopt(new.id) if new.pid else await own.start(new, main)
     readiness = Readiness(own.factory.engine, own.factory.containers, new)
     try:
@@ -105,17 +101,24 @@ async def _bring_up(
     except TimeoutError:
         raise NotUpError(readiness.problem) from None
     await own.factory.network.set_up(new.id)
-    return new, list(copied)
+    return new
 
 
 async def discard(own: UnitContainers) -> None:
-    """Stop and remove the new container of a pending update, and put its writable files back. Raises OSError."""
+    """Stop and remove the new container of a pending update. Raises OSError."""
     if pending := own.record.update:
         await own.stop(pending.container)
         if new := own.find(pending.container):
             await own.factory.remove_leftover(new)
-        own.save(update=replace(pending, copied=()))
-        await asyncio.to_thread(files.undo, pending.copied or ())
+
+
+async def _put_files_back(own: UnitContainers, main: Call) -> None:
+    try:
+        said = await own.factory.deliver_again(own.record.spec, own.unit)
+    except OSError as error:  # the old container may well run with the new files, and its next start tries again
+        said = [f"the project's files were not put back: {error}"]
+    for text in said:
+        main.say(text)
 
 
 async def take_back(own: UnitContainers, main: Call) -> bool:
@@ -124,6 +127,7 @@ async def take_back(own: UnitContainers, main: Call) -> bool:
         return True
     try:
         await discard(own)
+        await _put_files_back(own, main)
         if pending.stops_first:
             await own.await_task("stop", own.record.container)  # it may be within its grace
             old = await own.start(own.require(own.record.container), main)

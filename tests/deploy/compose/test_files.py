@@ -109,12 +109,11 @@ def test_what_docker_compose_runs_is_not_refused(files: Files) -> None:
     volumes = f"['./empty:/e:ro', './missing:/m:ro', './key.bin:/{target}:ro']"
     plan = files.read(f"services: {{{'a' * 60}: {{image: x, environment: [NOT_SET], volumes: {volumes}}}}}")
     assert plan.errors == []
-    assert without_defaults(plan.services[0], plan.configs)["config"] == ContainerConfig(
-        tmpfs={"/e": "ro,mode=755", "/m": "ro,mode=755"}, environment={"NOT_SET": None}
-    )
-    (file,) = plan.planned.files
-    assert file["content"].encode("utf-8", "surrogateescape") == b"\xff\x00\x80"
-    check_file(file["name"], file["mode"], 3)
+    assert without_defaults(plan.services[0], plan.configs)["config"] == ContainerConfig(environment={"NOT_SET": None})
+    seen = plan.planned.read_project_files(plan.services[0]["name"])
+    assert {path: one[0] for path, one in seen.items()} == {"/e": b"", "/m": b"", f"/{target}": b"\xff\x00\x80"}
+    for file in plan.planned.files:
+        check_file(file["name"], file["mode"], 3)
 
 
 def test_a_check_called_none_is_no_check(files: Files) -> None:
@@ -203,7 +202,7 @@ services:
         ),
         (
             ["services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./none}}"],
-            "shop/0.yaml: secrets.s: .*/shop/none: No such file or directory",
+            "shop/0.yaml: secrets.s: ./none does not exist: create it",
         ),
         (
             ["services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {environment: NONE}}"],
@@ -212,7 +211,7 @@ services:
         (["services: {a: {image: x}}\nx-flotilla: [a]"], "shop/0.yaml: x-flotilla: must map service names"),
         (
             ["services: {a: {image: x, volumes: ['./data:/a', 'data:/b']}}\nvolumes: {data: }"],
-            "services.a.volumes: .*/shop/data and the volume of that name would both be the volume shop_data: rename",
+            "services.a.volumes: the volume of that name and .*/shop/data would both be the volume shop_data: rename",
         ),
         (["services: {a: {image: x, expose: [http]}}"], 'services.a.expose: "http" is invalid: give a port'),
         (["services: {a: {image: x, ports: [{target: 1, published: b}]}}"], 'services.a.ports: "b" is not a port'),
@@ -301,10 +300,11 @@ def test_a_file_that_is_not_there(files: Files) -> None:
     assert f"{files.folder}/none.yaml: no such file or directory" in plan.errors[0]
 
 
-def test_a_large_file_is_stored_in_parts_that_may_split_a_character(files: Files) -> None:
+def test_a_large_file_is_stored_in_parts_that_may_split_a_character() -> None:
     content = ("x" + "é" * 600_000).encode()
-    (files.folder / "large").write_bytes(content)
-    planned = files.read("services: {a: {image: x, volumes: ['./large:/large:ro']}}").planned
+    planned = service_plan(
+        [{"name": "shop-a", "image": "x", "files": [{"path": "/large", "content": content.decode()}]}]
+    )
     parts = [file["content"].encode("utf-8", "surrogateescape") for file in planned.files]
     assert (b"".join(parts), len(parts)) == (content, 3)
     for file, part in zip(planned.files, parts, strict=True):
@@ -347,10 +347,10 @@ def test_namespaces_that_cannot_be_shared(files: Files, web: str, problem: str) 
 
 
 def test_a_secret_that_is_too_large(files: Files) -> None:
-    (files.folder / "large").write_text("x" * 16_000_001)
+    (files.folder / "large").write_bytes(bytes(40_000_001))
     (problem,) = files.read("services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./large}}").errors
     assert "secrets.s: " in problem
-    assert "16000001 bytes, over the limit of 16000000" in problem
+    assert "more than 40 MB" in problem
 
 
 def test_all_that_has_no_counterpart_is_in_one_message(files: Files) -> None:
@@ -377,10 +377,10 @@ def test_variables_of_the_environment_and_of_files(files: Files, monkeypatch: py
 services: {a: {image: x, env_file: more.env, environment: {OWN: own}, secrets: [s, t]}}
 secrets: {s: {environment: KEY}, t: {environment: VAULT}}
 """
-    service = files.described(text, variables={"VAULT": "word"})["a"]
-    given = service["secret_environment"]
+    plan = files.read(text, variables={"VAULT": "word"})
+    given = plan.describe("a")["secret_environment"]
     assert given == {"A": "shell", "B": "dotenv", "ONE": "later", "OWN": "own"}
-    assert [entry["content"] for entry in service["files"]] == ["two\nlines", "word"]
+    assert [one[0] for one in plan.planned.read_project_files("shop-a").values()] == [b"two\nlines", b"word"]
 
 
 def test_a_folder_with_what_is_added_for_this_place(files: Files) -> None:
@@ -486,21 +486,17 @@ services:
 """
     plan = files.read(text)
     units = {unit["name"]: unit["content"] for unit in plan.planned.units}
-    assert plan.planned.specs["shop-reader"].config.volumes == (Mount("shop_site", "/www", read_only=True),)
-    assert plan.planned.specs["shop-inner"].config.volumes == (Mount("shop_site", "/b", subfolder="a/b"),)
+    assert plan.planned.specs["shop-reader"].config.volumes == (
+        Mount("shop_site", "/www", read_only=True, flags=("nocopy",)),
+    )
+    assert plan.planned.specs["shop-inner"].config.volumes == (
+        Mount("shop_site", "/b", subfolder="a/b", flags=("nocopy",)),
+    )
     assert all(content.count("\nData=") == content.count("\nData=shop_site\n") == 1 for content in units.values())
     # the inner one has data of its own already
     own = files.read(text, volumes=[Volume("shop_site-a-b", "core-01", "shop", used=True)])
-    assert own.planned.specs["shop-inner"].config.volumes == (Mount("shop_site-a-b", "/b"),)
-
-
-def test_a_folder_with_a_database_is_not_left_behind_in_silence(files: Files) -> None:
-    (files.folder / "pgdata").mkdir()
-    (files.folder / "pgdata/page").write_bytes(b"\xff")
-    text = "services: {db: {image: x, volumes: ['./pgdata:/data']}}"
-    (error,) = files.read(text).errors
-    assert "bring it with 'flotilla volume cp ./pgdata shop_pgdata:'" in error
-    assert files.read(text, volumes=[Volume("shop_pgdata", "core-01", used=True)]).errors == []
+    assert own.planned.specs["shop-inner"].config.volumes == (Mount("shop_site-a-b", "/b", flags=("nocopy",)),)
+    assert "keeps its volume shop_site-a-b, which gets no edits" in own.warnings[0]
 
 
 def test_a_service_that_a_proxy_listens_for_is_announced(files: Files) -> None:
@@ -525,7 +521,7 @@ def test_a_proxy_without_https_leaves_port_443(files: Files) -> None:
 def test_absolute_paths_beside_the_compose_file(files: Files) -> None:
     (files.folder / "n.conf").write_text("n")
     plan = files.read("services: {a: {image: x, volumes: ['${PWD}/n.conf:/n.conf:ro', '${PWD}/data:/data']}}")
-    assert plan.services[0]["files"] == [{"path": "/n.conf", "content": "n", "mode": "0444"}]
+    assert plan.planned.read_project_files("shop-a")["/n.conf"][0] == b"n"
     assert plan.services[0]["volumes"] == [f"{files.folder}/data:/data"]
     (warning,) = plan.warnings
     assert warning.endswith(

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import os
 from typing import Any
 
 import pytest
@@ -83,25 +82,3 @@ def test_ports_that_are_not_as_on_one_host_are_told(files: Files, port: str, wor
     (warning,) = warnings(files.read(text(a={"ports": [entry]})))
     assert words in warning
     assert warnings(files.read(text(a={"ports": [{**entry, "mode": "host"}]}))) == []
-
-
-def test_a_reader_of_a_folder_is_told_that_it_misses_what_another_service_writes(files: Files) -> None:
-    (warning,) = warnings(files.read(text(a={"volumes": ["./certs:/c"]}, b={"volumes": ["./certs/:/c:ro"]})))
-    assert warning.startswith("services.b.volumes: ")
-    assert "without what a writes" in warning
-
-
-def test_links_in_a_writable_folder_are_told(files: Files) -> None:
-    (files.folder / "certs").mkdir()
-    (files.folder / "certs/1.pem").write_text("one")
-    (files.folder / "certs/live.pem").symlink_to("1.pem")
-    assert "such as live.pem, become copies" in warnings(files.read(text(a={"volumes": ["./certs:/c"]})))[0]
-
-
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root gives a folder away")
-def test_the_owner_of_an_empty_folder_is_told(files: Files) -> None:
-    (files.folder / "data").mkdir()
-    assert warnings(files.read(text(a={"volumes": ["./data:/data"]}))) == []
-    os.chown(files.folder / "data", 991, 991)
-    (warning,) = warnings(files.read(text(a={"volumes": ["./data:/data"]})))
-    assert "belongs to user 991" in warning

@@ -219,55 +219,10 @@ def test_what_restores_its_data_may_move() -> None:
     assert constraints(read(group, **ours)) == {"shop-db": None}
 
 
-def test_files_beside_the_compose_file_are_brought_along(tmp_path: pathlib.Path) -> None:
-    (tmp_path / "conf").mkdir()
-    (tmp_path / "conf" / "a.conf").write_text("x")
-    (tmp_path / "run.sh").write_text("#!/bin/sh")
-    (tmp_path / "run.sh").chmod(0o755)
-    mounts = [
-        {"type": "bind", "source": "./conf", "target": "/etc/conf", "read_only": True},
-        {"type": "bind", "source": "./run.sh", "target": "/run.sh", "read_only": True},
-    ]
-    assert one({"volumes": mounts}, str(tmp_path)) == {
-        "restart": "on-failure",
-        "files": [
-            {"path": "/etc/conf/a.conf", "content": "x", "mode": "0444"},
-            {"path": "/run.sh", "content": "#!/bin/sh", "mode": "0555"},
-        ],
-    }
-
-
-@pytest.mark.parametrize(
-    ("content", "told"), [(None, ""), (b"text", "are copied into"), (b"\xff", "is not a text file")]
-)
-def test_a_folder_that_is_written_to_is_a_volume(tmp_path: pathlib.Path, content: bytes | None, told: str) -> None:
-    if content is not None:
-        (tmp_path / "data").mkdir()
-        (tmp_path / "data" / "x").write_bytes(content)
-    imported = read({"a": {"volumes": [{"type": "bind", "source": "./data", "target": "/d"}]}}, str(tmp_path))
-    assert imported.errors == []
-    assert imported.services[0]["volumes"] == ["shop_data:/d"]
-    assert data_of(imported.services[0]) == ["shop_data"]
-    assert [file["writable"] for file in imported.services[0].get("files", ())] == [True] * (content == b"text")
-    assert [told in warning for warning in (*imported.warnings, *imported.uncopied.values())] == [True] * bool(told)
-
-
-def test_what_cannot_be_brought_along_is_refused(tmp_path: pathlib.Path) -> None:
-    (tmp_path / "data.db").write_bytes(b"\xff")
-    (tmp_path / "large").write_text("x" * 16_000_001)
-    mounts = [
-        {"type": "bind", "source": f"./{name}", "target": "/x", "read_only": name == "large"}
-        for name in ("data.db", "large")
-    ]
-    binary, large = read({"a": {"volumes": mounts}}, str(tmp_path)).errors
-    assert "/x is not a text file, and may be a database: add :ro" in binary
-    assert "large is 16000001 bytes, over the limit" in large
-
-
 @pytest.mark.parametrize("mode", ["0440", 0o440])
 def test_a_mode_is_a_text_or_with_older_docker_compose_a_number(mode: str | int) -> None:
-    described = one({"secrets": [{"source": "s", "mode": mode}]}, secrets={"s": {"content": "x"}})
-    assert described["files"][0]["mode"] == "0440"
+    (tree,) = read({"a": {"secrets": [{"source": "s", "mode": mode}]}}, secrets={"s": {"content": "x"}}).trees.values()
+    assert tree[1].mode == 0o440
 
 
 @pytest.mark.parametrize("source", ["/usr/local/app/data", "/usr/src/app/data", "/var/lib/docker/volumes/x/_data"])
@@ -282,8 +237,8 @@ def test_folders_of_the_system_keep_nobody(source: str) -> None:
 
 def test_secrets_that_another_user_reads() -> None:
     secret = {"source": "s", "target": "/run/secrets/s", "uid": "999", "mode": "0400"}
-    described = one({"secrets": [secret]}, secrets={"s": {"content": "x"}})
-    assert described["files"] == [{"path": "/run/secrets/s", "content": "x", "mode": "0404"}]
+    (tree,) = read({"a": {"secrets": [secret]}}, secrets={"s": {"content": "x"}}).trees.values()
+    assert (tree[1].read(), tree[1].mode, tree[1].uid, tree[1].gid) == (b"x", 0o400, 999, 0)
 
 
 def test_only_published_ports_are_announced_whatever_the_image_exposes() -> None:

@@ -227,14 +227,7 @@ def test_a_path_that_is_not_to_be_made(files: Files, bind: str, must_exist: bool
 def test_a_secret_that_is_no_text(files: Files) -> None:
     (files.folder / "key").write_bytes(b"\xff\xfe")
     plan = files.read("services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {file: ./key}}")
-    assert plan.planned.files[0]["content"].encode("utf-8", "surrogateescape") == b"\xff\xfe"
-
-
-def test_a_blank_in_the_name_of_a_file(files: Files) -> None:
-    (files.folder / "html").mkdir()
-    (files.folder / "html/my page.html").write_text("x")
-    (problem,) = files.read("services: {a: {image: x, volumes: ['./html:/h:ro']}}").errors
-    assert re.match('shop/0.yaml: services.a.volumes: ./html cannot .*"/h/my page.html"', problem)
+    assert plan.planned.read_project_files("shop-a")["/run/secrets/s"][0] == b"\xff\xfe"
 
 
 # -- Swarm
@@ -265,7 +258,8 @@ def test_the_stack_file_of_the_page_for_swarm(files: Files) -> None:
     assert (web["replicas"], web["parallel"], web["networks"].keys()) == (4, 2, db["networks"].keys())
     assert web["constraints"] == {"spread_by": "rack", "max_per_machine": 2}
     assert db["constraints"] == {"metadata": ["disk=ssd"]}
-    assert db["files"] == web["files"] == [{"path": "/run/secrets/db_password", "content": "word", "mode": "0444"}]
+    for name in ("shop-db", "shop-web"):
+        assert plan.planned.read_project_files(name) == {"/run/secrets/db_password": (b"word", 0o444, 0)}
     assert (agent["global"], agent["ports"]) == (True, ["9100:9100"])
     units = {unit["name"] for unit in stored(plan)}
     assert set(re.findall(r"`(shop-\S+\.service)`", page)) <= units

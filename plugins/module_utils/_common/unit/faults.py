@@ -20,12 +20,14 @@ class Health:
     :ivar recovering: those kinds that are not seen now, and have not been gone for long enough
     :ivar unhealthy: units whose containers have been up, and fail their health checks now
     :ivar paused: units whose containers somebody has paused; they get no requests, and are not restarted
+    :ivar written: unrecorded volumes with a project's files that containers have written to, with their applications
     """
 
     faults: Mapping[str, str] = field(default_factory=dict)
     recovering: tuple[str, ...] = ()
     unhealthy: tuple[str, ...] = ()
     paused: tuple[str, ...] = ()
+    written: Mapping[str, str] = field(default_factory=dict)
 
 
 def cause(text: str) -> str:

@@ -69,7 +69,7 @@ class VolumeGuard:
 
     async def _check(self, want: Assignment) -> None:
         needs = requirements(want.name, want.options)
-        names = (*needs.data, *data_of(want.name, want.options))
+        names = (*needs.data, *data_of(want.name, want.options), *Unit(want.name, want.options).data_if_written)
         if not names or needs.may_leave_data or needs.is_global or want.done:
             self.forget(want.name)
             return

@@ -106,9 +106,14 @@ class Unit:
         """Whether it is a scheduled job or a migration of an application."""
         return self.mark("Job") == "true"
 
+    @cached_property
+    def data_if_written(self) -> list[str]:
+        """Its volumes with files of a project, which are data only where the cluster has a record of them."""
+        return self.mark("DataIfWritten").split()
+
     def writes(self, volume: str) -> bool:
         """Whether it belongs to an application, and its container writes to a volume or folder."""
-        return self._covers(self.claims.volumes, volume)
+        return self._covers((*self.claims.volumes, *self.data_if_written), volume)
 
     def saves(self, volume: str) -> bool:
         """Whether its backups are to have all of a volume or folder."""
@@ -156,6 +161,8 @@ class Machine:
     certificates_end: int = 0
     """When the first of its certificates ends, in seconds since the epoch; 0: not told."""
     protocol: int = PROTOCOL
+    written: dict[str, str] = field(default_factory=dict, hash=False)
+    """The volumes that have become data here, as in :class:`~..common.unit.faults.Health`."""
 
 
 class Failed(NamedTuple):
@@ -481,7 +488,7 @@ def decode_places(key: str, text: bytes | str) -> dict[str, str]:
 
 def encode_machine(machine: Machine) -> str:
     always = ("boot_id", "cpus", "id", "ip", "memory", "metadata", "nonce", "protocol", "version")
-    if_any = ("booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings")
+    if_any = ("booted", "certificates_end", "name", "podman", "faults", "recovering", "warnings", "written")
     return _dump({key: getattr(machine, key) for key in always}, **{key: getattr(machine, key) for key in if_any})
 
 
@@ -497,6 +504,7 @@ def decode_machine(key: str, machine_id: str, text: bytes | str) -> Machine:
         memory=int(_number(key, record, "memory")),
         cpus=_number(key, record, "cpus"),
         booted=int(_number(key, record, "booted")),
+        written=_texts(key, record, "written"),
         recovering=_list(key, record, "recovering"),
         faults=_texts(key, record, "faults"),
         warnings=_list(key, record, "warnings"),

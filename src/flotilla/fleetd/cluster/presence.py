@@ -208,6 +208,10 @@ class Presence:
         """Say which faults seem to be over."""
         self._tell(replace(self.machine, recovering=kinds))
 
+    def tell_written(self, volumes: Mapping[str, str]) -> None:
+        """Say which volumes need a record, each with its application."""
+        self._tell(replace(self.machine, written=dict(volumes)))
+
     def tell_certificates_end(self, end: int) -> None:
         """Say when the first certificate of this machine ends, in seconds since the epoch."""
         self._tell(replace(self.machine, certificates_end=end))

@@ -33,6 +33,7 @@ from ..cluster.model import (
     decode_volume,
 )
 from .snapshot import Snapshot
+from .written import tie_to_written
 
 log = logging.getLogger(__name__)
 
@@ -158,7 +159,7 @@ class Image:
     ) -> Snapshot:
         """What the scheduler sees; units in ``frozen`` are left as they are, as those that cannot be read."""
         return Snapshot(
-            units=self.units,
+            units=tie_to_written(self.units, self.targets, self.volumes),
             machines=self.machines(),
             targets=self.targets,
             assigns=self.assigns,

@@ -19,7 +19,7 @@ from ...common.releases import ROLLED_BACK
 from ...common.unit.faults import SYSTEMD
 from ...common.unit.file import runs_once
 from ...common.unit.records import KEPT, Unit
-from ...common.volumes import time_text
+from ...common.volumes import VolumeIndex, time_text
 from ..cluster.model import INACTIVE, LOADED, Assignment, Machine, Target, UnitState
 from .image import Image
 
@@ -282,8 +282,27 @@ def of_backups(image: Image) -> Iterator[Notice]:
             yield Notice("unit", f"{key} backup", f"unit {name}: {backup.warning}")
 
 
+def _list_unseen_writes(image: Image) -> Iterator[Notice]:
+    """Yield a notice for project files that were written to on another machine than the one that a replica runs on."""
+    index = VolumeIndex(image.volumes.values())
+    apart = {
+        volume.key: unit
+        for unit in image.units.values()
+        for name in unit.data_if_written
+        for volume in index.named(name)
+        if image.targets.get(unit.name, Target()).machine not in ("", volume.machine)
+    }
+    for (machine, name), unit in apart.items():
+        text = (
+            f"a container has written to {name} on {image.host_name(machine)}, and {unit.name} runs elsewhere without"
+            f" that: deploy one replica, which then runs there, or give those data up with 'flotilla volume rm {name}'"
+        )
+        yield Notice("release", f"{unit.application} written {name} {machine}", text, lasts=SOON)
+
+
 def of_volumes(image: Image) -> Iterator[Notice]:
     """Volumes that a drain has not brought away, what failovers have lost, and standby copies that fail."""
+    yield from _list_unseen_writes(image)
     for one in image.snapshots.values():
         if one.error:
             yield Notice("release", f"{one.application} standby", f"{one.application}: {one.error}", lasts=SOON)

@@ -19,7 +19,7 @@ from ... import etcd as e
 from ...common.machine_calls import RemoveVolume, RunVolumeTasks
 from ...common.machine_requests import INSPECT, MARK, MachineRequest, VolumeReport, VolumeTask
 from ...common.unit.faults import DISK
-from ...common.volumes import STANDBY_RETRY, Volume
+from ...common.volumes import STANDBY_RETRY, VOLUME_NAME, Volume
 from ..engine.engine import Engine
 from ..runtime.tasks import cancel_and_wait
 from .leader import Leader, WorkError
@@ -95,6 +95,7 @@ class VolumeUpkeep:
         users, self._next_look = Users(image) if is_new or has_standby or has_old_copy else None, math.inf
         if users and has_standby:
             yield from self._standby_work(users)
+        yield from self._list_written_work()
         for key, volume in list(image.volumes.items()):
             if volume.token:
                 yield volume.token, volume.token, 1.0, partial(self._move, volume.token)
@@ -110,6 +111,21 @@ class VolumeUpkeep:
                 yield ("measure", volume.machine), key, MEASURE_SECONDS, partial(self._measure, key)
             elif (started := self._started(users, volume)) is not None:
                 yield key, (key, started), RETRY_SECONDS, partial(self._confirm, volume, bool(started))
+
+    def _list_written_work(self) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
+        """Yield the recording of each volume that a machine reports as written to."""
+        image = self._engine.image
+        for machine in list(image.presence.values()):
+            for name, application in machine.written.items():
+                if (key := (machine.id, name)) not in image.volumes and VOLUME_NAME.fullmatch(name):
+                    volume = Volume(name, machine.id, application)
+                    yield key, (key, "written"), 1.0, partial(self._record_written, volume)
+
+    async def _record_written(self, volume: Volume) -> None:
+        """Make the record of a volume, unless it has been moved or removed since its machine reported it."""
+        engine, report = self._engine, await self._task(volume.machine, VolumeTask(INSPECT, volume.name))
+        if report and report.exists and volume.key not in engine.image.volumes:
+            await write_records(self._etcd, engine.image, [volume], guards=[engine.guard])
 
     def _old_copy_work(self, volume: Volume, users: Users) -> Iterator[tuple[Hashable, Hashable, float, Work]]:
         """An old copy goes at its time, or when its machine's disk is full. One that a unit uses stays for good."""

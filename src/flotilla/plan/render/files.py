@@ -15,6 +15,7 @@ from ...common.network import certificate_file
 from ...common.releases import certificates_group
 from ...common.unit.records import FILE_MAX
 from ...spec.deployment import Deployment
+from ...spec.project_files import pack
 from ...spec.proxy import Proxy, obtained
 from ...spec.replica import reveal_secrets
 from ...spec.service import File, Service
@@ -78,6 +79,14 @@ def parts_of(application: str, service: Service, file: File) -> list[ClusterFile
     ]
 
 
+def pack_tree(deployment: Deployment, tree: str) -> list[ClusterFile]:
+    """Return the files of the cluster that hold one of a deployment's ``trees``."""
+    return [
+        ClusterFile(f"{deployment.name}/Tree.{tree}.{name}", data.decode("utf-8", "surrogateescape"), "0400")
+        for name, data in pack(deployment.trees[tree])
+    ]
+
+
 def backup_file(application: str, service: Service) -> ClusterFile | None:
     """Return the file with the settings of a service's backup, which has its password; None without a backup."""
     backup = service.backup
@@ -135,6 +144,7 @@ def files_of(deployment: Deployment) -> list[ClusterFile]:
     files += [
         part for service in services for file in container_files(service) for part in parts_of(name, service, file)
     ]
+    files += [part for tree in deployment.trees for part in pack_tree(deployment, tree)]
     files += [file for proxy in deployment.proxies for file in proxy_files(name, proxy).values()]
     entries = (entry for proxy in deployment.proxies for entry in proxy.listen)
     for host, tls in {entry.host: entry.tls for entry in entries if isinstance(entry.tls, Mapping)}.items():

@@ -65,6 +65,7 @@ def build_spec(service: Service) -> ReplicaSpec:
         image=service.pinned_image or service.image,
         config=dataclasses.replace(service.config, labels=labels, hostname=_choose_hostname(service)),
         files=service.placed_files,
+        project_files=service.project_files,
         hostnames={} if service.config.hostname else service.adopted_hostnames,
         pull="never" if is_kept_name(service.pinned_image) else pull,
         stop_timeout=service.stop_timeout,
@@ -176,6 +177,8 @@ def render(service: Service, application: str, needed: Sequence[str] = ()) -> Se
     marks = [("Backup", service.backup_file)] if service.backup_file else []
     marks += [("FinalBackup", "true")] if leaves else []
     marks += [("Saves", name) for name in saved_data(service)]
+    if service.unwritten_volumes and not service.is_global and service.constraints.sticky is not False:
+        marks.append(("DataIfWritten", " ".join(service.unwritten_volumes)))
     # what the leader brings to a standby machine, or to all machines as no registry has it
     is_copied = service.standby_seconds or is_kept_name(service.pinned_image)
     marks += [("Pinned", service.pinned_image or service.image)] if is_copied else []

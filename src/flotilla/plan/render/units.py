@@ -15,6 +15,7 @@ from ...spec import namespaces, order
 from ...spec.deployment import Deployment
 from ...spec.replica import PlacedFile
 from ...spec.service import Service
+from .. import project_files
 from ..claims import compute_claims
 from ..data import with_data
 from . import backup, files, floating, proxy
@@ -62,11 +63,11 @@ def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
     def path(name: str) -> str:
         return f"{FILES}/{versions.get(name, name)}"
 
+    parts = {tree: tuple(path(one.name) for one in files.pack_tree(deployment, tree)) for tree in deployment.trees}
+
     def resolved(service: Service) -> Service:
         placed = [
-            PlacedFile(
-                file.path, [path(one.name) for one in files.parts_of(deployment.name, service, file)], file.writable
-            )
+            PlacedFile(file.path, [path(one.name) for one in files.parts_of(deployment.name, service, file)])
             for file in files.container_files(service)
         ]
         variables = [file.parts[0] for file in placed if file.path == files.ENVIRONMENT]
@@ -74,6 +75,10 @@ def resolve(deployment: Deployment, versions: Mapping[str, str]) -> Deployment:
         return dataclasses.replace(
             namespaces.resolve(service, deployment.services),
             placed_files=[file for file in placed if file.path != files.ENVIRONMENT],
+            project_files=tuple(
+                project_files.complete(one, service, deployment, parts.get(one.tree, ()))
+                for one in service.project_files
+            ),
             environment_files=[*service.environment_files, *variables],
             backup_file=path(settings.name) if settings else "",
         )

@@ -1,0 +1,87 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Reads a file or folder of the project into a tree of entries, with modes, owners and links."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Collection
+from dataclasses import dataclass, field
+
+from ..spec.project_files import BYTES_MAX, ENTRIES_MAX, FILE, FOLDER, LINK, MODE_BITS, Entry, encode_content
+
+#: What docker makes for a path that is missing.
+NEW_FOLDER = Entry("", FOLDER, 0o755)
+
+
+@dataclass
+class Tree:
+    """What is at a path. A single file is a folder that holds only that file, whose name is ``file``.
+
+    :ivar entries: none if the path is missing, or if there is an ``error``
+    :ivar error: why it cannot be copied to machines
+    :ivar losses: what a copy lacks, each with the first path that it applies to
+    :ivar size: bytes of all contents
+    """
+
+    entries: list[Entry] = field(default_factory=list)
+    file: str = ""
+    error: str = ""
+    losses: dict[str, str] = field(default_factory=dict)
+    size: int = 0
+
+
+def _add(tree: Tree, path: str, name: str, hidden: Collection[str]) -> None:
+    """Add what is at a path under this name, with all below it. Raises OSError, and ValueError beyond the limits."""
+    found, content = os.lstat(path), b""
+    kind = {stat.S_IFREG: FILE, stat.S_IFDIR: FOLDER, stat.S_IFLNK: LINK}.get(stat.S_IFMT(found.st_mode))
+    if kind is None:
+        tree.losses.setdefault("sockets, pipes and devices", name)
+        return
+    if found.st_mode & (stat.S_ISUID | stat.S_ISGID):
+        tree.losses.setdefault("setuid and setgid bits", name or ".")
+    if kind == LINK:
+        content = os.fsencode(os.readlink(path))
+    elif kind == FILE and path not in hidden:
+        if tree.size + found.st_size > BYTES_MAX:
+            raise ValueError(f"it has more than {BYTES_MAX // 10**6} MB")
+        with open(path, "rb") as file:
+            content = file.read()
+    if len(tree.entries) == ENTRIES_MAX:
+        raise ValueError(f"it has more than {ENTRIES_MAX} files and folders")
+    tree.size += len(content)
+    text = encode_content(content)
+    tree.entries.append(Entry(name, kind, found.st_mode & MODE_BITS, found.st_uid, found.st_gid, text))
+    for inner in sorted(os.listdir(path)) if kind == FOLDER and path not in hidden else ():
+        _add(tree, os.path.join(path, inner), os.path.join(name, inner), hidden)
+
+
+def _add_mount_points(tree: Tree, names: Collection[str]) -> None:
+    """Add a folder for each of these paths that the tree lacks, and for those above it."""
+    known = {one.path for one in tree.entries}
+    wanted = {"/".join(name.split("/")[:end]) for name in names for end in range(name.count("/") + 2)}
+    tree.entries += [Entry(name, FOLDER, NEW_FOLDER.mode) for name in sorted(wanted - known)]
+
+
+def read_tree(path: str, hidden: Collection[str] = ()) -> Tree:
+    """Return what is at an absolute path that has no links in it.
+
+    :param hidden: paths below it at which something else is mounted; they are in the tree, but empty
+    """
+    tree = Tree()
+    try:
+        mode = os.stat(path).st_mode
+        if not stat.S_ISDIR(mode):
+            tree.entries, tree.file = [NEW_FOLDER], os.path.basename(path)
+        if tree.file and not stat.S_ISREG(mode):
+            raise ValueError("it is a socket, pipe or device")
+        _add(tree, path, tree.file, hidden)
+    except OSError as error:
+        if tree.entries or not isinstance(error, FileNotFoundError):
+            return Tree(file=tree.file, error=f"{error.filename}: {error.strerror}")
+    except ValueError as error:
+        return Tree(file=tree.file, error=str(error))
+    _add_mount_points(tree, [os.path.relpath(one, path) for one in hidden])
+    return tree

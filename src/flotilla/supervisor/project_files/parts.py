@@ -1,0 +1,59 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Mounts one file or folder of a volume at a path of the machine that no container can change."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import stat
+from pathlib import Path
+from urllib.parse import quote, unquote
+
+from ...node import subfolders
+from ...spec.container import Mount
+from .. import host
+
+
+def provide_mount_point(mount: Mount) -> str:
+    """Make the path at which the machine has a mount's part of its volume, and return it. Raises OSError."""
+    os.makedirs(subfolders.MOUNTS, mode=0o700, exist_ok=True)
+    path = Path(subfolders.MOUNTS, mount.source, "files" if mount.file else "folders", quote(mount.part, safe=""))
+    (path.parent if mount.file else path).mkdir(parents=True, exist_ok=True)
+    if not path.exists():
+        path.touch()
+    return str(path)
+
+
+def list_mounted(volume: str) -> set[str]:
+    """Return the parts of a volume that containers have mounted since the boot."""
+    return {unquote(path.name) for path in Path(subfolders.MOUNTS, volume).glob("*/*")}
+
+
+def _open_part(mount: Mount, root: str) -> int:
+    folder = subfolders.open_below(str(host.locate(root)), mount.subfolder or ".")
+    if not mount.file:
+        return folder
+    try:
+        descriptor = os.open(os.path.basename(mount.file), os.O_PATH | os.O_NOFOLLOW, dir_fd=folder)
+    except FileNotFoundError:
+        raise OSError(f"the volume {mount.source} lacks {mount.part}: edit that file, and deploy it again") from None
+    finally:
+        os.close(folder)
+    if not stat.S_ISREG(os.fstat(descriptor).st_mode):
+        os.close(descriptor)
+        raise OSError(f"{mount.part} is no file in the volume {mount.source}, and no link is followed there: remove it")
+    return descriptor
+
+
+async def mount_part(mount: Mount, root: str) -> None:
+    """Mount a part of the volume at ``root`` on its :func:`provide_mount_point`, unless it is there. Raises OSError."""
+    path, descriptor = provide_mount_point(mount), await asyncio.to_thread(_open_part, mount, root)
+    try:
+        if not os.path.samestat(os.fstat(descriptor), host.locate(path).stat()):
+            # first that of a volume which has been removed since, if there is one
+            script = 'umount --no-canonicalize --lazy "$1" 2>/dev/null; mount --no-canonicalize --bind "$0" "$1"'
+            await host.run_outside("sh", "-c", script, f"/proc/{os.getpid()}/fd/{descriptor}", path)
+    finally:
+        os.close(descriptor)

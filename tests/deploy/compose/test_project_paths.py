@@ -1,0 +1,129 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What is planned for the ``./files`` and ``./folders`` of a project, and when they count as data."""
+
+from __future__ import annotations
+
+import json
+import os
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from support.compose_files import Files
+from support.planning import Planned, after, report
+
+from flotilla.common.volumes import Volume
+from flotilla.compose import trees
+from flotilla.spec.project_files import FOLDER, LINK, Entry, encode_content, find_tree_error, pack
+
+TOP = Entry("", FOLDER)
+RECORD = Volume("shop_conf", "core-01", "shop", used=True)
+
+
+@pytest.fixture(autouse=True)
+def _write_project(files: Files) -> None:
+    (files.folder / "conf").mkdir()
+    (files.folder / "conf/rules").write_bytes(b"\xffhidden")
+
+
+def plan(files: Files, volumes: dict[str, list[str]], ours: Any = None, /, **cluster: Any) -> Planned:
+    services = {name: {"image": "x", "expose": [80], "volumes": some} for name, some in volumes.items()}
+    return files.read(json.dumps({"services": services, "x-flotilla": ours or {}}), **cluster).planned
+
+
+def list_lines(planned: Planned) -> set[str]:
+    assert planned.errors == []
+    return {line for unit in planned.units for line in unit["content"].splitlines()}
+
+
+def test_a_writable_path_costs_nothing_until_the_cluster_or_a_machine_has_it_as_data(files: Files) -> None:
+    first = plan(files, web := {"web": ["./conf:/c"]})
+    assert {"StartFirst=true", "DataIfWritten=shop_conf"} <= list_lines(first)
+    assert (
+        first.warnings,
+        "Data=shop_conf" in list_lines(first),
+        encode_content(b"\xffhidden") in first.public_text,
+    ) == ([], False, False)
+    assert first.read_project_files("shop-web")["shop_conf/rules"][0] == b"\xffhidden"
+    having = [report("core-01", volumes=("shop_conf",))]
+    for later in (plan(files, web, volumes=[RECORD]), plan(files, web, reports=having)):
+        assert list_lines(later) & {"Data=shop_conf", "StartFirst=true"} == {"Data=shop_conf"}
+        assert later.specs == first.specs  # no container is replaced for it
+
+
+def test_what_is_empty_or_backed_up_is_data_at_once(files: Files) -> None:
+    (files.folder / "acme.json").touch()
+    (files.folder / "db").mkdir()
+    (files.folder / "db/.gitignore").write_text("*")
+    volumes = {"a": ["./acme.json:/a", "./db:/d", "./missing:/m"], "b": ["./conf:/c"]}
+    planned = plan(files, volumes, {"b": {"backup": {"target": "/backups", "password": "word"}}})
+    assert {f"Data=shop_{name}" for name in ("acme-json", "db", "missing", "conf")} <= list_lines(planned)
+    assert planned.read_project_files("shop-a").keys() == {"shop_acme-json", "shop_db"}
+
+
+def test_a_reader_of_a_folder_sees_what_another_service_writes_inside_it(files: Files) -> None:
+    planned = plan(files, {"a": ["./conf:/c:ro"], "b": ["./conf/rules:/r", "./conf/new/uploads:/u"]})
+    assert {(one.source, one.target, one.file, one.read_only) for one in planned.specs["shop-a"].config.volumes} == {
+        ("shop_conf-rules", "/c/rules", "rules", True),
+        ("shop_conf-new-uploads", "/c/new/uploads", "", True),
+    }
+    assert "/c/new/uploads" in planned.read_project_files("shop-a")
+    assert "Data=shop_conf-rules" in list_lines(planned)
+    (warning,) = planned.warnings
+    assert "a, b share ./conf/rules, so they stay on one machine" in warning
+
+
+def test_a_folder_beyond_the_limits_is_never_left_out_in_silence(files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
+    first = plan(files, web := {"web": ["./conf:/c"]})
+    monkeypatch.setattr(trees, "ENTRIES_MAX", 1)
+    assert "'flotilla volume cp ./conf shop_conf:'" in plan(files, web).errors[0]
+    assert "edits do not arrive" in plan(files, web, volumes=[RECORD]).warnings[0]
+    assert "is not copied" in plan(files, web, volumes=[RECORD], current=first.plan.release, **after(first)).errors[0]
+
+
+def test_a_written_file_is_not_lost_by_ro_a_rename_or_a_checkout_without_it(files: Files) -> None:
+    first = plan(files, web := {"web": ["./conf/rules:/r"]})
+    cluster = {"volumes": [replace(RECORD, name="shop_conf-rules")], "current": first.plan.release, **after(first)}
+    assert "leave its data in" in plan(files, {"web": ["./conf/rules:/r:ro"]}, **cluster).errors[0]
+    (files.folder / "conf/rules").rename(files.folder / "other")
+    assert "would become a folder" in plan(files, web, **cluster).errors[0]
+    assert "leave its data in shop_conf-rules" in plan(files, {"web": ["./other:/r"]}, **cluster).errors[0]
+
+
+def test_overwrite_files_names_a_writable_path(files: Files) -> None:
+    (error,) = plan(files, {"web": ["./conf:/c"]}, {"web": {"overwrite_files": ["conf/", "./c"]}}).errors
+    assert "overwrite_files holds ./c, which" in error
+
+
+def test_what_a_copy_lacks_is_told(files: Files) -> None:
+    os.mkfifo(files.folder / "conf/pipe")
+    (files.folder / "conf/rules").chmod(0o4755)
+    pipes, bits = plan(files, {"web": ["./conf:/c:ro"]}).warnings
+    assert ("pipes" in pipes, "setuid" in bits) == (True, True)
+
+
+def test_an_edit_of_a_large_folder_changes_few_pieces() -> None:
+    entries = [Entry(f"{number}.jpg", content=encode_content(b"%05d" % number * 10_000)) for number in range(200)]
+    before = {*pack([TOP, *entries])}
+    assert (
+        len({*pack([TOP, Entry("0.jpg", content=encode_content(b"short")), *entries[1:]])} - before)
+        <= 4
+        < len(before) / 4
+    )
+
+
+@pytest.mark.parametrize(
+    "entries",
+    [
+        [Entry("..")],
+        [Entry("/a")],
+        [Entry("a", content="?")],
+        [Entry("a", LINK), Entry("a/b")],
+        [Entry("a")] * 2,
+        [Entry("a", mode=0o4755)],
+    ],
+)
+def test_a_tree_that_no_folder_could_be_is_refused(entries: list[Entry]) -> None:
+    assert find_tree_error([TOP, *entries])

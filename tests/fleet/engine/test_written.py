@@ -1,0 +1,38 @@
+# Copyright (c) 2026, flotilla.cluster contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A replica fails over freely until the cluster has a record of the project files that it has written to."""
+
+from __future__ import annotations
+
+import pytest
+
+from flotilla.common.unit.file import parse_unit
+from flotilla.common.volumes import Volume
+from flotilla.fleetd.cluster.keys import Keys
+from flotilla.fleetd.cluster.model import LAUNCHED, Machine, Target, Unit
+from flotilla.fleetd.engine.image import Image
+from flotilla.fleetd.engine.notices import of_volumes
+from flotilla.fleetd.engine.scheduler import plan
+
+WEB, TEXT = "web@1.service", "[X-Fleet]\nStartFirst=true\n[X-Flotilla]\nGroup=shop\nDataIfWritten=other conf\n"
+
+
+@pytest.mark.parametrize(
+    ("records", "machine", "notices"),
+    [
+        ([], "b", 0),
+        ([Volume("conf", "lost")], "lost", 0),
+        ([Volume("conf", "c", previous=("lost",))], "c", 0),
+        ([Volume("conf", "c")], "b", 1),  # those of another replica
+    ],
+)
+def test_where_a_replica_goes_when_its_machine_is_lost(records: list[Volume], machine: str, notices: int) -> None:
+    image = Image(Keys("/fleet/"))
+    image.units[WEB], image.targets[WEB] = Unit(WEB, tuple(parse_unit(TEXT)), LAUNCHED), Target("lost")
+    image.presence |= {name: Machine(name) for name in "bc"}
+    image.volumes |= {one.key: one for one in records}
+    (change,) = plan(image.snapshot())
+    assert change.target
+    image.targets[WEB] = change.target
+    assert (change.target.machine, len([*of_volumes(image)])) == (machine, notices)
