@@ -8,8 +8,8 @@ from __future__ import annotations
 import asyncio
 import base64
 import binascii
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager, nullcontext
 from dataclasses import replace
 from functools import cached_property
 
@@ -41,6 +41,7 @@ from ..releases.store import ConflictError, MixedVersionsError, ReleaseStore
 from .answers import ApiError, json_answer
 from .bodies import decode_body, json_body, read_large_record, record_answer
 from .connections import CONNECTION
+from .handlers import BODY_MAX
 from .registry import Registry
 
 WAIT_SECONDS = 20.0  # for which a request for news is held
@@ -84,6 +85,7 @@ class Applications:
     def __init__(self, registry: Registry, files: FileStore | None) -> None:
         self._registry = registry
         self._files = files
+        self._large_request = asyncio.Lock()
 
     @property
     def store(self) -> ReleaseStore:
@@ -132,14 +134,23 @@ class Applications:
             raise ApiError(400, "give files, each with name, mode, versioned and its content in base64") from None
         return web.Response(status=204)
 
+    @asynccontextmanager
+    async def _receive(self, request: web.Request) -> AsyncIterator[ReleaseRequest]:
+        """Yield what a client asks for. Large requests take turns, as each needs several times its size in memory."""
+        is_small = request.content_length is not None and request.content_length <= BODY_MAX
+        async with nullcontext() if is_small else self._large_request:
+            wanted = await read_large_record(request, ReleaseRequest, BODY_MAX if is_small else REQUEST_MAX)
+            with _translate_errors():
+                yield wanted
+
     async def post_plan(self, request: web.Request) -> web.Response:
-        name, wanted = _name(request), await read_large_record(request, ReleaseRequest, REQUEST_MAX)
-        with _translate_errors():
+        name = _name(request)
+        async with self._receive(request) as wanted:
             return record_answer(await self._admission.plan(name, wanted))
 
     async def post_release(self, request: web.Request) -> web.Response:
-        name, wanted = _name(request), await read_large_record(request, ReleaseRequest, REQUEST_MAX)
-        with _translate_errors():
+        name = _name(request)
+        async with self._receive(request) as wanted:
             history = await self._admission.release(name, wanted)
         CONNECTION.get().what += f" release={history.base[0]} author={quote(wanted.author)}"
         return record_answer(history)
